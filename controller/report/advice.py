@@ -184,10 +184,11 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "update the named packages, build and scan again; if the image is not affected, ask for a signed OpenVEX statement"
     ),
     Code.ADVISORY_MATCH: Step(
-        "build without this package, or with an unaffected version, and attest the new image's SBOM",
+        "ask for an entry in the feed's ignore if the record means another package; otherwise build without this package, "
+        "or with an unaffected version, and attest the new image's SBOM",
         ATTEST_NEW_IMAGE,
     ),
-    Code.ADVISORY_UNCERTAIN: Step("compare the package's version with the advisory, and create SBOMs with exact versions"),
+    Code.ADVISORY_UNCERTAIN: Step("compare the package with the advisory, and create SBOMs with package URLs and versions"),
     Code.IN_GRACE: Step("update the named package before that time, build and scan again"),
     Code.CONTENT_CONTRADICTS: Step("create the document from the pushed image, and attest it again", COSIGN_ATTEST),
     Code.VALIDATION_FAILED: Step(

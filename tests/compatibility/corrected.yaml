@@ -274,3 +274,19 @@
   test: tests/integration/operator/test_failing_workloads.py::test_an_excluded_namespace_gets_no_all_clear
 - reason: Composer's patch releases, such as 2.4.3-p1, were ordered before their release.
   test: tests/unit/policy/predicates/test_version_ranges.py::test_a_notation_has_the_meaning_of_its_ecosystem
+- reason: In Syft's SPDX 3, the placeholder for no concluded licence hid the declared one.
+  test: tests/attacks/test_sbom_violation_concealed.py::test_no_assertion_does_not_hide_the_declared_licence
+- reason: A stored document was not read if its media type had a parameter.
+  test: tests/attacks/test_sbom_violation_concealed.py::test_a_media_type_may_have_a_parameter
+- reason: Ignoring a record admitted the packages of other records with a common alias.
+  test: tests/attacks/test_advisory_for_another_package.py::test_an_ignored_record_covers_only_its_own_packages
+- reason: A record for all versions refused test fixtures inside other npm packages, and npm's placeholder.
+  test: tests/attacks/test_advisory_for_another_package.py::test_a_named_version_denies_a_namesake
+- reason: A record refused an npm package whose name differs in letter case.
+  test: tests/attacks/test_advisory_for_another_package.py::test_letter_case_counts_only_if_the_generator_keeps_it
+- reason: An SBOM without package URLs passed a feed without a warning.
+  test: tests/attacks/test_advisory_for_another_package.py::test_an_sbom_without_package_urls_warns
+- reason: A feed ordered Guava's 32.0.0-jre before 32.0.0-android.
+  test: tests/attacks/test_advisory_for_another_package.py::test_the_flavours_of_guava_have_the_order_of_maven
+- reason: find reported the absence of a package although its record could match nothing.
+  test: tests/integration/cli/find/test_osv.py::test_an_own_record_that_cannot_match_proves_no_absence

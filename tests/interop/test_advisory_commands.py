@@ -26,7 +26,9 @@ class Publisher:
         self.folder, self.host = folder, host
         self.repository = f"{host}/security/{folder.name}"
         with zipfile.ZipFile(folder / "malicious.zip", "w") as archive:
-            archive.writestr("osv/malicious/npm/a/MAL-1.json", json.dumps(osv_record("MAL-1", "npm", "a")))
+            archive.writestr(
+                "osv/malicious/npm/a/MAL-1.json", json.dumps(osv_record("MAL-1", "npm", "a", versions=["1.0.0", ">= 2"]))
+            )
         (folder / "kev.json").write_text(json.dumps(kev_catalogue("CVE-2026-1000")))
         (folder / "advisories").mkdir()
         (folder / "advisories/own.json").write_text(json.dumps(osv_record("ACME-1", "npm", "b")))
@@ -56,7 +58,7 @@ def publisher(registries: dict[Product, RunningRegistry], tmp_path: Path) -> Pub
 @pytest.mark.parametrize("name", ["advisories.feed", "{folder}/it's 04:17.feed"], ids=["plain", "absolute"])
 async def test_the_printed_commands(publisher: Publisher, name: str) -> None:
     output = await publisher.run(
-        'sigward advisories --osv malicious.zip -o "$NAME"', NAME=name.format(folder=publisher.folder)
+        'sigward advisories --public-osv malicious.zip -o "$NAME"', NAME=name.format(folder=publisher.folder)
     )
     push, sign = output.splitlines()[-2:]
     pushed = await publisher.run(push.replace(" IMAGE ", ' "$FEED:latest" '))

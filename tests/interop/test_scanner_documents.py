@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import shutil
 import subprocess
 import tarfile
@@ -15,14 +16,19 @@ import yaml
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from controller.policy.api.files import Document
+from controller.policy.compile import compile_policies
 from tests.interop import tools
 from tests.interop.conftest import missing
 from tests.interop.cosign import Cosign, Storage
 from tests.interop.tools import Product, RunningRegistry
 from tests.interop.trivy_database import write_database
+from tests.support.advisories import osv_record
 from tests.support.builders import scans
+from tests.support.builders.feeds import loaded_feed
 from tests.support.builders.policies import policy_document, spec
 from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import START, RunningGate, local, policy
 
 pytestmark = pytest.mark.interop
 
@@ -146,3 +152,77 @@ async def test_trivy_names_the_program_of_a_library(registries: dict[Product, Ru
         for name, expected in ((program, ""), ("pkg:golang/example.com/other@v1.0.0", "Vulnerable")):
             statement = scans.vex_statement(products=[{"@id": name, "subcomponents": [{"@id": purl}]}])
             assert await shop.code(rule, scan, ("openvex", scans.openvex(statement))) == expected
+
+
+NODE_PACKAGES: Final = {
+    "JSONStream": ("JSONStream", "1.3.5", "MIT"),
+    "@Acme/Tool": ("@Acme/Tool", "1.0.0", "(MIT OR GPL-3.0-only)"),
+    "orchestrator": ("orchestrator", "0.3.8", "AGPL-3.0-only"),
+    "fs": ("fs", "0.0.1-security", "MIT"),
+    "resolve": ("resolve", "1.22.2", "MIT"),
+    "resolve/test/a": ("fixture", "1.0.0", "MIT"),
+    "resolve/test/b": ("worm", "1.0.0", "MIT"),
+    "worm": ("worm", "1.0.0", "MIT"),
+}
+"""Name, version and licence, by the folder in `node_modules`."""
+RULES: Final[tuple[tuple[dict[str, Any], str], ...]] = (
+    ({"licenses": {"deny": ["AGPL-*"]}}, "LicenseDenied"),
+    ({"licenses": {"deny": ["EPL-*"]}}, ""),
+    ({"licenses": {"allow": ["MIT"]}}, "LicenseDenied"),
+    ({"licenses": {"allow": ["MIT", "AGPL-3.0-only"]}}, ""),
+    ({"packages": {"deny": ["pkg:npm/JSONStream@<2"]}}, "PackageDenied"),
+    ({"packages": {"deny": ["pkg:npm/JSONStream@>=2"]}}, ""),
+)
+MALICIOUS_NAMES: Final = {
+    **dict.fromkeys(("JSONStream", "@Acme/Tool", "orchestrator", "worm"), "AdvisoryMatch"),
+    **dict.fromkeys(("fs", "fixture"), "AdvisoryUncertain"),
+    **dict.fromkeys(("Orchestrator", "jsonstream"), ""),
+}
+
+
+def every_sbom(shop: Shop) -> dict[str, Any]:
+    """The image's SBOM in each version of CycloneDX and SPDX that the generators write as JSON."""
+    command = [str(tools.find("syft")), f"registry:{shop.image}", "-o", "unknown"]
+    environment = tools.environment(shop.folder, SYFT_CHECK_FOR_APP_UPDATE="false")
+    usage = subprocess.run(command, check=False, capture_output=True, text=True, timeout=300, env=environment).stderr
+    offered = re.findall(r"- (cyclonedx-json|spdx-json) @ ([\d., ]+)", usage)
+    forms = [f"{form}@{version}" for form, versions in offered for version in versions.split(", ")]
+    assert len(offered) == 2, usage
+    shop.run("syft", f"registry:{shop.image}", *(f"--output={form}={shop.folder / form}" for form in forms))
+    sboms = {f"syft {form}": json.loads((shop.folder / form).read_bytes()) for form in forms}
+    return sboms | {f"trivy {form}": shop.trivy("license", form) for form in ("cyclonedx", "spdx-json")}
+
+
+async def test_every_format_gives_the_same_verdict(registries: dict[Product, RunningRegistry], tmp_path: Path) -> None:
+    files = {
+        f"app/node_modules/{folder}/package.json": json.dumps(
+            {"name": name, "version": version, "license": licence}
+        ).encode()
+        for folder, (name, version, licence) in NODE_PACKAGES.items()
+    }
+    shop = pushed(registries[Product.CRANE], tmp_path, {**DEBIAN, **files})
+    cosign = Cosign(3, tmp_path)
+    key = cosign.generate_key("release")
+    expected = {f"rule-{number}": code for number, (_, code) in enumerate(RULES)}
+    require = [{"name": f"rule-{number}", "sbom": rule} for number, (rule, _) in enumerate(RULES)]
+    documents = []
+    for number, (name, code) in enumerate(MALICIOUS_NAMES.items()):
+        feed = f"feed-{number}"
+        documents += loaded_feed(osv_record("MAL-1", "npm", name), name=feed, built_at=START)
+        require.append({"name": feed, "sbom": {"advisories": [feed]}})
+        expected[feed] = code
+    documents.append(Document(policy(authorities=[{"name": "release", "keys": [{"pem": key.public_pem}]}], require=require)))
+
+    results = {}
+    async with RunningGate(local(registries[Product.CRANE].host)) as gate:
+        policies = compile_policies(documents, 1, gate.settings.limits)
+        for number, (form, sbom) in enumerate(every_sbom(shop).items()):
+            copy = shop.image.replace("/shop@", f"/format-{number}@")
+            shop.run("crane", "copy", shop.image, copy.partition("@")[0])
+            cosign.attest(copy, key, Storage.BUNDLE, "cyclonedx" if "bomFormat" in sbom else "spdxjson", sbom)
+            (result,) = (await gate.evaluate(copy, policies)).policies
+            results[form] = {each.name: each.reason.code if each.reason else "" for each in result.requirements}
+    differences = [
+        (form, name, codes[name]) for form, codes in results.items() for name in expected if codes[name] != expected[name]
+    ]
+    assert differences == [("syft cyclonedx-json@1.2", "feed-5", "AdvisoryMatch")], "only CycloneDX 1.2 has no paths"

@@ -38,6 +38,23 @@ def osv_record(
     }
 
 
+INEFFECTIVE_RECORDS = (
+    osv_record("ACME-1", "npm", "widget", versions=["4.1.1, 4.1.2"]),
+    osv_record("ACME-1", "npm", "widget", versions=["4.0.0", "4.1.x"]),
+    osv_record("ACME-1", "npm", "@acme/*"),
+    osv_record("ACME-1", "npm", "acme/widget"),
+    osv_record("ACME-1", "npm", "widget@4.1.1"),
+    osv_record("ACME-1", "Maven", "com.acme:widget:4.1"),
+    osv_record("ACME-1", "Maven", "com.acme:widget", versions=["[4.1,4.2)"]),
+    osv_record("ACME-1", "pip", "widget"),
+    osv_record(
+        "ACME-1", "npm", "widget", affected=[{"package": {"ecosystem": "npm", "name": "widget"}, "version": "4.1.1"}]
+    ),
+    osv_record("ACME-1", "npm", "widget", affected=[]),
+)
+"""Records that are not damaged, but miss the package that their author means."""
+
+
 def kev_catalogue(*names: str) -> dict[str, Any]:
     return {
         "catalogVersion": "2026.01.01",

@@ -15,7 +15,7 @@ from controller.cli import exit_codes
 from controller.cli.inputs import options
 from controller.cli.inputs.advisory_sources import AdvisorySources
 from controller.cli.inputs.files import file_errors
-from controller.cli.output.advisories import counted, omission_lines
+from controller.cli.output.advisories import counted, ineffective_lines, omission_lines
 from controller.cli.output.messages import note
 from controller.cli.output.tree import write
 from controller.policy.advisories.builder import FeedBuilder
@@ -23,10 +23,9 @@ from controller.policy.advisories.feed import Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE
 from controller.report.sanitize import clean
 
-_MAX_WARNINGS: Final = 20
 _EXAMPLES: Final = """\
-  sigward advisories --osv malicious-packages/osv -o advisories.feed
-  sigward advisories --osv all.zip --osv own/ --kev known_exploited_vulnerabilities.json -o advisories.feed
+  sigward advisories --public-osv malicious-packages/osv -o advisories.feed
+  sigward advisories --public-osv all.zip --osv own/ --kev known_exploited_vulnerabilities.json -o advisories.feed
 
 exit status: 0 the feed was written, 2 wrong usage or input
 """
@@ -37,7 +36,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     options.describe(
         parser,
         "Compile advisories into one file for an AdvisoryFeed, and print the commands that push and sign it.\n"
-        "Give --osv, --kev or both. The command needs no network.",
+        "Give at least one of --osv, --public-osv and --kev. The command needs no network.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -47,6 +46,14 @@ def configure(parser: argparse.ArgumentParser) -> None:
         type=options.path,
         metavar="PATH",
         help="records in the OSV format: a JSON file, a folder or a zip archive; may be repeated",
+    )
+    parser.add_argument(
+        "--public-osv",
+        action="append",
+        default=[],
+        type=options.path,
+        metavar="PATH",
+        help="like --osv, for a database that you cannot correct: the damaged part of a record is left out with a warning",
     )
     parser.add_argument(
         "--kev",
@@ -67,23 +74,22 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: An input is wrong, or the feed cannot be written. An existing feed then stays as it is.
     """
     target: Path = arguments.into
-    if not arguments.osv and not arguments.kev:
-        raise Invalid(Code.INVALID_USAGE, "there is no input", expected="--osv PATH, --kev FILE, or both")
-    _check_target(target, [*arguments.osv, *arguments.kev])
-    damaged = 0
-
-    def skip(error: Invalid) -> None:
-        nonlocal damaged
-        damaged += 1
-        if damaged <= _MAX_WARNINGS:
-            note(f"warning: {error}")
-
+    inputs = [*arguments.osv, *arguments.public_osv, *arguments.kev]
+    if not inputs:
+        raise Invalid(Code.INVALID_USAGE, "there is no input", expected="--osv PATH, --public-osv PATH or --kev FILE")
+    _check_target(target, inputs)
     builder = FeedBuilder(time.time())
-    sources = AdvisorySources(builder, skip if arguments.skip_damaged else None)
-    for path in arguments.kev:
-        sources.add_kev(path)
-    for path in arguments.osv:
-        sources.add_osv(path)
+    sources = AdvisorySources(builder, skips_damaged=arguments.skip_damaged)
+    try:
+        for path in arguments.kev:
+            sources.add_kev(path)
+        for path in arguments.public_osv:
+            sources.add_osv(path, is_public=True)
+        for path in arguments.osv:
+            sources.add_osv(path)
+    finally:  # the warnings explain why an input has no record
+        for warning in (*sources.warnings, *ineffective_lines(builder)):
+            note(f"warning: {warning}")
     feed = Feed(builder.build())  # read as a replica reads it
     _replace_file(target, feed.data)
 
@@ -92,8 +98,7 @@ def run(arguments: argparse.Namespace) -> int:
     lines = [
         f"took {counted(counts.records, 'record')} about {counted(counts.packages, 'package')}",
         f"took {counted(counts.exploited, 'exploited vulnerability', 'exploited vulnerabilities')}",
-        *([f"left out {counted(damaged, 'record')}: damaged"] if damaged else []),
-        *omission_lines(builder, sources.other_files),
+        *omission_lines(builder, sources),
     ]
     write("\n".join(f"  {clean(line)}" for line in lines))
     write("\nnext: push the feed to a registry, and sign the digest that oras prints")

@@ -14,6 +14,7 @@ from controller.cli.inputs.files import file_errors, read_file, with_origin
 from controller.policy.advisories import kev, osv
 from controller.policy.advisories.builder import FeedBuilder
 
+MAX_WARNINGS: Final = 20
 _ZIP_MAGIC: Final = b"PK"
 _MAX_EXPANSION: Final = 100
 """How many times larger than an archive its records may be. Real records shrink to a third or a tenth."""
@@ -31,32 +32,37 @@ class AdvisorySources:
 
     Args:
         builder: Gets the records.
-        on_damaged: Gets the error of each damaged record, which is then skipped. None raises the error.
+        skips_damaged: Whether a damaged record is skipped in every input, and not only in a public one.
 
     Attributes:
         other_files: The names of the files in folders and archives that were not read.
+        damaged_records: The number of skipped records.
+        damaged_parts: The number of skipped parts of public records.
+        warnings: The errors of the first skipped records and parts.
     """
 
-    def __init__(self, builder: FeedBuilder, on_damaged: Callable[[Invalid], None] | None = None) -> None:
+    def __init__(self, builder: FeedBuilder, *, skips_damaged: bool = False) -> None:
         self._builder = builder
-        self._on_damaged = on_damaged
+        self._skips_damaged = skips_damaged
         self.other_files: list[str] = []
+        self.damaged_records = self.damaged_parts = 0
+        self.warnings: list[str] = []
 
-    def add_osv(self, path: Path) -> None:
-        """Add the records in a file, a folder or a zip archive.
+    def add_osv(self, path: Path, *, is_public: bool = False) -> None:
+        """Add the records in a file, a folder or a zip archive. The user cannot correct those of a public input.
 
         Raises:
-            Invalid: The path cannot be read, has no record, or has a damaged record.
+            Invalid: The path cannot be read, has no record, or has a damaged record that may not be skipped.
         """
-        count = 0
-        with file_errors(path, field="--osv"):
-            for name, read in self._folder(path) if path.is_dir() else self._file(path):
-                for record in self._records(name, read):
-                    self._builder.add_record(record)
+        count, flag = 0, "--public-osv" if is_public else "--osv"
+        with file_errors(path, field=flag):
+            for name, read in self._folder(path, flag) if path.is_dir() else self._file(path, flag):
+                for record in self._records(name, read, is_public=is_public):
+                    self._builder.add_record(record, is_public=is_public)
                     count += 1
         if not count:  # such as a failed download. A feed without its records would admit what they deny
             expected = "records in the OSV format; in a folder or an archive, as files *.json"
-            raise Invalid(Code.INVALID_FILE, f"{path} has no record", field="--osv", expected=expected)
+            raise Invalid(Code.INVALID_FILE, f"{path} has no record", field=flag, expected=expected)
 
     def add_kev(self, path: Path) -> None:
         """Add the vulnerabilities in a catalogue.
@@ -75,38 +81,53 @@ class AdvisorySources:
             raise Invalid(Code.INVALID_FILE, f"{path} has no record", field="--kev", expected="entries in `vulnerabilities`")
         self._builder.add_exploited(names)
 
-    def _records(self, name: str, read: Callable[[], bytes]) -> Iterator[osv.Record]:
+    def _records(self, name: str, read: Callable[[], bytes], *, is_public: bool) -> Iterator[osv.Record]:
         """Yield the records of a file: one record, a list, or an answer of OSV's API."""
         try:
             document: Any = text_files.read_json(read(), "the file", osv.MAX_RECORD_BYTES)
         except Invalid as error:
-            self._damaged(error, name)
+            self._damaged(error, name, is_public=is_public)
             return
         if isinstance(document, dict) and "id" not in document:
             document = document.get("vulns", document)
         is_list = isinstance(document, list)
         for number, item in enumerate(document if is_list else [document], start=1):
+            origin = f"{name}, record {number}" if is_list else name
+            damaged_parts: list[Invalid] = []
             try:
-                yield osv.record_of(item)
+                record = osv.record_of(item, damaged_parts.append if is_public else None)
             except Invalid as error:
-                self._damaged(error, f"{name}, record {number}" if is_list else name)
+                self._damaged(error, origin, is_public=is_public)
+                continue
+            if damaged_parts and not record.entries and record.withdrawn is None:  # nothing of it is usable
+                self._damaged(damaged_parts[0], origin, is_public=is_public)
+                continue
+            self.damaged_parts += len(damaged_parts)
+            for damaged in damaged_parts:
+                self._warn(damaged, origin)
+            yield record
 
-    def _damaged(self, error: Invalid, origin: str) -> None:
-        if self._on_damaged is None:
+    def _damaged(self, error: Invalid, origin: str, *, is_public: bool = False) -> None:
+        if not (is_public or self._skips_damaged):
             raise with_origin(error, origin) from None
-        self._on_damaged(with_origin(error, origin))
+        self.damaged_records += 1
+        self._warn(error, origin)
 
-    def _file(self, path: Path) -> Iterator[_File]:
+    def _warn(self, error: Invalid, origin: str) -> None:
+        if len(self.warnings) < MAX_WARNINGS:
+            self.warnings.append(str(with_origin(error, origin)))
+
+    def _file(self, path: Path, flag: str) -> Iterator[_File]:
         with path.open("rb") as stream:
             start = stream.read(len(_ZIP_MAGIC))
             if start == _ZIP_MAGIC:
-                yield from self._archive(path, stream)
+                yield from self._archive(path, stream, flag)
             else:
                 yield str(path), lambda: start + stream.read(osv.MAX_RECORD_BYTES)
 
-    def _folder(self, path: Path) -> Iterator[_File]:
-        for folder, subfolders, names in os.walk(path, onerror=_unreadable_folder):
-            subfolders[:] = sorted(name for name in subfolders if not _is_hidden(name))
+    def _folder(self, path: Path, flag: str) -> Iterator[_File]:
+        for folder, subfolders, names in os.walk(path, onerror=partial(_unreadable_folder, flag)):
+            subfolders[:] = sorted(name for name in subfolders if not _is_hidden(name, Path(folder).name))
             # A link to a folder is not followed, because it may form a cycle.
             self.other_files += [str(link) for name in subfolders if (link := Path(folder, name)).is_symlink()]
             for name in sorted(name for name in names if not _is_hidden(name)):
@@ -116,16 +137,16 @@ class AdvisorySources:
                 else:
                     self.other_files.append(str(file))
 
-    def _archive(self, path: Path, stream: BinaryIO) -> Iterator[_File]:
+    def _archive(self, path: Path, stream: BinaryIO, flag: str) -> Iterator[_File]:
         try:
             archive = zipfile.ZipFile(stream)
         except _ZIP_ERRORS as error:
-            raise Invalid(Code.INVALID_FILE, f"{path} is a damaged zip archive", field="--osv", found=str(error)) from None
+            raise Invalid(Code.INVALID_FILE, f"{path} is a damaged zip archive", field=flag, found=str(error)) from None
         with archive:
             visible = [
                 member
                 for member in archive.infolist()
-                if not member.filename.endswith("/") and not any(map(_is_hidden, member.filename.split("/")))
+                if not member.filename.endswith("/") and not _is_hidden_member(member.filename)
             ]
             self.other_files += [f"{path}: {member.filename}" for member in visible if not _is_json(member.filename)]
             members = [member for member in visible if _is_json(member.filename)]
@@ -133,13 +154,20 @@ class AdvisorySources:
             limit = max(osv.MAX_RECORD_BYTES, _MAX_EXPANSION * os.fstat(stream.fileno()).st_size)
             if size > limit:
                 message = f"{path} unpacks to more than {_MAX_EXPANSION} times its size"
-                raise Invalid(Code.LIMIT_EXCEEDED, message, field="--osv", found=f"{size} bytes")
+                raise Invalid(Code.LIMIT_EXCEEDED, message, field=flag, found=f"{size} bytes")
             for member in members:
                 yield f"{path}: {member.filename}", partial(_read_member, archive, member)
 
 
-def _is_hidden(name: str) -> bool:
+def _is_hidden_member(path: str) -> bool:
+    *folders, file = path.split("/")
+    return _is_hidden(file) or any(map(_is_hidden, folders, ["", *folders]))
+
+
+def _is_hidden(name: str, parent: str = "") -> bool:
     """Whether a file or folder belongs to a tool, such as `.git`, or the metadata that macOS adds to archives."""
+    if parent.startswith("@"):  # OpenSSF names folders after packages, and npm allows `@scope/.name`
+        return False
     return (name.startswith(".") and name not in {".", ".."}) or name == "__MACOSX"
 
 
@@ -147,8 +175,8 @@ def _is_json(name: str) -> bool:
     return name.lower().endswith(".json")
 
 
-def _unreadable_folder(error: OSError) -> NoReturn:
-    raise Invalid(Code.INVALID_FILE, f"{error.filename} cannot be read", field="--osv", found=error.strerror or "")
+def _unreadable_folder(flag: str, error: OSError) -> NoReturn:
+    raise Invalid(Code.INVALID_FILE, f"{error.filename} cannot be read", field=flag, found=error.strerror or "")
 
 
 def _read_regular_file(path: Path) -> bytes:

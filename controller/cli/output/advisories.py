@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from controller.cli.inputs.advisory_sources import MAX_WARNINGS, AdvisorySources
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.osv import LeftOut, Omission
 
@@ -23,13 +24,29 @@ def counted(count: int, noun: str, plural: str = "") -> str:
     return f"{count:,} {noun if count == 1 else plural or noun + 's'}"
 
 
-def omission_lines(builder: FeedBuilder, other_files: Sequence[str]) -> Iterator[str]:
+def ineffective_lines(builder: FeedBuilder) -> Iterator[str]:
+    """Name the user's own records that can match nothing, with the reason."""
+    records = builder.ineffective()
+    for record in records[:MAX_WARNINGS]:
+        omission = min(record.omissions, default=LeftOut(Omission.NO_PACKAGE))
+        reason = _examples(record.mistakes) or f"{_REASONS[omission.reason]} {omission.ecosystem}".strip()
+        yield f"record {record.id} cannot match as written: {reason}"
+    if len(records) > MAX_WARNINGS:
+        rest = counted(len(records) - MAX_WARNINGS, "more record")
+        yield f"{rest} cannot match as written; pass a public database with --public-osv"
+
+
+def omission_lines(builder: FeedBuilder, sources: AdvisorySources) -> Iterator[str]:
     """Yield a line for each kind of omission, with its count."""
+    if sources.damaged_records:
+        yield f"left out {counted(sources.damaged_records, 'record')}: damaged"
+    if sources.damaged_parts:
+        yield f"left out {counted(sources.damaged_parts, 'part')} of public records: damaged"
     for count, reason in _by_reason(builder.left_out()):
         yield f"left out {counted(count, 'record')}: {reason}"
     for count, reason in _by_reason(builder.partly_left_out()):
         yield f"left out a part of {counted(count, 'record')}: {reason}"
-    if other_files:
+    if other_files := sources.other_files:
         yield f"left out {counted(len(other_files), 'file')}: not *.json ({_examples(other_files)})"
     if unordered := builder.unordered():
         subject = f"a range of {counted(len(unordered), 'record')}"

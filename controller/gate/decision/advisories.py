@@ -61,20 +61,22 @@ def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Ve
         if isinstance(found, Reason):
             return replace(sbom, problem=replace(found, trait=Trait.VIOLATION))
         matches += [(match, feed) for match in found if not feed.ignores(match.names, now)]
-    if affected := [_describe(match, feed) for match, feed in matches if match.is_certain]:
+    if affected := [_describe(match, feed) for match, feed in matches if match.is_certain and not match.namesake]:
         message, expected = "a package in the image has an advisory", "no affected version"
         problem = Reason(Code.ADVISORY_MATCH, message, expected, first_few(affected), trait=Trait.VIOLATION)
         return replace(sbom, problem=problem)
-    if matches:
-        # The packages are in the message, because a long warning loses `found`.
-        unknown = first_few([_describe(match, feed) for match, feed in matches], limit=1)
-        warning = Reason(Code.ADVISORY_UNCERTAIN, f"the SBOM has no comparable version of {unknown}")
-        return replace(sbom, warnings=(warning, *sbom.warnings))
-    return sbom
+    # The packages are in the messages, because a long warning loses `found`.
+    doubts = []
+    if unknown := [_describe(match, feed) for match, feed in matches if not match.is_certain]:
+        doubts.append(f"the SBOM has no comparable version of {first_few(unknown, limit=1)}")
+    if namesakes := [f"{match.namesake}: {_describe(match, feed)}" for match, feed in matches if match.namesake]:
+        doubts.append(f"an advisory names {first_few(namesakes, limit=1)}")
+    warnings = (Reason(Code.ADVISORY_UNCERTAIN, doubt) for doubt in doubts)
+    return replace(sbom, warnings=(*warnings, *sbom.warnings)) if doubts else sbom
 
 
 def _describe(match: "Match", feed: CompiledFeed) -> str:
-    return f"{match} ({match.id} in feed {feed.name})"
+    return f"{match} ({match.id} in feed {feed.name})" + (f" at {match.path}" if match.path else "")
 
 
 def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, now: float) -> Verified:

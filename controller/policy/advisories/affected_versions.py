@@ -111,7 +111,9 @@ def is_affected(kind: str, name: str, version: str, listed: Sequence[str], inter
 def _is_within(kind: str, version: str, interval: Interval) -> bool | None:
     answer: bool | None = True
     for operator, limit in interval.bounds:
-        order = compare_versions(SEMANTIC_ORDER if interval.is_semantic else kind, version, limit)
+        # `compare_versions` drops the `-jre` of Guava's `32.0.0-jre`, which would then precede `32.0.0-android`.
+        compare = versions.order if kind == "maven" and limit.endswith("-android") else compare_versions
+        order = compare(SEMANTIC_ORDER if interval.is_semantic else kind, version, limit)
         if order is None:
             answer = None
         elif not satisfies(operator, order):

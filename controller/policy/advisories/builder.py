@@ -31,16 +31,19 @@ class FeedBuilder:
     def __init__(self, built_at: float) -> None:
         self._built_at = int(built_at)
         self._records: dict[str, Record] = {}
+        self._own: set[str] = set()
         self._superseded = 0
         self._entries = 0
         self._exploited: set[str] = set()
 
-    def add_record(self, record: Record) -> None:
+    def add_record(self, record: Record, *, is_public: bool = False) -> None:
         """Add a record. Of two with one identifier, the later `modified` counts (OSV schema, "id, modified fields").
 
         Raises:
             Invalid: `LimitExceeded`.
         """
+        if not is_public:
+            self._own.add(record.id)
         known = self._records.get(record.id)
         if known is not None:
             self._superseded += 1
@@ -67,6 +70,10 @@ class FeedBuilder:
     def partly_left_out(self) -> Counter[LeftOut]:
         """Count the records in the feed of which some packages are left out, by reason."""
         return Counter(omission for record in self._current() if record.entries for omission in record.omissions)
+
+    def ineffective(self) -> list[Record]:
+        """Return the user's own records that can match nothing, as a whole or in a part."""
+        return [each for each in self._current() if each.id in self._own and (each.mistakes or not each.entries)]
 
     def unordered(self) -> list[str]:
         """Return the identifiers of the records with a range whose versions cannot be read."""
@@ -131,6 +138,7 @@ def _merged(first: Record, second: Record) -> Record:
         aliases=tuple(dict.fromkeys(first.aliases + second.aliases)),
         entries=tuple(dict.fromkeys(first.entries + second.entries)),
         omissions=tuple(dict.fromkeys(first.omissions + second.omissions)),
+        mistakes=tuple(dict.fromkeys(first.mistakes + second.mistakes)),
     )
 
 

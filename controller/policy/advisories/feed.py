@@ -3,6 +3,7 @@
 import hashlib
 import math
 import zlib
+from array import array
 from bisect import bisect_right
 from collections.abc import Iterable
 from itertools import accumulate, pairwise
@@ -13,21 +14,27 @@ import msgspec
 from msgspec import Struct
 
 from controller.base.errors import Code, Refused
+from controller.base.structs import replace
 from controller.policy.advisories import ecosystems
 from controller.policy.advisories import file_format as layout
-from controller.policy.advisories.affected_versions import is_affected
+from controller.policy.advisories.affected_versions import EVERY_VERSION, is_affected
 from controller.policy.advisories.entries import Entry, key_of
 from controller.policy.advisories.file_format import Counts, Header
 from controller.policy.predicates.sbom.package_lists import PackageList, line_of
+from controller.policy.predicates.sbom.package_origins import UNKNOWN_ORIGIN, Origin
 
 __all__ = ["Counts", "Feed", "Match"]
 
 _ENTRY_DECODER: Final = msgspec.json.Decoder(Entry)
 _MAX_REMEMBERED: Final = 4096
 """Packages whose matches a feed keeps. Images share most of their packages."""
+_MAX_ORIGINS: Final = 1000
+"""Matching components of a document whose origins are read. Further ones count as without a path."""
 _LOWER_CASE: Final = bytes(range(256)).lower()
 _SEPARATORS: Final = b"-_."
 _SLOTS_PER_PACKAGE: Final = 16
+_PLACEHOLDER_VERSION: Final = "0.0.1-security"
+"""npm replaces a removed package by an empty one with this version."""
 
 
 class Match(Struct, frozen=True, gc=False):
@@ -37,8 +44,10 @@ class Match(Struct, frozen=True, gc=False):
         package: The package URL without a version.
         version: The version as the bill of materials states it; may be empty.
         id: The identifier of the record.
-        aliases: Other identifiers of the same vulnerability.
+        aliases: Other identifiers of the same vulnerability, without those of records that are only about other packages.
         is_certain: True if the version is affected. False if the version is unknown, or cannot be compared.
+        namesake: Why the component probably only shares the name of a package of which all versions are affected; or empty.
+        path: A file in which the generator has found the component; may be empty.
     """
 
     package: str
@@ -46,6 +55,8 @@ class Match(Struct, frozen=True, gc=False):
     id: str
     aliases: tuple[str, ...]
     is_certain: bool
+    namesake: str = ""
+    path: str = ""
 
     @property
     def names(self) -> frozenset[str]:
@@ -82,7 +93,8 @@ class Feed:
         self._block_ranges = list(pairwise(accumulate(header.blocks, initial=start)))
         self._first_keys: list[bytes] = []
         self._filter = _NameFilter(header.counts.packages)
-        self._remembered: dict[bytes, tuple[Match, ...]] = {}
+        self._remembered: dict[tuple[bytes, str, bool], tuple[Match, ...]] = {}
+        self._aliased_records: frozenset[int] = frozenset()  # the hashes of the identifiers that are also aliases
         self._index_blocks()
 
     def __eq__(self, other: object) -> bool:
@@ -120,27 +132,52 @@ class Feed:
             message = "the SBOM has too many packages whose names are in a feed"
             expected = f"at most {max_lookups} (limits.advisoryLookups)"
             raise Refused(Code.LIMIT_EXCEEDED, message, expected=expected, found=str(len(candidates)))
-        return list(dict.fromkeys(match for line in candidates for match in self._search(line)))
+        matching = {line for line in candidates if self._search(line)}  # an origin can only rule a match out
+        if not matching:
+            return []
+        positions = [position for position in positions if lines[position] in matching]
+        origins = packages.origins({position: lines[position] for position in positions[:_MAX_ORIGINS]})
+        copies: dict[tuple[bytes, str, bool], Origin] = {}
+        for position in positions:
+            origin = origins.get(position, UNKNOWN_ORIGIN)
+            copies.setdefault((lines[position], origin.true_name, origin.is_embedded), origin)
+        return _gravest(
+            replace(match, path=origin.path)
+            for (line, _, _), origin in copies.items()
+            for match in self._search(line, origin)
+        )
 
-    def _search(self, line: bytes) -> tuple[Match, ...]:
-        """Return the matches for a line of a `PackageList`."""
-        matches = self._remembered.get(line)
+    def _search(self, line: bytes, origin: Origin = UNKNOWN_ORIGIN) -> tuple[Match, ...]:
+        """Return the matches for a line of a `PackageList`, without a path."""
+        question = (line, origin.true_name, origin.is_embedded)
+        matches = self._remembered.get(question)
         if matches is not None:
             return matches
         package, _, quoted_version = line.decode().partition("@")
         kind, _, name = unquote(package).partition("/")
+        name = origin.true_name or name
         version = unquote(quoted_version).strip()
-        # A name in lower case matches every spelling, because some generators write all names in lower case.
+        entries = self._entries(key_of(kind, name))
+        # A name in lower case may stand for every spelling, because some generators write all names in lower case.
         spelling = ecosystems.spelling(kind, name)
-        by_id: dict[str, Match] = {}
-        for entry in self._entries(key_of(kind, name)):
-            if spelling in {"", entry.spelling}:
-                answer = is_affected(kind, name, version, entry.versions, entry.intervals)
-                if answer or (answer is None and entry.id not in by_id):
-                    by_id[entry.id] = Match(f"pkg:{kind}/{name}", version, entry.id, entry.aliases, is_certain=bool(answer))
+        if spelling or origin.true_name:
+            entries = [entry for entry in entries if entry.spelling == spelling]
+        own_records = {entry.id.upper() for entry in entries}
+        found = []
+        for entry in entries:
+            answer = is_affected(kind, name, version, entry.versions, entry.intervals)
+            if answer is not False:
+                # The records of a campaign are aliases of each other. Ignoring one must not admit the packages of the rest.
+                aliases = tuple(
+                    alias
+                    for alias in entry.aliases
+                    if alias.upper() in own_records or hash(alias.upper()) not in self._aliased_records
+                )
+                namesake = _namesake(kind, name, version, entry, origin)
+                found.append(Match(f"pkg:{kind}/{name}", version, entry.id, aliases, bool(answer), namesake))
         if len(self._remembered) >= _MAX_REMEMBERED:
             self._remembered.clear()
-        matches = self._remembered[line] = tuple(by_id.values())
+        matches = self._remembered[question] = tuple(_gravest(found))
         return matches
 
     def _entries(self, key: bytes) -> list[Entry]:
@@ -167,6 +204,7 @@ class Feed:
         """Check all blocks, note their first keys, and fill the filter."""
         previous_key = b""
         packages = entries = content_bytes = 0
+        identifiers, aliases = array("q"), set[int]()  # as hashes, which need less memory
         for number in range(len(self._block_ranges)):
             block = self._block(number)
             content_bytes += len(block)
@@ -176,9 +214,12 @@ class Feed:
             for position, line in enumerate(block.split(b"\n")):
                 key, _, entry = line.partition(b"\t")
                 try:
-                    _ENTRY_DECODER.decode(entry)
+                    decoded = _ENTRY_DECODER.decode(entry)
                 except ValueError as error:
                     raise _damaged(f"block {number} has an invalid entry ({str(error)[:120]})") from None
+                identifiers.append(hash(decoded.id.upper()))
+                if decoded.aliases:
+                    aliases.update(hash(alias.upper()) for alias in decoded.aliases)
                 if position and key == previous_key:
                     continue
                 if key <= previous_key or len(key) > layout.MAX_KEY_BYTES:
@@ -190,6 +231,26 @@ class Feed:
                 previous_key = key
         if packages != self.counts.packages:
             raise _damaged(f"{packages} packages, but {self.counts.packages} in the header")
+        self._aliased_records = frozenset(aliases.intersection(identifiers))
+
+
+def _namesake(kind: str, name: str, version: str, entry: Entry, origin: Origin) -> str:
+    """Return `Match.namesake`. A version that the record lists, or has in a narrower range, is the package itself."""
+    is_placeholder = kind == "npm" and version == _PLACEHOLDER_VERSION
+    if not (is_placeholder or origin.is_embedded) or EVERY_VERSION not in entry.intervals:
+        return ""
+    if is_affected(kind, name, version, entry.versions, [each for each in entry.intervals if each != EVERY_VERSION]):
+        return ""
+    return "npm's empty placeholder" if is_placeholder else "a file of another package"
+
+
+def _gravest(matches: Iterable[Match]) -> list[Match]:
+    """Keep one match for each record and version of a package: if possible, one that is certain and no namesake."""
+    kept: dict[tuple[str, str, str], Match] = {}
+    for match in matches:
+        key = (match.package, match.version, match.id)
+        kept[key] = max(kept.get(key, match), match, key=lambda each: (each.is_certain, not each.namesake))
+    return list(kept.values())
 
 
 class _NameFilter:

@@ -1,9 +1,11 @@
 """Read a record in the OSV format (https://ossf.github.io/osv-schema/). Members that a feed does not use are not checked."""
 
 import re
+from collections.abc import Callable
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
+from functools import partial
+from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec import Struct
 
@@ -14,6 +16,7 @@ from controller.policy.advisories import ecosystems
 from controller.policy.advisories.affected_versions import EVERY_VERSION, MAX_VERSION_LENGTH, Event, Interval, intervals_of
 from controller.policy.advisories.entries import Entry, key_of
 from controller.policy.advisories.file_format import IDENTIFIER, MAX_KEY_BYTES
+from controller.policy.advisories.mistakes import is_possible_name, is_possible_version
 
 MAX_RECORD_BYTES: Final = 32 << 20
 MAX_ALIASES: Final = 1000
@@ -22,6 +25,9 @@ _MAX_EVENTS: Final = 10_000
 _IDENTIFIER: Final = re.compile(IDENTIFIER)
 _RANGE: Final = re.compile(r"^[<>=^~]|\*")
 _EVENT_NAMES: Final = ("introduced", "fixed", "last_affected", "limit")
+_T = TypeVar("_T")
+
+OnDamage = Callable[[Invalid], None]
 
 
 class Omission(StrEnum):
@@ -52,6 +58,7 @@ class Record(Struct, frozen=True, gc=False):
         aliases: Other identifiers of the same vulnerability.
         entries: The affected packages with their keys. The entries have no aliases yet.
         omissions: The reasons why the other packages are left out.
+        mistakes: The members that follow the schema, but can match no package.
     """
 
     id: str
@@ -60,6 +67,7 @@ class Record(Struct, frozen=True, gc=False):
     aliases: tuple[str, ...]
     entries: tuple[tuple[bytes, Entry], ...]
     omissions: tuple[LeftOut, ...]
+    mistakes: tuple[str, ...] = ()
 
 
 def read_record(raw: bytes) -> Record:
@@ -71,8 +79,8 @@ def read_record(raw: bytes) -> Record:
     return record_of(text_files.read_json(raw, "the record", MAX_RECORD_BYTES))
 
 
-def record_of(document: Any) -> Record:
-    """Read a decoded record.
+def record_of(document: Any, on_damaged_part: OnDamage | None = None) -> Record:
+    """Read a decoded record. With `on_damaged_part`, a damaged alias, package, version or range is reported and left out.
 
     Raises:
         Invalid: `InvalidFile`, with the member at fault.
@@ -83,45 +91,72 @@ def record_of(document: Any) -> Record:
     if schema is not None and _text(schema, "schema_version").partition(".")[0] != "1":
         raise _wrong("schema_version", "version 1.x of the OSV schema", schema)
     identifier = _identifier(document.get("id"), "id")
-    modified = _time(document.get("modified"), "modified")
+    parts = _Parts(identifier, on_damaged_part)
+    modified = parts.one(_time, document.get("modified"), "modified") or 0.0
     withdrawn = None if document.get("withdrawn") is None else _time(document["withdrawn"], "withdrawn")
-    aliases = [_identifier(alias, field) for field, alias in _items(document.get("aliases"), "aliases", MAX_ALIASES)]
-    entries, omissions = [], []
-    for field, affected in _items(document.get("affected"), "affected"):
-        result = _read_affected(identifier, _object(affected, field), field)
-        if isinstance(result, LeftOut):
-            omissions.append(result)
-        else:
-            entries.append(result)
-    return Record(identifier, modified, withdrawn, tuple(aliases), tuple(entries), tuple(dict.fromkeys(omissions)))
+    aliases = parts.each(_identifier, document.get("aliases"), "aliases", MAX_ALIASES)
+    results = parts.each(parts.affected, document.get("affected"), "affected")
+    entries = tuple(result for result in results if not isinstance(result, LeftOut))
+    omissions = tuple(dict.fromkeys(result for result in results if isinstance(result, LeftOut)))
+    return Record(identifier, modified, withdrawn, tuple(aliases), entries, omissions, tuple(parts.mistakes))
 
 
-def _read_affected(identifier: str, affected: dict[str, Any], field: str) -> tuple[bytes, Entry] | LeftOut:
-    """Return the key and the entry for an item of `affected`, or the reason why it is left out."""
-    ranges = [(place, _object(item, place)) for place, item in _items(affected.get("ranges"), f"{field}.ranges")]
-    has_commits = any(item.get("type") == "GIT" for _, item in ranges)
-    if affected.get("package") is None:
-        return LeftOut(Omission.ONLY_COMMITS if has_commits else Omission.NO_PACKAGE)
-    package = _object(affected["package"], f"{field}.package")
-    ecosystem = _text(package.get("ecosystem"), f"{field}.package.ecosystem")
-    kind = ecosystems.kind_of(ecosystem)
-    if not kind:
-        return LeftOut(Omission.UNSUPPORTED_ECOSYSTEM, ecosystem.partition(":")[0])
-    name = ecosystems.purl_name(kind, _text(package.get("name"), f"{field}.package.name", _MAX_NAME_LENGTH))
-    if name.startswith(("pkg:", "pkg/")):  # it would match nothing
-        raise _wrong(f"{field}.package.name", "the name, without the rest of a package URL", package["name"])
-    key = key_of(kind, name)
-    if len(key) > MAX_KEY_BYTES or (kind == "maven" and "/" not in name.strip("/")):
-        raise _wrong(f"{field}.package.name", "GROUP:ARTIFACT" if kind == "maven" else "a shorter name", name)
+class _Parts:
+    """Reads the parts of a record, and collects its `mistakes`."""
 
-    listed = [_exact_version(version, place) for place, version in _items(affected.get("versions"), f"{field}.versions")]
-    intervals = [interval for place, item in ranges for interval in _read_range(kind, item, place)]
-    if EVERY_VERSION in intervals:
-        intervals, listed = [EVERY_VERSION], []
-    if not intervals and not listed:
-        return LeftOut(Omission.ONLY_COMMITS if has_commits else Omission.NO_VERSIONS)
-    spelling = ecosystems.spelling(kind, name)
-    return key, Entry(identifier, tuple(dict.fromkeys(intervals)), tuple(dict.fromkeys(listed)), (), spelling)
+    def __init__(self, identifier: str, on_damaged: OnDamage | None) -> None:
+        self._identifier = identifier
+        self._on_damaged = on_damaged
+        self.mistakes: list[str] = []
+
+    def one(self, read: Callable[[Any, str], _T], value: Any, field: str) -> _T | None:
+        """Read a value; None if it is damaged and may be left out."""
+        try:
+            return read(value, field)
+        except Invalid as error:
+            if self._on_damaged is None:
+                raise
+            self._on_damaged(error)
+            return None
+
+    def each(self, read: Callable[[Any, str], _T], value: Any, field: str, limit: int = MAX_RECORD_BYTES) -> list[_T]:
+        """Read the items of an optional list."""
+        items = self.one(partial(_items, limit=limit), value, field) or ()
+        return [result for place, item in items if (result := self.one(read, item, place)) is not None]
+
+    def affected(self, value: Any, field: str) -> tuple[bytes, Entry] | LeftOut:
+        """Return the key and the entry for an item of `affected`, or the reason why it is left out."""
+        affected = _object(value, field)
+        ranges = self.each(lambda item, place: (_object(item, place), place), affected.get("ranges"), f"{field}.ranges")
+        has_commits = any(item.get("type") == "GIT" for item, _ in ranges)
+        if affected.get("package") is None:
+            return LeftOut(Omission.ONLY_COMMITS if has_commits else Omission.NO_PACKAGE)
+        package = _object(affected["package"], f"{field}.package")
+        ecosystem = _text(package.get("ecosystem"), f"{field}.package.ecosystem")
+        kind = ecosystems.kind_of(ecosystem)
+        if not kind:
+            return LeftOut(Omission.UNSUPPORTED_ECOSYSTEM, ecosystem.partition(":")[0])
+        name = ecosystems.purl_name(kind, _text(package.get("name"), f"{field}.package.name", _MAX_NAME_LENGTH))
+        if name.startswith(("pkg:", "pkg/")):  # it would match nothing
+            raise _wrong(f"{field}.package.name", "the name, without the rest of a package URL", package["name"])
+        key = key_of(kind, name)
+        if len(key) > MAX_KEY_BYTES or (kind == "maven" and "/" not in name.strip("/")):
+            raise _wrong(f"{field}.package.name", "GROUP:ARTIFACT" if kind == "maven" else "a shorter name", name)
+
+        listed = self.each(_exact_version, affected.get("versions"), f"{field}.versions")
+        intervals = [each for item, place in ranges for each in self.one(partial(_read_range, kind), item, place) or ()]
+        if not intervals and not listed:
+            self.mistakes.append(f"{field} has no `versions`, and no `ranges` of versions")
+            return LeftOut(Omission.ONLY_COMMITS if has_commits else Omission.NO_VERSIONS)
+        if not is_possible_name(kind, name):
+            self.mistakes.append(f"{field}.package.name is {package['name']!r}, expected the exact name of one package")
+        # Beside a range, databases list every release in it, also those with odd versions.
+        if not intervals and (odd := [version for version in listed if not is_possible_version(kind, version)]):
+            self.mistakes.append(f"{field}.versions has {odd[0]!r}, expected one exact version in each item")
+        if EVERY_VERSION in intervals and kind != "npm":  # for npm, the rest tells the package from a namesake
+            intervals, listed = [EVERY_VERSION], []
+        spelling = ecosystems.spelling(kind, name)
+        return key, Entry(self._identifier, tuple(dict.fromkeys(intervals)), tuple(dict.fromkeys(listed)), (), spelling)
 
 
 def _read_range(kind: str, item: dict[str, Any], field: str) -> list[Interval]:

@@ -2,16 +2,18 @@
 
 import json
 import os
+import re
 import time
 import zipfile
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from controller.policy.advisories.feed import Counts, Feed
 from controller.policy.advisories.osv import MAX_RECORD_BYTES
-from tests.support.advisories import kev_catalogue, osv_record
+from tests.support.advisories import INEFFECTIVE_RECORDS, kev_catalogue, osv_record
 from tests.support.drivers.commandline import CommandResult, sigward
 
 GOOD = json.dumps(osv_record("MAL-1", "npm", "a")).encode()
@@ -74,7 +76,7 @@ async def test_all_inputs_are_compiled_and_counted() -> None:
 
     ran = await build("--osv", "own", "--osv", packed, "--osv", answer, "--kev", file("kev", kev_catalogue("CVE-2026-1000")))
 
-    assert (ran.code, ran.err) == (0, "")
+    assert (ran.code, re.findall(r"record (\S+) cannot match", ran.err)) == (0, ["OSV-1", "DSA-1"])
     assert ran.out.splitlines()[1:] == [
         "  took 3 records about 3 packages",
         "  took 1 exploited vulnerability",
@@ -105,7 +107,7 @@ async def test_each_input_is_optional_but_one_is_needed() -> None:
     assert written().counts == Counts(0, 0, 1)
     assert (await build("--osv", file("a.json", GOOD))).code == 0
     assert written().counts == Counts(1, 1, 0)
-    assert "expected --osv PATH, --kev FILE, or both" in await error()
+    assert "expected --osv PATH, --public-osv PATH or --kev FILE" in await error()
 
 
 async def test_a_feed_of_withdrawn_records_is_written_with_a_warning() -> None:
@@ -197,3 +199,46 @@ async def test_a_reader_of_the_old_feed_sees_no_change() -> None:
     with file(str(OUTPUT), b"the old feed").open("rb") as old:
         await build("--osv", file("a.json", GOOD))
         assert (old.read(), written().counts.records) == (b"the old feed", 1)
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        {"versions": ["1.0.0", ">= 2"]},
+        {"versions": [7, "1.0.0"]},
+        {"events": [{"introduced": "0"}, {"fixd": "2.0.0"}]},
+        {"aliases": [""]},
+        {"aliases": "GHSA-1"},
+        {"modified": "yesterday"},
+        {"affected": [osv_record("-", "npm", name, versions=["1.0.0"])["affected"][0] for name in ("pkg:npm/a", "b")]},
+    ],
+)
+async def test_the_usable_part_of_a_public_record_counts(damage: dict[str, Any]) -> None:
+    odd = file("odd.json", osv_record("MAL-2", "npm", "b", **{"versions": ["1.0.0"], **damage}))
+    ran = await build("--public-osv", odd, "--public-osv", archive({"a.json": GOOD, "broken.json": b"{"}))
+    assert ran.code == 0
+    assert "warning: odd.json" in ran.err
+    assert "left out 1 record: damaged\n  left out 1 part of public records: damaged" in ran.out
+    assert [bool(written().lookup("npm", "b", version)) for version in ("1.0.0", "3.0.0")] == [True, False]
+    assert "odd.json" in await error("--public-osv", "all.zip", "--osv", odd)
+
+
+async def test_a_public_input_without_a_usable_record_is_an_error() -> None:
+    message = await error("--public-osv", file("odd.json", osv_record("MAL-2", "npm", "b", versions=["*"])))
+    assert "--public-osv: odd.json has no record" in message
+
+
+@pytest.mark.parametrize("record", INEFFECTIVE_RECORDS)
+async def test_an_own_record_that_cannot_match_is_named(record: dict[str, Any]) -> None:
+    path = file("own.json", [json.loads(GOOD), record])
+    own, public = await build("--osv", path), await build("--public-osv", path)
+    assert (own.code, public.code, public.err) == (0, 0, "")
+    assert re.findall(r"record (\S+) cannot match as written: \w", own.err) == ["ACME-1"]
+
+
+async def test_the_folder_of_a_scoped_package_may_begin_with_a_dot() -> None:
+    members = {"osv/npm/@scope/.name/MAL-1.json": GOOD, "osv/.github/settings.json": b"{"}
+    for name, content in members.items():
+        file(name, content)
+    for path in ("osv", archive(members)):
+        assert (await build("--osv", path)).code == 0

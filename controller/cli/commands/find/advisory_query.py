@@ -5,13 +5,15 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
+from msgspec import Struct
+
 from controller.base.errors import Code, Invalid, Reason, Refused, Trait
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.cli.commands.find import listed
 from controller.cli.commands.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.cli.inputs.advisory_sources import AdvisorySources
-from controller.cli.output.advisories import omission_lines
+from controller.cli.output.advisories import ineffective_lines, omission_lines
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed, Match
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
@@ -25,21 +27,30 @@ from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_lists import PackageList
 
 
-def read_records(paths: Sequence[Path]) -> tuple[Feed, list[str]]:
-    """Return the feed of the records, and notes about the records that it lacks.
+class Records(Struct, frozen=True):
+    """A feed, notes about what it lacks, and the identifiers of the user's own records that cannot match."""
+
+    feed: Feed
+    notes: list[str]
+    ineffective: list[str]
+
+
+def read_records(paths: Sequence[Path], *, is_public: bool) -> Records:
+    """Read the records to search for.
 
     Raises:
         Invalid: An input is wrong, or no record can match a package.
     """
+    flag = "--public-osv" if is_public else "--osv"
     builder = FeedBuilder(time.time())
     sources = AdvisorySources(builder)
     for path in paths:
-        sources.add_osv(path)
+        sources.add_osv(path, is_public=is_public)
     feed = Feed(builder.build())
-    omissions = list(omission_lines(builder, sources.other_files))
+    notes = [*omission_lines(builder, sources), *sources.warnings, *ineffective_lines(builder)]
     if not feed.counts.records:
-        raise Invalid(Code.INVALID_USAGE, "no record can match a package", field="--osv", found="; ".join(omissions))
-    return feed, [f"--osv: {line}" for line in omissions]
+        raise Invalid(Code.INVALID_USAGE, "no record can match a package", field=flag, found="; ".join(notes))
+    return Records(feed, [f"{flag}: {line}" for line in notes], [record.id for record in builder.ineffective()])
 
 
 class AdvisoryQuery(PredicateQuery):
@@ -49,9 +60,10 @@ class AdvisoryQuery(PredicateQuery):
     types = (CYCLONEDX, SPDX)
     requirement = CompiledSbom
 
-    def __init__(self, feed: Feed, limits: Limits) -> None:
-        super().__init__([feed.digest])
-        self._feed = feed
+    def __init__(self, records: Records, limits: Limits) -> None:
+        super().__init__([records.feed.digest, *records.ineffective])
+        self._feed = records.feed
+        self._ineffective = records.ineffective
         self._rule = SbomRule((), LicenseLists(), requires_supplier=False, max_components=limits.sbom_components)
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
@@ -59,20 +71,26 @@ class AdvisoryQuery(PredicateQuery):
         document = listed.document(predicate)
         try:
             result = self._rule.read(predicate, context)
-            found = list(components(read_sbom(predicate), self._rule.max_components, ComponentFilter.skipping_nothing()))
+            sbom = read_sbom(predicate)
+            found = list(components(sbom, self._rule.max_components, ComponentFilter.skipping_nothing()))
+            packages = PackageList.of_components(found, sbom)
         except Refused as error:
             result, found = ReadResult(error.reason), list(listed.components(document))
-        matches = self._feed.matches(PackageList.of_components(found))
+            packages = PackageList.of_components(found, {})
+        matches = self._feed.matches(packages)
         problem = result.problem
         if problem and problem.trait is Trait.NO_COMPONENTS:
             problem = inconclusive_reason(problem.message)
+        if self._ineffective and not problem:  # the SBOM may have the package that the record's author means
+            problem = Reason(Code.INVALID_FILE, "a record cannot match as written", found=first_few(self._ineffective))
         hits = tuple(Hit(_describe(match)) for match in matches if match.is_certain)
         answer = QueryAnswer(hits, _note(found), title=text(document.get("name")))
         return replace(result, problem=problem or _doubt(matches, found), content=(answer,))
 
 
 def _describe(match: Match) -> str:
-    return f"{match} ({match.id})"
+    place = f" at {match.path}" if match.path else ""
+    return f"{match} ({match.id}){place}" + (f": {match.namesake}, so a feed only warns" if match.namesake else "")
 
 
 def _doubt(matches: Iterable[Match], found: Iterable[Component]) -> Reason | None:

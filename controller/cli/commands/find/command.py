@@ -23,7 +23,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.units import MIB
 from controller.cli.commands.find import policies, result
-from controller.cli.commands.find.advisory_query import AdvisoryQuery, read_records
+from controller.cli.commands.find.advisory_query import AdvisoryQuery, Records, read_records
 from controller.cli.commands.find.document_cache import with_cache
 from controller.cli.commands.find.image_query import ImageQuery
 from controller.cli.commands.find.package_values import PackageValue, read_values
@@ -38,7 +38,6 @@ from controller.cli.inputs import options
 from controller.cli.output import json, progress
 from controller.cli.output.messages import note
 from controller.cli.output.tree import write
-from controller.policy.advisories.feed import Feed
 from controller.report.search_models import SearchResult
 
 _CACHE_MIB: Final = 2048
@@ -48,7 +47,7 @@ _EXAMPLES: Final = """\
   sigward find --package 'pkg:maven/org.apache.logging.log4j/log4j-core@<2.17.1'
   sigward find --package xz-utils@5.6.0,5.6.1 --show-unknown
   sigward find --package-file hijacked.txt                         NAME@VERSION on each line
-  sigward find --osv malicious-packages/osv/malicious              the packages that OSV records affect
+  sigward find --public-osv malicious-packages/osv/malicious       the packages that OSV records affect
   sigward find --image registry.example.com/shop/web:1.4
   sigward find --package lodash --unverified registry.example.com/shop/web:1.4
   sigward find --license 'AGPL-*' --print-policy > deny-agpl.yaml
@@ -92,6 +91,13 @@ def configure(parser: argparse.ArgumentParser) -> None:
         metavar="PATH",
         help="OSV records: a JSON file, a folder or a zip archive",
     )
+    one_of.add_argument(
+        "--public-osv",
+        action="append",
+        type=options.path,
+        metavar="PATH",
+        help="like --osv, for a database that you cannot correct: the damaged part of a record is left out with a note",
+    )
     parser.add_argument("images", nargs="*", metavar="IMAGE", help="search these images instead of the running workloads")
     parser.add_argument("--unverified", action="store_true", help="also search documents that no trusted signer made")
     parser.add_argument("--show-unknown", action="store_true", help="name the images that were not searched, and say why")
@@ -133,8 +139,9 @@ def run(arguments: argparse.Namespace) -> int:
     """
     # Build the query with the default settings first, to report a wrong value before the cluster is read.
     packages = read_values(arguments.package or (), arguments.package_file or ())
-    feed, feed_notes = read_records(arguments.osv) if arguments.osv else (None, [])
-    query = _build_query(arguments, packages, feed, Settings())
+    osv_paths = arguments.osv or arguments.public_osv
+    records = read_records(osv_paths, is_public=not arguments.osv) if osv_paths else None
+    query = _build_query(arguments, packages, records, Settings())
     if arguments.print_policy and not isinstance(query, SbomQuery):
         raise Invalid(Code.INVALID_USAGE, "has nothing to deny", field="--print-policy", expected="--package or --license")
     if arguments.print_policy and arguments.output != "text":
@@ -146,7 +153,7 @@ def run(arguments: argparse.Namespace) -> int:
     )
     if arguments.image:  # no policy can change the answer
         inventory = replace(inventory, left_out=tuple(item for item in inventory.left_out if item.what != "Policies"))
-    query = _build_query(arguments, packages, feed, inventory.settings)
+    query = _build_query(arguments, packages, records, inventory.settings)
     # Parsing SBOMs creates many objects, for which the garbage collector would run very often.
     thresholds = gc.get_threshold()
     gc.set_threshold(_GC_THRESHOLD)
@@ -156,7 +163,7 @@ def run(arguments: argparse.Namespace) -> int:
         gc.set_threshold(*thresholds)
 
     search_result = result.search_result(answers, inventory)
-    search_result.notes.extend(feed_notes)
+    search_result.notes.extend(records.notes if records else ())
     if isinstance(query, PackageQuery) and (hint := query.wider_search_hint(search_result.similar)):
         search_result.notes.append(hint)
     _print_result(search_result, query, arguments)
@@ -166,13 +173,13 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _build_query(
-    arguments: argparse.Namespace, packages: Sequence[PackageValue], feed: Feed | None, settings: Settings
+    arguments: argparse.Namespace, packages: Sequence[PackageValue], records: Records | None, settings: Settings
 ) -> Query | ImageQuery:
     limits = settings.limits
     if packages:
         return PackageQuery(packages, limits)
-    if feed:
-        return AdvisoryQuery(feed, limits)
+    if records:
+        return AdvisoryQuery(records, limits)
     if arguments.image:
         return ImageQuery(arguments.image, settings)
     if arguments.license:

@@ -37,6 +37,9 @@ _LISTS_ONLY_IMAGES: Final = Reason(
     "only images",
     trait=Trait.ONLY_IMAGES,
 )
+_NOTHING_COMPARED: Final = Reason(
+    Code.ADVISORY_UNCERTAIN, "no package in the SBOM has a package URL, so none was compared with a feed"
+)
 _SPDX_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
 _WITHOUT_LICENCE: Final = ("",)
 """The licences to evaluate for a component that states none. An `allow` list refuses the empty licence."""
@@ -91,13 +94,17 @@ class SbomRule(Fingerprinted, frozen=True):
             problem = self._first_violation(sbom, evaluation, allow_empty=True)
 
         digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)
+        listed = PackageList.of_rows(rows, sbom).data if rows else b""
+        warnings = evaluation.warnings
+        if rows and not problem and not is_empty and not self._has_package_url(sbom):
+            warnings = (_NOTHING_COMPARED, *warnings)
         return ReadResult(
             problem=problem,
             content=content,
             subject_digests=digests,
-            warnings=evaluation.warnings,
+            warnings=warnings,
             note=evaluation.note,
-            listed=PackageList.of(rows.purls, rows.names, rows.versions).data if rows else b"",
+            listed=listed,
         )
 
     def problem(self, predicate: Any) -> Reason | None:
@@ -127,6 +134,12 @@ class SbomRule(Fingerprinted, frozen=True):
             max_components=self.max_components,
             rows=rows,
         )
+
+    def _has_package_url(self, sbom: Mapping[str, Any]) -> bool:
+        """Whether any package has a valid package URL. Those of the image and its layers do not count."""
+        every_component = components(sbom, self.max_components, ComponentFilter.skipping_nothing())
+        packages = (each for each in every_component if each.is_package and not each.is_system_or_layer)
+        return any(package_urls.parse_purl(purl) for package in packages for purl in package.purls)
 
     def _lists_only_permitted_images(self, sbom: Mapping[str, Any]) -> bool:
         """Whether the document lists images instead of software, and the policy denies none of these images."""
@@ -173,13 +186,26 @@ class SbomRule(Fingerprinted, frozen=True):
         packages: Sequence[Component],
         evaluation: LicenseEvaluation,
     ) -> Reason | None:
+        """Return the first violation, or else the first missing detail, which must not conceal a violation."""
+        missing_detail = None
+        for problem in filter(None, self._component_problems(sbom, candidates, packages, evaluation)):
+            if problem.trait is not Trait.LACKS_DETAIL:
+                return problem
+            missing_detail = missing_detail or problem
+        return missing_detail
+
+    def _component_problems(
+        self,
+        sbom: Mapping[str, Any],
+        candidates: Sequence[Component],
+        packages: Sequence[Component],
+        evaluation: LicenseEvaluation,
+    ) -> Iterator[Reason | None]:
         """Apply every rule for components. `packages` are the `candidates` that need a licence and a supplier."""
-        return (
-            self._denied_package_problem(candidates, sbom)
-            or self._licence_problem(packages, evaluation)
-            or self._non_package_licence_problem(candidates, sbom)
-            or self._supplier_problem(packages)
-        )
+        yield self._denied_package_problem(candidates, sbom)
+        yield self._licence_problem(packages, evaluation)
+        yield self._non_package_licence_problem(candidates, sbom)
+        yield self._supplier_problem(packages)
 
     def _denied_package_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
         """Find denied packages among all components, also among files, and in the package URL of the image."""

@@ -104,28 +104,34 @@ class Columns(Struct, frozen=True):
 
 
 class PackageRows:
-    """Collects the package URLs of a document, with the names and versions of their components. A row may occur twice."""
+    """Collects the package URLs of a document, with the names, versions and JSON objects of their components."""
 
-    __slots__ = ("names", "purls", "versions")
+    __slots__ = ("entries", "names", "purls", "versions")
 
     def __init__(self) -> None:
         self.purls: list[str] = []
         self.names: list[str] = []
         self.versions: list[str] = []
+        self.entries: list[Mapping[str, Any]] = []
 
-    def add_columns(self, columns: Columns) -> None:
-        """Add the components of a table."""
+    def add_skipped(self, table: ComponentRows, columns: Columns, positions_to_read: Iterable[int]) -> None:
+        """Add the components of a table. Those that will be read get no package URL here, so that they count once."""
+        start = len(self.purls)
         self.purls += columns.purls
         self.names += columns.read_full_names() if columns.read_full_names else columns.names
         self.versions += columns.versions
+        self.entries += table.rows
+        for position in positions_to_read:
+            self.purls[start + position] = ""
 
     def add_components(self, components: Iterable[Component]) -> None:
-        """Add components that were read individually."""
+        """Add components that were read individually. If one has several package URLs, only the first gets its object."""
         for component in components:
-            for purl in component.purls:
+            for number, purl in enumerate(component.purls):
                 self.purls.append(purl)
                 self.names.append(component.name)
                 self.versions.append(component.version)
+                self.entries.append(component.entry if component.entry and not number else {})
 
 
 BuildColumns = Callable[[ComponentRows], Columns]
@@ -187,9 +193,9 @@ class ComponentFilter:
                 yield from batch
                 continue
             columns = build_columns(table)
-            if self._rows is not None:
-                self._rows.add_columns(columns)
             positions_to_read = self._positions_to_read(columns)
+            if self._rows is not None:
+                self._rows.add_skipped(table, columns, positions_to_read)
             self.skipped += len(batch) - len(positions_to_read)
             skipped_package_count = len(batch) - len(positions_to_read | columns.non_packages)
             if skipped_package_count > 0:

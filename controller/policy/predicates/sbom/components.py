@@ -1,6 +1,7 @@
 """A component of a bill of materials, in the same form for every format."""
 
-from typing import Final, NamedTuple
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
 
 from controller.policy.predicates.licenses.stated import License
 
@@ -25,6 +26,7 @@ class Component(NamedTuple):
         is_described_image: Whether it is the image that the document describes. Its version is then a tag or digest.
         is_container: Whether its type in the document is a container image. It need not be the described image.
         is_source_code: Whether its type in the document is source code.
+        entry: Its JSON object in the document.
     """
 
     name: str
@@ -40,6 +42,7 @@ class Component(NamedTuple):
     is_described_image: bool = False
     is_container: bool = False
     is_source_code: bool = False
+    entry: Mapping[str, Any] | None = None
 
     def __str__(self) -> str:
         description = self.purls[0] if self.purls else f"{self.name} {self.version}".strip()

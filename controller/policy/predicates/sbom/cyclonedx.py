@@ -110,6 +110,7 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
         source,
         is_described_image,
         is_container,
+        entry=entry,
     )
 
 

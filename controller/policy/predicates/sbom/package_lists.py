@@ -6,12 +6,15 @@ version behind it may be empty.
 
 import re
 import zlib
-from collections.abc import Iterable, Sequence
-from typing import Final
-from urllib.parse import quote
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import compress
+from typing import Any, Final
+from urllib.parse import quote, unquote
 
 from msgspec import Struct
 
+from controller.policy.predicates.sbom import package_origins
+from controller.policy.predicates.sbom.component_table import PackageRows
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import parse_purl, with_slashes
 
@@ -52,48 +55,65 @@ _USUAL_PURL: Final = re.compile(
 
 
 class PackageList(Struct, frozen=True, gc=False):
-    """Type, name and version of packages. `data` has their lines, compressed."""
+    """Packages. `data` has two zlib streams: the lines, and their origins, which are only needed after a match."""
 
     data: bytes = b""
 
     @classmethod
     def of(cls, purls: Sequence[str], names: Sequence[str], versions: Sequence[str]) -> "PackageList":
-        """Return the list for the columns of components. A component without a package URL ("") is left out.
-
-        The component's name and version only complete its package URL.
-        """
-        text = "\n".join(purls)
-        has_one_line_per_purl = text.count("\n") == len(purls) - 1
-        lines: list[str] = _USUAL_PURL.findall(text) if has_one_line_per_purl else [""] * len(purls)
-        all_names = "".join(names)
-        if "" in lines or all_names != all_names.lower():
-            for position, (line, name) in enumerate(zip(lines, names, strict=True)):
-                if line and (name.islower() or name in line or not _differs_in_case(line, name)):
-                    continue
-                purl = purls[position]
-                if purl and not purl.startswith(_DISTRIBUTIONS):
-                    lines[position] = _line(purl, name, versions[position])
-        return cls._of_text("\n".join(filter(None, lines)).encode())
+        """Return the list for the columns of components, without origins."""
+        return cls(_compressed(_lines(purls, names, versions)))
 
     @classmethod
-    def of_components(cls, components: Iterable[Component]) -> "PackageList":
-        """Return the list for all package URLs of the components."""
-        rows = [(purl, component.name, component.version) for component in components for purl in component.purls]
-        return cls.of([row[0] for row in rows], [row[1] for row in rows], [row[2] for row in rows])
+    def of_rows(cls, rows: PackageRows, sbom: Mapping[str, Any]) -> "PackageList":
+        """Return the list for the components of a document. A component without a package URL is left out."""
+        lines = _lines(rows.purls, rows.names, rows.versions)
+        if not any(lines):
+            return cls()
+        origins = package_origins.pack(sbom, list(compress(rows.entries, lines)), list(compress(rows.names, lines)))
+        return cls(_compressed(lines) + origins)
 
     @classmethod
-    def joined(cls, lists: Iterable["PackageList"]) -> "PackageList":
-        """Return the packages of several lists."""
-        filled = [each for each in lists if each.data]
-        return filled[0] if len(filled) == 1 else cls._of_text(b"\n".join(each.text() for each in filled))
-
-    @classmethod
-    def _of_text(cls, text: bytes) -> "PackageList":
-        return cls(zlib.compress(text, 1) if text else b"")
+    def of_components(cls, components: Iterable[Component], sbom: Mapping[str, Any]) -> "PackageList":
+        """Return the list for all package URLs of the components of a document."""
+        rows = PackageRows()
+        rows.add_components(components)
+        return cls.of_rows(rows, sbom)
 
     def text(self) -> bytes:
         """Return the lines, with line breaks between them."""
-        return zlib.decompress(self.data) if self.data else b""
+        return zlib.decompressobj().decompress(self.data)
+
+    def origins(self, lines: Mapping[int, bytes]) -> dict[int, package_origins.Origin]:
+        """Return the known origins of some lines, by their positions."""
+        first_stream = zlib.decompressobj()
+        first_stream.decompress(self.data)
+        npm_names = {
+            position: unquote(line.removeprefix(b"npm/").partition(b"@")[0]) if line.startswith(b"npm/") else ""
+            for position, line in lines.items()
+        }
+        return package_origins.unpack(first_stream.unused_data, npm_names)
+
+
+def _compressed(lines: Iterable[str]) -> bytes:
+    text = "\n".join(filter(None, lines))
+    return zlib.compress(text.encode(), 1) if text else b""
+
+
+def _lines(purls: Sequence[str], names: Sequence[str], versions: Sequence[str]) -> list[str]:
+    """Return the line of each component, or an empty text. Its name and version only complete its package URL."""
+    text = "\n".join(purls)
+    has_one_line_per_purl = text.count("\n") == len(purls) - 1
+    lines: list[str] = _USUAL_PURL.findall(text) if has_one_line_per_purl else [""] * len(purls)
+    all_names = "".join(names)
+    if "" in lines or all_names != all_names.lower():
+        for position, (line, name) in enumerate(zip(lines, names, strict=True)):
+            if line and (name.islower() or name in line or not _differs_in_case(line, name)):
+                continue
+            purl = purls[position]
+            if purl and not purl.startswith(_DISTRIBUTIONS):
+                lines[position] = _line(purl, name, versions[position])
+    return lines
 
 
 def line_of(kind: str, name: str, version: str) -> str:

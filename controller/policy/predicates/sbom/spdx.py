@@ -110,6 +110,7 @@ def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_l
         is_described_image=is_root and purpose == _CONTAINER_PURPOSE,
         is_container=purpose == _CONTAINER_PURPOSE,
         is_source_code=purpose == "SOURCE",
+        entry=package,
     )
 
 

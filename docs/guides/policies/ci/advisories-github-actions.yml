@@ -36,7 +36,7 @@ jobs:
           curl -fsSL -o kev.json https://raw.githubusercontent.com/cisagov/kev-data/HEAD/known_exploited_vulnerabilities.json
       - name: Build
         run: |
-          set -- --osv malicious.zip --kev kev.json
+          set -- --public-osv malicious.zip --kev kev.json
           if [ -d advisories ]; then set -- "$@" --osv advisories; fi
           sigward advisories "$@" -o advisories.feed
       - name: Push and sign

@@ -26,7 +26,7 @@ advisories-build:
   needs: [advisories-download]
   script:
     - |
-      set -- --osv malicious.zip --kev kev.json
+      set -- --public-osv malicious.zip --kev kev.json
       if [ -d advisories ]; then set -- "$@" --osv advisories; fi
       sigward advisories "$@" -o advisories.feed
   artifacts:

@@ -6,7 +6,8 @@ from typing import Any
 
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.predicates import DemoComponent
-from tests.support.advisories import osv_record
+from tests.support.advisories import INEFFECTIVE_RECORDS, osv_record
+from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.scenes.find import CLEAN, LOG4J, SearchScene
 
 HIJACKED = osv_record("MAL-2026-1", "npm", "left-pad", versions=["1.3.1"])
@@ -73,3 +74,23 @@ async def test_records_that_can_match_nothing_are_an_error(scene: SearchScene) -
         assert ran.code == 2
         assert message in ran.err
     assert not scene.registry.requests
+
+
+async def test_an_own_record_that_cannot_match_proves_no_absence(scene: SearchScene) -> None:
+    scene.image("web", CLEAN)
+    for record in INEFFECTIVE_RECORDS:
+        ran = await scene.find(*osv(scene, HIJACKED, record))
+        assert ran.code == 3
+        assert "record ACME-1 cannot match as written" in ran.out
+        assert "Nothing found" not in ran.out
+    _, path = osv(scene, osv_record("MAL-1", "npm", "a", versions=["1.0.0", ">= 2"]), *INEFFECTIVE_RECORDS)
+    assert await scene.answer("--public-osv", path) == (0, [], [])
+
+
+async def test_namesakes_are_listed_with_their_paths(scene: SearchScene) -> None:
+    path = "/app/node_modules/resolve/test/package.json"
+    scene.attest(scene.image("web"), CYCLONEDX, syft_cyclonedx("fs@0.0.1-security", f"fixture@0.0.0 {path}"))
+    ran = await scene.find(*osv(scene, osv_record("MAL-1", "npm", "fs"), osv_record("MAL-2", "npm", "fixture")))
+    assert ran.code == 1
+    assert "npm's empty placeholder" in ran.out
+    assert f"(MAL-2) at {path}: a file of another package" in ran.out

@@ -93,9 +93,10 @@ def test_the_component_completes_its_package_url() -> None:
 
 def test_lists_can_be_joined_and_a_package_matches_once() -> None:
     feed = feed_of(osv_record("MAL-1", "npm", "a"), osv_record("MAL-2", "npm", "b"))
-    first = PackageList.of_components([Component("b", "1", ("pkg:generic/b@1", "pkg:npm/b@1")), Component("a", "1", ())])
+    first = PackageList.of_components([Component("b", "1", ("pkg:generic/b@1", "pkg:npm/b@1")), Component("a", "1", ())], {})
     second = PackageList.of(["x\npkg:npm/a@2", "pkg:npm/a@1", "pkg:npm/b@1"], ["", "", ""], ["", "", ""])
-    assert list(map(str, feed.matches(PackageList.joined([first, PackageList(), second])))) == ["pkg:npm/b@1", "pkg:npm/a@1"]
+    assert list(map(str, feed.matches(first))) == ["pkg:npm/b@1"]
+    assert list(map(str, feed.matches(second))) == ["pkg:npm/a@1", "pkg:npm/b@1"]
     assert feed.matches(PackageList.of([], [], [])) == []
 
 
