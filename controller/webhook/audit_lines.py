@@ -1,14 +1,39 @@
 """The line of the audit log for an answer (docs/reference/output.md)."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 from controller.base.errors import Reason
+from controller.base.model.validity import format_time
+from controller.base.model.verified import Signer
 from controller.gate.admission.mirror_pods import creates_mirror_pod
 from controller.gate.admission.review import Review, ReviewAnswer, ReviewHeader
-from controller.gate.decision.report import PolicyResult, Report
+from controller.gate.decision.report import PolicyResult, Report, Verdict
 from controller.policy.api.installation_check import PROBE_NAME, PROBE_NOTE
+from controller.policy.compile.compiled_feed import FeedBuild
 from controller.policy.compile.effect import Effect
+
+_REMEMBERED_REPORTS: Final = 1024
+
+
+class PolicyDetails:
+    """Writes the member `policies` of an image, only once for a cached report that admits it."""
+
+    def __init__(self) -> None:
+        # By the identity of `Report.policies`, which all copies of a cached report share. The entry keeps this tuple alive,
+        # so no other object can get its identity.
+        self._remembered: dict[int, tuple[object, list[dict[str, Any]]]] = {}
+
+    def of(self, report: Report) -> list[dict[str, Any]]:
+        """Return the member. The caller must not change it."""
+        if known := self._remembered.get(id(report.policies)):
+            return known[1]
+        details = [_policy(result) for result in report.policies]
+        if report.cached_until and report.verdict is not Verdict.DENY:
+            if len(self._remembered) >= _REMEMBERED_REPORTS:
+                self._remembered.clear()
+            self._remembered[id(report.policies)] = (report.policies, details)
+        return details
 
 
 def audit_line(
@@ -18,6 +43,7 @@ def audit_line(
     answer: ReviewAnswer,
     reports: Sequence[Report],
     seconds: float,
+    details: PolicyDetails,
 ) -> dict[str, Any]:
     """Return the line as a JSON object; `duration` is in seconds.
 
@@ -49,17 +75,17 @@ def audit_line(
             line["message"] = f"{PROBE_NOTE} ({answer.message})"
     if creates_mirror_pod(review):
         line["mirrorPod"] = True
-    line["images"] = [_image(report) for report in reports]
+    line["images"] = [_image(report, details) for report in reports]
     return line
 
 
-def _image(report: Report) -> dict[str, Any]:
+def _image(report: Report, details: PolicyDetails) -> dict[str, Any]:
     image: dict[str, Any] = {
         "image": report.container_image.image,
         "pointer": report.container_image.pointer,
         "digest": str(report.digest) if report.digest else "",
         "verdict": report.verdict,
-        "policies": [_policy(result) for result in report.policies],
+        "policies": details.of(report),
     }
     # `enforced` is the verdict that the image would get if all policies were in mode Enforce.
     if report.enforced is not report.verdict:
@@ -78,6 +104,12 @@ def _image(report: Report) -> dict[str, Any]:
 
 def _policy(result: PolicyResult) -> dict[str, Any]:
     policy: dict[str, Any] = {"policy": str(result.policy), "kind": result.policy.kind, "outcome": result.outcome}
+    if result.revision:
+        policy["generation"], policy["uid"] = result.revision.generation, result.revision.uid
+    if signers := _signers(result):
+        policy["signers"] = signers
+    if result.feeds:
+        policy["feeds"] = [_feed(feed) for feed in result.feeds]
     reasons = [
         {"requirement": requirement.name, **_reason(requirement.reason)}
         for requirement in result.requirements
@@ -94,10 +126,38 @@ def _policy(result: PolicyResult) -> dict[str, Any]:
                 "owner": exception.owner,
                 "ticket": exception.ticket,
                 "reason": exception.reason,
+                "expiresAt": format_time(exception.until),
             }
             for exception in result.exceptions
         ]
     return policy
+
+
+def _signers(result: PolicyResult) -> list[dict[str, Any]]:
+    """Return the verified signers, each with the requirements that its evidence has met."""
+    signers: dict[tuple[str, str, str], dict[str, Any]] = {}
+    for requirement in result.requirements:
+        for signer in (*[signed.signer for signed in requirement.signed], *requirement.vex_signers):
+            met = signers.setdefault((signer.id, signer.key, signer.identity), _signer(signer))["requirements"]
+            if requirement.name not in met:  # it may have a result for each platform
+                met.append(requirement.name)
+    return list(signers.values())
+
+
+def _signer(signer: Signer) -> dict[str, Any]:
+    described: dict[str, Any] = {"id": signer.id}
+    if signer.key:
+        described["key"] = f"sha256:{signer.key}"
+    if signer.identity:
+        described["identity"], described["issuer"] = signer.identity, signer.issuer
+    described["requirements"] = []
+    return described
+
+
+def _feed(feed: FeedBuild) -> dict[str, str]:
+    if not feed.digest:
+        return {"name": feed.name}
+    return {"name": feed.name, "digest": feed.digest, "builtAt": format_time(feed.built_at)}
 
 
 def _reason(reason: Reason) -> dict[str, str]:

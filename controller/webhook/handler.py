@@ -40,7 +40,7 @@ from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.webhook import error_answers, rollouts
-from controller.webhook.audit_lines import audit_line
+from controller.webhook.audit_lines import PolicyDetails, audit_line
 from controller.webhook.background_audits import BackgroundAudits, PendingAudit, ProvisionalReports
 from controller.webhook.evaluator import POD, Evaluator
 from controller.webhook.policy_handler import PolicyReviews
@@ -91,6 +91,7 @@ class AdmissionHandler:
         self._limits = limits = evaluator.limits
         self._telemetry = telemetry
         self._audit = audit
+        self._audit_details = PolicyDetails()
         self._load = load
         self._on_verdict = on_verdict
         self._routes: dict[str, Callable[[_Call, Review], Awaitable[ReviewAnswer]]] = {
@@ -337,7 +338,7 @@ class AdmissionHandler:
             self._count_image(report, request_verdict)
         if call.path == "/mutate":
             return
-        line = audit_line(header, call.review, request_verdict, answer, call.reports, seconds)
+        line = audit_line(header, call.review, request_verdict, answer, call.reports, seconds, self._audit_details)
         self._audit.write(line)
         if self._on_verdict is not None and call.path == "/validate" and call.review and not call.review.dry_run:
             self._on_verdict(call.review, call.reports, line)

@@ -124,7 +124,10 @@ def combine_results(results: Sequence[RequirementResult]) -> RequirementResult:
         for result in results:
             checks += result.checks
             by_signer |= {signed_by.signer: signed_by for signed_by in result.signed}
-        reported = replace(reported, checks=tuple(dict.fromkeys(checks)), signed=tuple(by_signer.values()))
+        vex_signers = tuple(dict.fromkeys(signer for result in results for signer in result.vex_signers))
+        reported = replace(
+            reported, checks=tuple(dict.fromkeys(checks)), signed=tuple(by_signer.values()), vex_signers=vex_signers
+        )
     return _merge_into(reported, results)
 
 

@@ -18,7 +18,8 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import Agreement, Opinion, Signer, Verified
 from controller.policy.api.field_types import Mode, Platforms
-from controller.policy.compile.compiled import NO_HELP, Help, PolicyId, TrustException
+from controller.policy.compile.compiled import NO_HELP, Help, PolicyId, Revision, TrustException
+from controller.policy.compile.compiled_feed import FeedBuild
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import SignerKind
 
@@ -138,6 +139,7 @@ class Evaluation(Struct, frozen=True):
         signatures: Only for a passed `signature` requirement: all signatures that count, even beyond its threshold.
         deciding_evidence: The statements on which the outcome depends.
         note: A remark for people.
+        vex_signers: For a pass, the signers of the OpenVEX documents on which it depends.
     """
 
     kind: str
@@ -148,6 +150,7 @@ class Evaluation(Struct, frozen=True):
     signatures: tuple[Verified, ...] = ()
     deciding_evidence: DecidingEvidence = DecidingEvidence()
     note: str = ""
+    vex_signers: tuple[Signer, ...] = ()
 
 
 class SignedBy(Struct, frozen=True, gc=False):
@@ -214,6 +217,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
         demand: The evidence that the requirement asks for; empty if there is no `reason`.
         deciding_evidence: The statements on which the outcome depends.
         coverage: How the result relates to the platforms of an index.
+        vex_signers: For a pass, the signers of the OpenVEX documents on which it depends.
     """
 
     name: str
@@ -232,6 +236,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
     demand: Demand = Demand()
     deciding_evidence: DecidingEvidence = DecidingEvidence()
     coverage: Coverage = Coverage()
+    vex_signers: tuple[Signer, ...] = ()
 
 
 class PolicyResult(Struct, frozen=True, gc=False):
@@ -252,6 +257,8 @@ class PolicyResult(Struct, frozen=True, gc=False):
         reads_object: Whether its CEL expressions read the Kubernetes object or the request. If so, checking only the image,
             as on the command line, may give another result.
         is_invalid: Whether the policy could not be compiled.
+        revision: The version of the policy.
+        feeds: The feeds that it names, as they were in use.
     """
 
     policy: PolicyId
@@ -267,6 +274,8 @@ class PolicyResult(Struct, frozen=True, gc=False):
     help: Help = NO_HELP
     reads_object: bool = False
     is_invalid: bool = False
+    revision: Revision | None = None
+    feeds: tuple[FeedBuild, ...] = ()
 
     @property
     def is_undecided(self) -> bool:

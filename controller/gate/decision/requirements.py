@@ -144,6 +144,7 @@ def _evaluate_rule(
         enforced=effects.enforced,
         needs_removal=selects_all and has_failing_statement,
         signed=_passing_signers(evaluation),
+        vex_signers=evaluation.vex_signers,
         demand=_required_evidence(policy, requirement) if reason else Demand(),
         deciding_evidence=evaluation.deciding_evidence,
     )

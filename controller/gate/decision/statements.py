@@ -122,12 +122,14 @@ def evaluate_attestation(
         if outvoted and not (vex_results and (undecided_reason or reasons.too_much_evidence_reason(findings, expected))):
             warning = _outvoted_warning(rule, outvoted, facts)
             deciding_evidence |= DecidingEvidence(frozenset({outvoted[0].evidence}))
+        vex_facts = [fact for result in vex_results for fact in result.facts if fact.evidence in deciding_vex.evidence]
         return Evaluation(
             kind.field,
             Outcome.PASS,
             reason=warning,
             checks=checks,
             facts=selection.passing,
+            vex_signers=tuple(dict.fromkeys(fact.signer for fact in vex_facts)),
             deciding_evidence=deciding_evidence,
         )
     is_certain_failure = bool(selection.failing) and rule.select is Select.ALL  # no further statement could make up for it

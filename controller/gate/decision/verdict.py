@@ -174,6 +174,8 @@ def _add_policy_details(result: PolicyResult, policy: CompiledPolicy, policies: 
         note="; ".join(notes),
         revokes=policy.is_cluster and bool(policy.revoked.digests),
         help=policy.help,
+        revision=policy.revision,
+        feeds=policy.feed_builds,
         is_invalid=policy.invalid_reason is not None,
         reads_object=any(variable.startswith(("object", "request.")) for variable in policy.cel_variables),
     )

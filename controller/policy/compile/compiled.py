@@ -28,7 +28,7 @@ from controller.policy.api.files import Document
 from controller.policy.api.selectors import Selector
 from controller.policy.api.trust_root import Tuf
 from controller.policy.cel import CompiledExpression
-from controller.policy.compile.compiled_feed import CompiledFeed
+from controller.policy.compile.compiled_feed import CompiledFeed, FeedBuild
 from controller.policy.compile.effect import CEILING, Effect
 from controller.policy.compile.references import ObjectRef
 from controller.policy.compile.requirements import (
@@ -53,6 +53,21 @@ class PolicyId(Struct, frozen=True, gc=False):
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
+
+
+class Revision(Struct, frozen=True, gc=False):
+    """A version of an object. The generation alone is ambiguous: it starts again if the object is deleted and created."""
+
+    uid: str
+    generation: int
+
+    @classmethod
+    def of(cls, document: Document) -> "Revision | None":
+        """Read the metadata; None if it has no generation."""
+        match document.value.get("metadata"):
+            case {"generation": int(generation)} as metadata:
+                return cls(str(metadata.get("uid", "")), generation)
+        return None
 
 
 class NamespaceUsage(Struct, frozen=True):
@@ -181,6 +196,7 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         namespace_modes: The namespaces with another mode than `mode`. All other fields are for `mode`, so an image must be
             evaluated with the result of `in_namespace`.
         variants: The same policy in each of these other modes.
+        revision: The version of its object in the cluster; None for a file that states none.
     """
 
     id: PolicyId
@@ -205,6 +221,11 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
     keep_tag_reason: str = ""
     namespace_modes: Mapping[str, Mode] = field(default_factory=dict)
     variants: tuple["CompiledPolicy", ...] = ()
+    revision: Revision | None = None
+
+    def with_revision(self, revision: Revision | None) -> "CompiledPolicy":
+        """Return the policy with this revision in all its modes."""
+        return replace(self, revision=revision, variants=tuple(each.with_revision(revision) for each in self.variants))
 
     def with_modes(self, mode: Mode, namespace_modes: Mapping[str, Mode]) -> "CompiledPolicy":
         """Return the policy with these modes. It must have been compiled for the strictest of them."""
@@ -277,6 +298,11 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         """The feeds that the requirements name."""
         rules = [requirement.rule for requirement in self.requirements]
         return tuple(feed for rule in rules if isinstance(rule, CompiledAttestation) for feed in rule.feeds)
+
+    @cached_property
+    def feed_builds(self) -> tuple[FeedBuild, ...]:
+        """The files of the distinct `feeds`."""
+        return tuple(dict.fromkeys(feed.build for feed in self.feeds))
 
     @cached_property
     def evidence_kinds(self) -> frozenset[EvidenceKind]:

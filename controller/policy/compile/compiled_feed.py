@@ -63,6 +63,14 @@ def _exploited_among(feed: "Feed", listed: bytes, max_lookups: int) -> "list[sca
     return exploited
 
 
+class FeedBuild(Struct, frozen=True, gc=False):
+    """Names the file of a feed, without keeping it in memory. `digest` is that of its manifest; empty without a file."""
+
+    name: str
+    digest: str = ""
+    built_at: float = 0.0
+
+
 class CompiledFeed(Struct, frozen=True):
     """An AdvisoryFeed, with the file that is in use.
 
@@ -91,6 +99,13 @@ class CompiledFeed(Struct, frozen=True):
     max_lookups: int = 0
     loaded: LoadedFeed | None = None
     fetch_failure: Reason | None = None
+
+    @property
+    def build(self) -> FeedBuild:
+        """The file that is in use."""
+        return (
+            FeedBuild(self.name, self.loaded.digest, self.loaded.content.built_at) if self.loaded else FeedBuild(self.name)
+        )
 
     @property
     def stale_from(self) -> float:

@@ -18,7 +18,7 @@ from controller.base.structs import replace
 from controller.policy.api.field_types import Mode
 from controller.policy.api.files import CONFIG_MAP, POLICY_KINDS, SECRET, TRUST_EXCEPTION, Document
 from controller.policy.compile.cache import Compilation, CompilationCache
-from controller.policy.compile.compiled import CompiledPolicy, Namespace, NamespaceUsage, PolicyId, Scope, Snapshot
+from controller.policy.compile.compiled import CompiledPolicy, Namespace, NamespaceUsage, PolicyId, Revision, Scope, Snapshot
 from controller.policy.compile.exceptions import compile_exceptions
 from controller.policy.compile.feeds import FEED_FILE, compile_feeds
 from controller.policy.compile.invalid_policy import refusing_policy
@@ -149,15 +149,16 @@ class _Compiler:
 
     def _compile_policy(self, document: Document, usage: NamespaceUsage) -> CompiledPolicy:
         """Compile a policy, or take the cached result."""
+        revision = Revision.of(document)
 
         def compile_uncached() -> CompiledPolicy:
-            return replace(compile_or_refuse(document, self._limits, self._roots), usage=usage)
+            return replace(compile_or_refuse(document, self._limits, self._roots), usage=usage).with_revision(revision)
 
         # Only a policy from a YAML file has `lines`. It is not cached: its errors name line numbers, which can move
         # while the content stays the same.
         if document.lines is not None:
             return compile_uncached()
-        key = ("policy", policy_id(document), document.content_hash_and_length, document.origin)
+        key = ("policy", policy_id(document), document.content_hash_and_length, document.origin, revision)
         policy = self._compilation.reuse_or_make(key, compile_uncached, self._roots.data, self._roots.read_version)
         if policy.invalid_reason and policy.invalid_reason.code is Code.INTERNAL:  # an internal error may be temporary
             self._compilation.forget(key)
@@ -169,7 +170,7 @@ class _Compiler:
         # namespace could keep all replicas busy with the expressions of its excess policies.
         limits_without_expressions = self._limits.model_copy(update={"expressions_per_policy": 0})
         policy = refusing_policy(policy_id(document), document.value, reason, limits_without_expressions)
-        return replace(policy, usage=usage)
+        return replace(policy, usage=usage).with_revision(Revision.of(document))
 
 
 def _refuse_excess_policies(namespace: str, documents: Sequence[Document], max_policies: int) -> CompiledPolicy:
