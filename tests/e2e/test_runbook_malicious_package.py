@@ -1,0 +1,50 @@
+"""Follows docs/guides/operations/malicious-package.md."""
+
+import json
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.background import Loop
+from tests.e2e.runbook import following
+from tests.e2e.scenes.runbooks import released, require_sboms, write_sbom
+from tests.support.advisories import kev_catalogue, osv_record
+
+pytestmark = pytest.mark.e2e
+
+PUBLIC = (
+    osv_record("MAL-2026-1", "npm", "Orchestrator"),
+    osv_record("MAL-2026-2", "npm", "fs"),
+    osv_record("MAL-2026-3", "npm", "fixture"),
+    osv_record("MAL-2026-1234", "npm", "billing", aliases=["CAMPAIGN-1"]),
+    osv_record("MAL-2026-1235", "npm", "worm", versions=["1.0.0", ">= 2"], aliases=["CAMPAIGN-1"]),
+)
+NAMESAKES = ("orchestrator@0.3.8", "fs@0.0.1-security", "fixture@0.0.0 /app/node_modules/resolve/test/package.json")
+
+
+def test_a_package_turns_out_to_be_malicious(tmp_path: Path, loop: Loop) -> None:
+    with following("guides/operations/malicious-package.md", tmp_path, loop) as day:
+        with zipfile.ZipFile(day.folder / "malicious.zip", "w") as archive:
+            for record in PUBLIC:
+                archive.writestr(f"osv/malicious/{record['id']}.json", json.dumps(record))
+        (day.folder / "kev.json").write_text(json.dumps(kev_catalogue("CVE-2026-1000")), encoding="utf-8")
+        require_sboms(day)
+        web = released(day, "shop/web", "@acme/widget@4.1.1")
+        honest = released(day, "shop/api", "@acme/widget@4.1.0", *NAMESAKES)
+        billing = released(day, "shop/billing", "billing@1.0.0 /app/package.json")
+        infected = released(day, "shop/mail", "worm@1.0.0")
+        rebuilt = day.shop.unsigned("shop/web", "2")
+        day.expect(refused=[rebuilt])
+        day.expect(starting=[web, honest, billing, infected])
+        day.deploy("web", web)
+        day.deploy("api", honest)
+
+        day.step(1)
+        day.step(2, refused=[web, billing, infected])
+        day.step(3)
+        day.step(4)
+        write_sbom(day, "@acme/widget@4.1.3")
+        day.step(5, starting=[rebuilt])
+        day.check("kubectl -n shop get pods -l app=web -o jsonpath={..image}", f"…@{rebuilt.digest}")
+        day.step(6, starting=[billing])
