@@ -184,8 +184,8 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "update the named packages, build and scan again; if the image is not affected, ask for a signed OpenVEX statement"
     ),
     Code.ADVISORY_MATCH: Step(
-        "ask for an entry in the feed's ignore if the record means another package; otherwise build without this package, "
-        "or with an unaffected version, and attest the new image's SBOM",
+        "build without this package, or with an unaffected version (a wrong record belongs in the feed's ignore), and "
+        "attest the new image's SBOM",
         ATTEST_NEW_IMAGE,
     ),
     Code.ADVISORY_UNCERTAIN: Step("compare the package with the advisory, and create SBOMs with package URLs and versions"),

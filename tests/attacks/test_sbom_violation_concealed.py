@@ -35,7 +35,7 @@ def test_no_assertion_does_not_hide_the_declared_licence(members: dict[str, str]
 
 def test_a_violation_wins_in_any_order_of_the_rules() -> None:
     class Reversed(SbomRule, frozen=True):
-        def _component_problems(self, *arguments: Any) -> Iterator[Reason | None]:  # type: ignore[override]
+        def _component_problems(self, *arguments: Any) -> Iterator[Reason | None]:
             return reversed(list(SbomRule._component_problems(self, *arguments)))
 
     sbom = syft_cyclonedx("widget@1.0.0")

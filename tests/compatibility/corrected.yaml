@@ -234,11 +234,11 @@
   test: tests/unit/tools/test_checksum_lists.py::test_a_spelling_covers_only_its_content
 - reason: A search has one subject. The flags that are excluded are new.
   differences: |
-    commands: find --license: excludes: released [], present ["--image", "--osv", "--package-file"]
-    commands: find --package: excludes: released [], present ["--image", "--osv", "--package-file"]
-    commands: find --signer: excludes: released [], present ["--image", "--osv", "--package-file"]
-    commands: find --source: excludes: released [], present ["--image", "--osv", "--package-file"]
-    commands: find --vulnerability: excludes: released [], present ["--image", "--osv", "--package-file"]
+    commands: find --license: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]
+    commands: find --package: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]
+    commands: find --signer: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]
+    commands: find --source: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]
+    commands: find --vulnerability: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]
 - reason: The operator needs more than 160 MiB for 3,000 Pods.
   differences: |
     values: operator.resources: default: released {"requests": {"cpu": "50m", "memory": "160Mi"}}, present {"requests": {"cpu": "50m", "memory": "256Mi"}}

@@ -64,9 +64,9 @@ class Revision(Struct, frozen=True, gc=False):
     @classmethod
     def of(cls, document: Document) -> "Revision | None":
         """Read the metadata; None if it has no generation."""
-        match document.value.get("metadata"):
-            case {"generation": int(generation)} as metadata:
-                return cls(str(metadata.get("uid", "")), generation)
+        metadata = document.value.get("metadata")
+        if isinstance(metadata, Mapping) and isinstance(generation := metadata.get("generation"), int):
+            return cls(str(metadata.get("uid", "")), generation)
         return None
 
 

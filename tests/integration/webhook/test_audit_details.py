@@ -63,11 +63,13 @@ async def test_cached_results_and_earlier_evidence_name_the_versions_in_force(fa
             }
             assert {name: new[0][name] for name in expected} == expected
 
-        faulty_registry.inject(faults.status(503))
-        gate.clock.pass_(3600)
-        earlier = await gate.evaluate(image.pinned, policies, workload=Workload("shop"))
-        assert earlier.stale
-        assert {name: details.of(earlier)[0][name] for name in expected} == expected
+            faulty_registry.inject(faults.status(503))
+            gate.clock.pass_(3600)
+            earlier = await gate.evaluate(image.pinned, policies, workload=Workload("shop"))
+            assert earlier.stale
+            assert {name: details.of(earlier)[0][name] for name in expected} == expected
+            faulty_registry.heal()
+            gate.clock.pass_(3600)
 
 
 async def test_the_signer_of_a_suppression_is_named(faulty_registry: FaultyRegistry) -> None:
