@@ -184,8 +184,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "update the named packages, build and scan again; if the image is not affected, ask for a signed OpenVEX statement"
     ),
     Code.ADVISORY_MATCH: Step(
-        "build without this package, or with an unaffected version (a wrong record belongs in the feed's ignore), and "
-        "attest the new image's SBOM",
+        "build without this package (or let the feed ignore a wrong record), and attest the new SBOM",
         ATTEST_NEW_IMAGE,
     ),
     Code.ADVISORY_UNCERTAIN: Step("compare the package with the advisory, and create SBOMs with package URLs and versions"),
