@@ -187,7 +187,9 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "build without this package (or let the feed ignore a wrong record), and attest the new SBOM",
         ATTEST_NEW_IMAGE,
     ),
-    Code.ADVISORY_UNCERTAIN: Step("compare the package with the advisory, and create SBOMs with package URLs and versions"),
+    Code.ADVISORY_UNCERTAIN: Step(
+        "compare the package with the advisory, and create SBOMs with exact versions and package URLs"
+    ),
     Code.IN_GRACE: Step("update the named package before that time, build and scan again"),
     Code.CONTENT_CONTRADICTS: Step("create the document from the pushed image, and attest it again", COSIGN_ATTEST),
     Code.VALIDATION_FAILED: Step(

@@ -204,7 +204,7 @@ class Feed:
         """Check all blocks, note their first keys, and fill the filter."""
         previous_key = b""
         packages = entries = content_bytes = 0
-        identifiers, aliases = array("q"), set[int]()  # as hashes, which need less memory
+        identifiers, aliases = _Hashes(), _Hashes()
         for number in range(len(self._block_ranges)):
             block = self._block(number)
             content_bytes += len(block)
@@ -217,9 +217,9 @@ class Feed:
                     decoded = _ENTRY_DECODER.decode(entry)
                 except ValueError as error:
                     raise _damaged(f"block {number} has an invalid entry ({str(error)[:120]})") from None
-                identifiers.append(hash(decoded.id.upper()))
-                if decoded.aliases:
-                    aliases.update(hash(alias.upper()) for alias in decoded.aliases)
+                identifiers.add(decoded.id)
+                for alias in decoded.aliases:
+                    aliases.add(alias)
                 if position and key == previous_key:
                     continue
                 if key <= previous_key or len(key) > layout.MAX_KEY_BYTES:
@@ -231,7 +231,7 @@ class Feed:
                 previous_key = key
         if packages != self.counts.packages:
             raise _damaged(f"{packages} packages, but {self.counts.packages} in the header")
-        self._aliased_records = frozenset(aliases.intersection(identifiers))
+        self._aliased_records = aliases.common_with(identifiers)
 
 
 def _namesake(kind: str, name: str, version: str, entry: Entry, origin: Origin) -> str:
@@ -251,6 +251,21 @@ def _gravest(matches: Iterable[Match]) -> list[Match]:
         key = (match.package, match.version, match.id)
         kept[key] = max(kept.get(key, match), match, key=lambda each: (each.is_certain, not each.namesake))
     return list(kept.values())
+
+
+class _Hashes:
+    """The hashes of identifiers in upper case, in 8 bytes each. A set of them would need more memory than the whole feed."""
+
+    def __init__(self) -> None:
+        self.buckets = [array("q") for _ in range(16)]
+
+    def add(self, identifier: str) -> None:
+        value = hash(identifier.upper())
+        self.buckets[value % len(self.buckets)].append(value)
+
+    def common_with(self, other: "_Hashes") -> frozenset[int]:
+        pairs = zip(self.buckets, other.buckets, strict=True)
+        return frozenset(value for own, others in pairs for value in set(own).intersection(others))
 
 
 class _NameFilter:

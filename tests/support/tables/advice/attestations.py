@@ -110,7 +110,7 @@ def publish_feed(scenario: Scenario, *, hours_old: float = 0) -> None:
     scenario.documents[:] = [advisory_feed(scenario.registry, onStale="Deny")]
 
 
-@TABLE.row(Code.ADVISORY_MATCH, "pkg:npm/a@0.9.0 (MAL-2026-1 in feed daily)", "with an unaffected version")
+@TABLE.row(Code.ADVISORY_MATCH, "pkg:npm/a@0.9.0 (MAL-2026-1 in feed daily)", "build without this package")
 def affected_package(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"advisories": ["daily"]})
     publish_feed(scenario)
