@@ -85,6 +85,7 @@ def _image_warnings(report: Report) -> Iterator[str]:
     if report.revocation_check_error and is_admitted:
         yield clip(f"{name}: {_REVOCATION_UNKNOWN.format(code=report.revocation_check_error.code)}", MAX_WARNING)
     if report.verdict not in _WITHOUT_WARNING:
+        yield from _revocation_warnings(report, name)
         yield from _reason_warnings(report, name)
     yield from _help_warnings(report)
     if report.stale:
@@ -97,6 +98,13 @@ def _image_warnings(report: Report) -> Iterator[str]:
 
 def _short_name(report: Report) -> str:
     return clip_middle(short_digests(clean(report.container_image.image)), _SHORT_IMAGE_LENGTH)
+
+
+def _revocation_warnings(report: Report, name: str) -> Iterator[str]:
+    """Warn if an exception covers an image of a revoked signer. The exception's own warning has no room for that."""
+    for result in report.policies:
+        if result.exceptions and (revocation := result.revoked_evidence):
+            yield clip(clean(f"{name}: an exception applies although {Finding(revocation).why}"), MAX_WARNING)
 
 
 def _reason_warnings(report: Report, name: str) -> Iterator[str]:

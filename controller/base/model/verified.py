@@ -247,10 +247,12 @@ class TrustedKey(Struct, frozen=True):
     Attributes:
         sha256: The SHA-256 (hex) of the key's SubjectPublicKeyInfo, or of the certificate's DER.
         until: When it expires (POSIX seconds); None if it has no expiry.
+        revocable_as: The IDs by which a policy can revoke it, such as `key:sha256:…`.
     """
 
     sha256: str
-    until: float | None = None
+    until: float | None
+    revocable_as: frozenset[str]
 
 
 @runtime_checkable

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Reason
+from controller.base.errors import Code, Reason
 from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import Agreement, Opinion, Signer, Verified
@@ -102,6 +102,11 @@ class Check(Struct, frozen=True, gc=False):
     reason: Reason | None = None
     failing: str = ""
     second_opinion: Opinion | None = None
+
+    @property
+    def is_revoked(self) -> bool:
+        """Whether the evidence does not count because its signer, or a part of its proof, is revoked."""
+        return self.reason is not None and self.reason.code in {Code.REVOKED, Code.CERTIFICATE_REVOKED}
 
     @property
     def verifiers(self) -> str:
@@ -286,6 +291,12 @@ class PolicyResult(Struct, frozen=True, gc=False):
     def can_deny(self) -> bool:
         """Whether the policy is enforced, or is a cluster policy that revokes digests."""
         return self.mode is Mode.ENFORCE or self.revokes
+
+    @property
+    def revoked_evidence(self) -> Reason | None:
+        """Why evidence for a requirement that did not pass is revoked; None if none is."""
+        failed = (requirement for requirement in self.requirements if requirement.outcome is not Outcome.PASS)
+        return next((check.reason for requirement in failed for check in requirement.checks if check.is_revoked), None)
 
     @property
     def exceptions(self) -> tuple[TrustException, ...]:

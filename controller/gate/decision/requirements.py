@@ -172,12 +172,10 @@ def _summarize_warnings(facts: Sequence[Verified]) -> Reason | None:
 
 
 def _limit_checks(checks: tuple[Check, ...]) -> tuple[Check, ...]:
-    """Return at most `_MAX_CHECKS` checks. If there are more, prefer the checks of verified evidence."""
+    """Return at most `_MAX_CHECKS` checks. If there are more, prefer the checks of verified or revoked evidence."""
     if len(checks) <= _MAX_CHECKS:
         return checks
-    verified = [check for check in checks if check.signer]
-    unverified = [check for check in checks if not check.signer]
-    return (*verified, *unverified)[:_MAX_CHECKS]
+    return tuple(sorted(checks, key=lambda check: (not check.signer, not check.is_revoked)))[:_MAX_CHECKS]
 
 
 def _join_notes(evaluation: Evaluation) -> str:

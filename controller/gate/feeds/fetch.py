@@ -27,9 +27,9 @@ from controller.gate.feeds.state import Build
 from controller.gate.pipeline.gate import Gate
 from controller.policy.advisories.feed import Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE, MAX_FILE_BYTES
-from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.compiled import CompiledRevocations, Snapshot
 from controller.policy.compile.compiled_feed import LoadedFeed
-from controller.policy.compile.feeds import signer_snapshot
+from controller.policy.compile.feeds import signer_snapshot, with_revocations
 from controller.registry.certificate_status import StatusSource
 
 _CLOCK_DIFFERENCE: Final = 300.0
@@ -37,11 +37,12 @@ _CLOCK_DIFFERENCE: Final = 300.0
 
 
 class Artifact(Struct, frozen=True):
-    """A feed in a registry. `digest` is that of its manifest, and `file` is the only layer."""
+    """A feed in a registry. `digest` is that of its `manifest`, and `file` is the only layer."""
 
     repository: Repository
     digest: Digest
     file: Descriptor
+    manifest: bytes
 
     def __str__(self) -> str:
         return f"{self.repository}@{self.digest}"
@@ -71,10 +72,11 @@ async def fetch_feed(
     if feed.image is None or feed.invalid_reason:
         return feed.invalid_reason or Reason(Code.INVALID_POLICY, "the AdvisoryFeed has no image")
     newest = recorded if recorded and recorded.source == feed.source else None
+    signer = signer_snapshot(snapshot, name, settings.second_name)
 
     async def load(image: Reference) -> LoadedFeed:
         artifact = await resolve_artifact(image, source)
-        await verify_signature(artifact, signer_snapshot(snapshot, name), source, settings, clock, statuses())
+        await verify_signature(artifact, signer, source, settings, clock, statuses())
         content = await open_file(await download_file(artifact, source), clock())
         return LoadedFeed(digest=str(artifact.digest), content=unless_older(content, newest))
 
@@ -109,7 +111,7 @@ async def resolve_artifact(image: Reference, source: Source) -> Artifact:
     if file.size > MAX_FILE_BYTES:
         expected = f"at most {MAX_FILE_BYTES} bytes"
         raise Refused(Code.LIMIT_EXCEEDED, f"the file in {image} is too large", expected=expected, found=str(file.size))
-    return Artifact(image.repository, manifest.digest, file)
+    return Artifact(image.repository, manifest.digest, file, manifest.raw)
 
 
 def _artifact_type(manifest: Manifest) -> str:
@@ -135,9 +137,15 @@ async def verify_signature(
     The gate is new, so it has no earlier evidence. The verdict is ignored: only a passed requirement counts.
 
     Raises:
-        Refused: The artifact has no valid signature of the authority.
+        Refused: The artifact is revoked, or has no valid signature of the authority.
         Undecided: The registry did not answer, or a key or trusted root of the authority is unavailable.
     """
+    # The digests are compared here. The gate would ask for the manifest, which the kept answers of a feed may lack.
+    revoked = signer.policies[0].revoked
+    for algorithm in {digest.algorithm for digest in revoked.digests}:
+        if Digest.of(artifact.manifest, algorithm) in revoked.digests:
+            raise Refused(Code.REVOKED, f"{artifact} is revoked")
+    signer = with_revocations(signer, CompiledRevocations(signers=revoked.signers))
     gate = Gate(settings, clock, statuses=statuses)
     deadline = asyncio.get_running_loop().time() + settings.limits.lookup_timeout
     try:
@@ -149,6 +157,10 @@ async def verify_signature(
     if reason := report.undecided_reason:
         message = f"the signature of {artifact} could not be verified"
         raise Undecided(reason.code, message, found=reason.found or reason.message)
+    if report.policies and (revocation := report.policies[0].revoked_evidence):
+        raise Refused(
+            revocation.code, f"the signature of {artifact} does not count: {revocation.message}", found=revocation.found
+        )
     reason = _first_reason(report)
     message = f"{artifact} is not signed by the feed's authority"
     raise Refused(reason.code, message, expected=reason.expected, found=reason.found or reason.message)

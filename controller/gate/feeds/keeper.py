@@ -32,9 +32,9 @@ from controller.gate.feeds.kept_answers import KeptAnswers
 from controller.gate.feeds.state import Build, Failure, FeedState, recorded_build
 from controller.policy.advisories.feed import Feed
 from controller.policy.api.files import ADVISORY_FEED, Document
-from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.compiled import CompiledRevocations, Snapshot
 from controller.policy.compile.compiled_feed import LoadedFeed
-from controller.policy.compile.feeds import signer_snapshot
+from controller.policy.compile.feeds import signer_snapshot, with_revocations
 
 _FIRST_RETRY: Final = 1.0
 """Seconds after a failed refresh. The pause doubles with each further failure, up to `_LONGEST_RETRY`."""
@@ -52,24 +52,27 @@ class _Definition(Struct, frozen=True):
         source: The hash of `image` and `authority` as written.
         trust: The fingerprint of the compiled authority. It also changes with a Secret, a KMS key or a trusted root.
         image: Where the feed is.
+        revoked: The revocations of the cluster policies that match `image`.
     """
 
     uid: str
     source: str
     trust: str
     image: Reference
+    revoked: CompiledRevocations
 
     def is_written_like(self, other: "_Definition") -> bool:
         return (self.uid, self.source) == (other.uid, other.source)
 
 
 class _Kept(Struct, frozen=True):
-    """The feed in use, with its signatures and the definition under which they were last verified."""
+    """The feed in use, with its signatures and the definition and policy under which they were last verified."""
 
     feed: LoadedFeed
     artifact: fetch.Artifact
     signatures: KeptAnswers
     definition: _Definition
+    signer: Snapshot
 
 
 class _Rejected(Struct, frozen=True):
@@ -103,10 +106,12 @@ class RefreshedFeeds:
                 continue
             removed.discard(name)
             document = resources[name]
-            definition = _Definition(str(document.value["metadata"].get("uid")), feed.source, feed.trust, feed.image)
+            signer = signer_snapshot(snapshot, name, self._settings.second_name)
+            uid = str(document.value["metadata"].get("uid"))
+            definition = _Definition(uid, feed.source, feed.trust, feed.image, signer.policies[0].revoked)
             keeper = self._keepers.get(name) or _Keeper(name, self._settings, self._source, self._telemetry, self._clock)
             self._keepers[name] = keeper
-            keeper.define(definition, signer_snapshot(snapshot, name), feed.max_age, recorded_build(document))
+            keeper.define(definition, signer, feed.max_age, recorded_build(document))
         for name in removed:
             self._keepers.pop(name).stop()
 
@@ -205,7 +210,7 @@ class _Keeper:
         del self._waiting[:count]
 
     async def _discard_unless_trusted(self, definition: _Definition, signer: Snapshot) -> None:
-        """Verify the kept signatures under a changed authority. That needs no registry."""
+        """Verify the kept signatures under a changed authority or changed revocations. That needs no registry."""
         kept = self._kept
         if kept is None:
             return
@@ -217,8 +222,18 @@ class _Keeper:
             # If only a key or trusted root is unavailable, the administrator has withdrawn no trust.
             if error.reason.code is Code.NOT_RECORDED or not definition.is_written_like(kept.definition):
                 self._discard(error.reason)
+            elif not definition.revoked.signers <= kept.definition.revoked.signers:
+                await self._discard_if_revoked(kept, definition.revoked)
         else:
-            self._kept = _Kept(kept.feed, kept.artifact, kept.signatures, definition)
+            self._kept = _Kept(kept.feed, kept.artifact, kept.signatures, definition, signer)
+
+    async def _discard_if_revoked(self, kept: _Kept, revoked: CompiledRevocations) -> None:
+        """Apply new revocations with the keys that last verified the feed. The Secret of a leaked key is often deleted."""
+        try:
+            signer = with_revocations(kept.signer, revoked)
+            await fetch.verify_signature(kept.artifact, signer, kept.signatures, self._settings, self._clock)
+        except (Refused, Undecided) as error:
+            self._discard(error.reason)
 
     def _discard(self, why: object) -> None:
         _LOG.warning("feed %s is discarded: %s", self._name, why)
@@ -254,7 +269,9 @@ class _Keeper:
         if not self._kept or self._kept.artifact != artifact:
             fields = {"feed": self._name, "builtAt": format_time(content.built_at), "entries": content.counts.entries}
             _LOG.info("feed %s is loaded", self._name, extra={"fields": fields})
-        self._kept = _Kept(LoadedFeed(digest=str(artifact.digest), content=content), artifact, signatures, definition)
+        self._kept = _Kept(
+            LoadedFeed(digest=str(artifact.digest), content=content), artifact, signatures, definition, signer
+        )
         self._newest = Build(definition.source, content.built_at, artifact.digest)
         return None
 

@@ -19,7 +19,7 @@ from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Reference
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problems
-from controller.base.settings import Limits
+from controller.base.settings import Limits, SecondName
 from controller.base.structs import replace
 from controller.policy.api import feed
 from controller.policy.api.feed import AUTHORITY_FIELD, AdvisoryFeedResource, AdvisoryFeedSpec
@@ -27,7 +27,7 @@ from controller.policy.api.field_types import Mode, OnUnavailable
 from controller.policy.api.files import ADVISORY_FEED, Document
 from controller.policy.api.resources import Match, Spec
 from controller.policy.compile.cache import Compilation
-from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Scope, Snapshot
+from controller.policy.compile.compiled import CompiledPolicy, CompiledRevocations, PolicyId, Scope, Snapshot
 from controller.policy.compile.compiled_feed import CompiledFeed, LoadedFeed
 from controller.policy.compile.context import AuthorityContext
 from controller.policy.compile.policy import compile_authority
@@ -92,10 +92,31 @@ def signer_spec(spec: AdvisoryFeedSpec) -> Spec:
     return Spec.model_construct(match=match, authorities=(spec.authority.as_authority(),))
 
 
-def signer_snapshot(snapshot: Snapshot, name: str) -> Snapshot:
-    """Return a snapshot whose only policy requires the signature of a valid feed's authority. No exception applies to it."""
-    fingerprint = Snapshot.fingerprint_of((name, snapshot.feeds[name].source, snapshot.feeds[name].trust))
-    return Snapshot(snapshot.number, (snapshot.feed_signers[name],), fingerprint, namespaces={})
+def signer_snapshot(snapshot: Snapshot, name: str, second_name: SecondName) -> Snapshot:
+    """Return a snapshot whose only policy requires the signature of a valid feed's authority. No exception applies to it.
+
+    The policy has the revocations of all cluster policies whose image patterns match a name of the feed's image, even of
+    invalid ones. Their selectors and conditions are ignored, because a feed serves every namespace (ADR 0076).
+    """
+    compiled = snapshot.feeds[name]
+    names = (compiled.image, second_name(compiled.image)) if compiled.image else ()
+    revocations = [
+        policy.revoked
+        for policy in snapshot.policies
+        if policy.is_cluster and policy.revoked and any(policy.scope.matches(each.repository) for each in names if each)
+    ]
+    revoked = CompiledRevocations(
+        digests=frozenset(digest for each in revocations for digest in each.digests),
+        signers=frozenset(signer for each in revocations for signer in each.signers),
+    )
+    fingerprint = Snapshot.fingerprint_of((name, compiled.source, compiled.trust))
+    return with_revocations(Snapshot(snapshot.number, (snapshot.feed_signers[name],), fingerprint, namespaces={}), revoked)
+
+
+def with_revocations(signer: Snapshot, revoked: CompiledRevocations) -> Snapshot:
+    """Return a result of `signer_snapshot` with other revocations."""
+    (policy,) = signer.policies
+    return replace(signer, policies=(replace(policy, revoked=revoked),))
 
 
 def _answers(documents: Iterable[Document]) -> dict[str, LoadedFeed | Reason]:

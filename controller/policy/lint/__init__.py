@@ -32,6 +32,7 @@ from controller.policy.lint import (
 )
 from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintRule, LintSeverity, finding
 from controller.policy.lint.neighbours import Neighbours
+from controller.policy.lint.revoked_keys import RevokedKeys
 
 __all__ = ["EXPIRES_SOON", "INVALID", "RULES", "LintFinding", "LintRule", "LintSeverity", "lint"]
 
@@ -87,6 +88,7 @@ def _check_documents(
     given_objects = {ObjectRef(document.kind, document.namespace, document.name) for document in documents}
     feed_documents = {document.name: document for document in documents if document.kind == ADVISORY_FEED}
     neighbours = Neighbours(policies)
+    revoked_keys = RevokedKeys(policy.compiled for policy in policies)
     for policy in policies:
         # A Secret or ConfigMap that is not among the documents may still exist in the cluster, so its absence is no mistake.
         has_all_referenced_objects = references_of(policy.document, limits).keys() <= given_objects
@@ -97,6 +99,7 @@ def _check_documents(
         yield from modes.check(policy, related_policies)
         yield from copies.check(policy, policies, remap)
         yield from authorities.check(policy, now, soon)
+        yield from revoked_keys.check(policy)
         yield from requirements.check(policy, now)
         yield from feeds.unknown_names(policy, feed_documents)
         yield from expressions.check(policy, limits)
@@ -112,9 +115,10 @@ def _check_feeds(
     documents: Iterable[Document], policies: Sequence[LintedPolicy], roots: Roots, limits: Limits, now: float, soon: float
 ) -> Iterator[LintFinding]:
     named_feeds = {feed.name for policy in policies for feed in policy.compiled.feeds}
+    revoked_keys = RevokedKeys(policy.compiled for policy in policies)
     for document in documents:
         try:
-            yield from feeds.check(document, named_feeds, roots, limits, now, soon)
+            yield from feeds.check(document, named_feeds, revoked_keys, roots, limits, now, soon)
         except Invalid as error:
             yield from _report_invalid(document, error)
 

@@ -35,6 +35,7 @@ from controller.policy.lint import (
     work,
 )
 from controller.policy.lint.finding import LintedPolicy, LintFinding, LintSeverity, finding
+from controller.policy.lint.revoked_keys import RevokedKeys
 
 _CLUSTER_SCOPE: Final = ""
 """The namespace in the ID of a cluster-scoped object."""
@@ -104,6 +105,10 @@ class ClusterLint:
     def _roots(self) -> Roots:
         return Roots.read(self._documents, self._limits)
 
+    @cached_property
+    def _revoked_keys(self) -> RevokedKeys:
+        return RevokedKeys(self._snapshot.policies)
+
     def _policies_in(self, namespace: str) -> list[LintedPolicy]:
         """Return the valid policies of a namespace, or of `_CLUSTER_SCOPE`. They are parsed at the first call."""
         if namespace not in self._parsed_policies:
@@ -120,7 +125,9 @@ class ClusterLint:
         elif document.kind == TRUST_ROOT:
             yield from self._check_trust_root(document)
         elif document.kind == ADVISORY_FEED:
-            yield from feeds.check(document, self._snapshot.named_feeds, self._roots, self._limits, now, self._soon)
+            yield from feeds.check(
+                document, self._snapshot.named_feeds, self._revoked_keys, self._roots, self._limits, now, self._soon
+            )
         elif document.kind in POLICY_KINDS:
             yield from self._check_policy(document, now)
 
@@ -148,6 +155,7 @@ class ClusterLint:
         other_policies: list[LintedPolicy] = []
         for namespace in sorted({_CLUSTER_SCOPE, checked_id.namespace}):
             other_policies += [other for other in self._policies_in(namespace) if other.compiled.id != checked_id]
+        yield from self._revoked_keys.check(policy)
         yield from authorities.unavailable_keys(policy)
         yield from self._unavailable_roots(policy)
         yield from feeds.unknown_names(policy, self._snapshot.feeds)

@@ -11,13 +11,20 @@ from controller.policy.compile.feeds import check_feed, signer_spec
 from controller.policy.compile.roots import Roots, root_problems
 from controller.policy.lint import authorities
 from controller.policy.lint.finding import LintedPolicy, LintFinding, finding
+from controller.policy.lint.revoked_keys import RevokedKeys
 
 _IN_POLICY: Final = "spec.authorities[0]"
 """The path of the feed's authority in the policy that its file must pass."""
 
 
 def check(
-    document: Document, named_feeds: Container[str], roots: Roots, limits: Limits, now: float, soon: float
+    document: Document,
+    named_feeds: Container[str],
+    revoked_keys: RevokedKeys,
+    roots: Roots,
+    limits: Limits,
+    now: float,
+    soon: float,
 ) -> Iterator[LintFinding]:
     """Check an AdvisoryFeed. Its authority gets the rules for the authorities of policies.
 
@@ -27,7 +34,7 @@ def check(
     signer = check_feed(document, limits, roots)
     spec = AdvisoryFeedResource.model_validate(document.value).spec
     policy = LintedPolicy(document, signer_spec(spec), signer)
-    for each in authorities.check(policy, now, soon):
+    for each in (*revoked_keys.check(policy, has_workloads=False), *authorities.check(policy, now, soon)):
         field = each.field.replace(_IN_POLICY, AUTHORITY_FIELD)
         yield replace(each, field=field, origin=document.line_of(field))
     problems = root_problems(policy.spec.authorities, roots)

@@ -195,7 +195,8 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "trust-ends-soon": LintRule(
             _WARNING,
             "a key or certificate expires soon, and then only signatures with an earlier proven time count",
-            "add the next key or certificate, and start to sign with it",
+            "sign the running images again with the next key, then try a policy without this key: sigward verify "
+            "--running --policy FILE",
         ),
         "any-subject": LintRule(
             _WARNING,
@@ -395,6 +396,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             _WARNING,
             "a key or certificate of this authority is revoked, so its signatures do not count",
             "remove it from the authority",
+        ),
+        "revoked-key-still-counts": LintRule(
+            _WARNING,
+            "the revocation misses images of this resource, so the key still counts",
+            "revoke it for */** without selectors, or remove it here",
         ),
         "contradictory-digests": LintRule(
             _ERROR,

@@ -30,9 +30,11 @@ def check(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[Li
     else:
         for index in fully_excluded_indexes:
             yield policy.finding("pattern-excluded", f"spec.match.images[{index}]", match.images[index])
+    revoked = policy.compiled.revoked
+    only_revokes_keys = revoked.signers and not revoked.digests and not policy.compiled.requirements
     for index, pattern in enumerate(match.images):
         # A cluster policy (it has no namespace) for every registry also matches system images, such as CoreDNS.
-        if pattern.startswith("*/") and policy.enforces and not policy.compiled.id.namespace:
+        if pattern.startswith("*/") and policy.enforces and not policy.compiled.id.namespace and not only_revokes_keys:
             yield policy.finding("matches-every-registry", f"spec.match.images[{index}]", pattern)
     if policy.spec.on_unavailable is OnUnavailable.WARN and policy.enforces:
         yield policy.finding("unavailable-passes", "spec.onUnavailable", "Warn")

@@ -147,9 +147,8 @@ def _why_unusable(fact: Verified, request: ParsedRequest, signer: ValidSigner) -
 
     This repeats checks of the policy evaluation, because its report lists only the first few signatures that were checked.
     """
-    for policy in signer.revocations.policies:
-        if policy.scope.matches(request.repository) and policy.revoked.signers & {fact.signer.id, *fact.depends_on}:
-            return "a ClusterTrustPolicy revokes its key or certificate"
+    if signer.revoked_for(request.repository) & {fact.signer.id, *fact.depends_on}:
+        return "a ClusterTrustPolicy revokes its key or certificate"
     if any(_rule_accepts(requirement.signature, fact) for requirement in signer.spec.require if requirement.signature):
         return ""
     return "no requirement asks for a signature by this authority with these annotations"

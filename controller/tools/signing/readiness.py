@@ -16,6 +16,7 @@ from controller.base.model.validity import format_time
 from controller.base.model.verified import Incomplete
 from controller.base.settings import Limits
 from controller.policy.api.status import READY
+from controller.policy.lint.revoked_keys import RevokedKeys
 from controller.tools.signing.cluster import SIGNERS, ApiCluster
 from controller.tools.signing.feasibility import unreachable_requirement
 from controller.tools.signing.keys import open_key
@@ -62,7 +63,11 @@ async def check(signer: ValidSigner, access: KeyAccess) -> Readiness:
         key = await open_key(signer.spec.key, access, check_rights=True)
     except SigwardError as error:
         return Readiness("KeyUnavailable", str(error))
-    return Readiness(_CAN_SIGN, f"signs with {key.name}")
+    remarks = [
+        f"authority {signer.spec.authorities[index].name} still trusts {key_name}, which is revoked only for other images"
+        for index, key_name, _ in RevokedKeys(signer.revocations.policies).still_trusted(signer.policy, has_workloads=False)
+    ]
+    return Readiness(_CAN_SIGN, "; ".join([f"signs with {key.name}", *remarks]))
 
 
 class SignerStatuses:

@@ -16,11 +16,11 @@ from typing import Final
 from msgspec import Struct
 
 from controller import __version__
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim, Evidence, Format, LogEntry
 from controller.base.model.media_types import DSSE, SIMPLE_SIGNING
 from controller.base.model.validity import format_time
-from controller.base.model.verified import Facts
+from controller.base.model.verified import Facts, HasTrustedKeys
 from controller.base.structs import replace
 from controller.tools.signing.approval_rule import FilteredVerifier
 from controller.tools.signing.approvals import RequestEvaluator
@@ -52,7 +52,7 @@ class PublishedParts(Struct):
 
 
 async def find_published(
-    request: ParsedRequest, key: ServiceKey, evaluator: RequestEvaluator, compile_documents: Compile
+    request: ParsedRequest, key: ServiceKey, revoked: frozenset[str], evaluator: RequestEvaluator, compile_documents: Compile
 ) -> PublishedParts:
     """Look for the result of this request. A part counts only if it verifies with the signing key.
 
@@ -60,6 +60,7 @@ async def find_published(
     Instead, `record_facts` sees every verified fact, and removes its part from `missing`.
 
     Raises:
+        Refused: The signing key is among the IDs `revoked`. Its signatures prove nothing, and new ones would not count.
         Undecided: The registry did not answer.
     """
     published = PublishedParts({_SUMMARY_BUNDLE, _SUMMARY_LAYER, _SIGNATURE_BUNDLE, _SIGNATURE_LAYER})
@@ -69,7 +70,7 @@ async def find_published(
             is_summary = fact.predicate_type == SUMMARY
             # A summary names its request in the predicate, and a signature in an annotation.
             uid = fact.predicate.get(_REQUEST_FIELD, {}).get("uid") if is_summary else fact.annotations.get(RESULT_OF)
-            if uid != request.uid:
+            if uid != request.uid or revoked & fact.depends_on:
                 continue
             published.missing.discard((fact.format, fact.claim))
             for entry in evidence.material.log_entries:
@@ -87,6 +88,9 @@ async def find_published(
     (policy,) = snapshot.policies
     if policy.invalid_reason:
         raise Undecided(Code.KEY_UNAVAILABLE, "the signing key cannot be verified", found=str(policy.invalid_reason))
+    verifier = policy.authorities[0].verifier
+    if isinstance(verifier, HasTrustedKeys) and any(revoked & each.revocable_as for each in verifier.trusted):
+        raise Refused(Code.REVOKED, "a ClusterTrustPolicy revokes the signing key", expected="a new key", found=key.name)
     authorities = tuple(
         replace(authority, verifier=FilteredVerifier(authority.verifier, filter_facts=record_facts))
         for authority in policy.authorities

@@ -51,6 +51,11 @@ class ValidSigner(Struct, frozen=True):
         """Seconds for which an approval counts."""
         return self.spec.approval_lifetime or _DEFAULT_APPROVAL_LIFETIME
 
+    def revoked_for(self, repository: Repository) -> frozenset[str]:
+        """Return the IDs of the keys and certificates that cluster policies revoke for a repository."""
+        matching = (policy for policy in self.revocations.policies if policy.scope.matches(repository))
+        return frozenset(signer for policy in matching for signer in policy.revoked.signers)
+
     def check_covers(self, namespace: str, repository: Repository) -> None:
         """Raise `Invalid` unless the Signer signs images of this repository for this namespace."""
         match = self.spec.match

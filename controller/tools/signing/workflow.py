@@ -150,7 +150,8 @@ class Workflow:
 
         # 3. Look for parts that exist already.
         key = await open_key(signer.spec.key, self._access)
-        published = await results.find_published(request, key, evaluator, self._cluster.compile)
+        revoked = signer.revoked_for(request.repository)
+        published = await results.find_published(request, key, revoked, evaluator, self._cluster.compile)
         if not published.missing:
             self._finish_signed(request, key, published, status)
             return

@@ -51,7 +51,9 @@ class OpenPgpAuthority:
                 if state.revoked or state.problem or not state.key.spki_sha256:
                     continue
                 expires = None if math.isinf(state.expires) else state.expires
-                trusted.append(TrustedKey(state.key.spki_sha256, expires))
+                hashes = (state.key.spki_sha256, certificate.primary.key.spki_sha256)
+                ids = frozenset({f"openpgp:{certificate.fingerprint}", *(f"key:sha256:{key}" for key in hashes if key)})
+                trusted.append(TrustedKey(state.key.spki_sha256, expires, ids))
         return tuple(trusted)
 
     def recognizes_signer(self, fact: Verified) -> bool:

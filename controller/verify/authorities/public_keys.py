@@ -128,7 +128,10 @@ class KeyedAuthority:
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:
         """Return the trusted keys and certificates."""
-        return tuple(TrustedKey(trusted_key.key.spki_sha256, trusted_key.window.end) for trusted_key in self._keys)
+        return tuple(
+            TrustedKey(each.key.spki_sha256, each.window.end, frozenset({f"key:sha256:{each.key.spki_sha256}"}))
+            for each in self._keys
+        )
 
     @fail_closed
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:

@@ -124,7 +124,7 @@ class X509Authority:
         """Return the trusted keys and certificates: the trust anchors for signers and for timestamps."""
         stores = self._trust.stores
         anchors = dict.fromkeys((*stores.ca, *stores.signing_authority, *stores.tsa))
-        return tuple(TrustedKey(anchor.sha256, anchor.window.end) for anchor in anchors)
+        return tuple(TrustedKey(anchor.sha256, anchor.window.end, revocable_ids([anchor])) for anchor in anchors)
 
     @property
     def signer_anchors(self) -> frozenset[str]:
