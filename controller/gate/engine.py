@@ -282,7 +282,7 @@ class Engine:
         """
         self._policy_registries = snapshot.named_registries
         self._policy_hosts = frozenset(map(api_host, snapshot.named_registries))
-        _log_errors(snapshot)
+        _log_errors(snapshot, self._clock())
         tuf_roots = (RootSource(name, source.url, source.root) for name, source in snapshot.tuf_repositories.items())
         self._roots.set_refreshed(snapshot.built_in_roots, tuf_roots)
         self._kms_keys.set_refreshed(snapshot.kms_keys)
@@ -315,7 +315,7 @@ class Engine:
         await self._transport.close()
 
 
-def _log_errors(snapshot: Snapshot) -> None:
+def _log_errors(snapshot: Snapshot, now: float) -> None:
     for policy in snapshot.policies:
         if not policy.invalid_reason:
             continue
@@ -323,7 +323,7 @@ def _log_errors(snapshot: Snapshot) -> None:
         _LOG.error(
             "policy %s%s is invalid and denies all images that it matches: %s", policy.id, origin, policy.invalid_reason
         )
-    for name, reason in snapshot.invalid_exceptions:
+    for name, reason in snapshot.void_exceptions(now):
         _LOG.error("exception %s is invalid and has no effect: %s", name, reason)
     for name, root in snapshot.built_in_roots.items():
         if isinstance(root, Reason):

@@ -306,9 +306,12 @@ class Leader:
         self._policies_changed()
 
     def _namespaces_changed(self, names: AbstractSet[str]) -> None:
-        """Update the status of exceptions that name one of these namespaces."""
-        exceptions = self._policies.current.exceptions if self._policies.current else ()
-        if any(names & (exception.namespaces or frozenset()) for exception in exceptions):
+        """Update the status of exceptions and policies that name one of these namespaces."""
+        snapshot = self._policies.current
+        if snapshot is None or not names:
+            return
+        in_exception = any(names & (exception.namespaces or frozenset()) for exception in snapshot.exceptions)
+        if in_exception or any(not names.isdisjoint(policy.namespace_modes) for policy in snapshot.policies):
             self._status_changed.set()
 
     def _wake_publishers(self) -> None:

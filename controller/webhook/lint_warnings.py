@@ -27,11 +27,11 @@ else:
     cluster = on_demand.module("controller.policy.lint.cluster")
 
 
-_RULES_WITHOUT_WARNING: Final = frozenset({*COMPILATION_RULES, "unused-trust-root"})
+_RULES_WITHOUT_WARNING: Final = frozenset({*COMPILATION_RULES, "exception-expired", "unused-trust-root"})
 """Rules that give no warning here.
 
-`policy_handler.py` already returns the warnings of the compilation. And a new TrustRoot is always unused, if it is
-applied before its policies.
+`policy_handler.py` already returns the warnings of the compilation and of an expiry. And a new TrustRoot is always unused,
+if it is applied before its policies.
 """
 _RULES_ABOUT_MISSING_OBJECTS: Final = frozenset({"exception-names-nothing", "trust-unavailable"})
 """Rules that report a reference to an object that may not exist yet, such as a policy or a TrustRoot."""

@@ -12,17 +12,20 @@ import json
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any, Final
 
 from controller.base.concurrency.budgets import UNLIMITED, Budget, Share
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Invalid, Undecided
+from controller.base.model.validity import format_time
 from controller.base.settings import Limits, Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.review import Operation, Review, ReviewAnswer
+from controller.gate.decision.reasons import shorten
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
-from controller.policy.compile.compiled import NamespaceUsage, Snapshot
+from controller.policy.compile.compiled import CompiledPolicy, NamespaceUsage, Snapshot, TrustException
 from controller.policy.compile.exceptions import compile_exception
 from controller.policy.compile.feeds import check_feed
 from controller.policy.compile.policy import compile_new_policy, measure_usage, policy_id
@@ -134,7 +137,18 @@ class PolicyReviews:
         except Invalid as error:
             message = f"{review.kind[1]} {review.name or '(unnamed)'}: {error}"
             return ReviewAnswer(allowed=False, message=message, audit={"code": error.reason.code})
+        if review.kind[1] == TRUST_EXCEPTION:
+            warnings += self._expiry_warnings(Document(value))
         return ReviewAnswer(allowed=True, warnings=warnings)
+
+    def _expiry_warnings(self, document: Document) -> tuple[str, ...]:
+        """Warn of an expired exception. An error would keep Flux from applying all other files of the same folder."""
+        now = self._clock()
+        with suppress(Invalid):  # an unchanged spec may be invalid
+            if (until := compile_exception(document, self._limits, now).until) <= now:
+                problem = f"{format_time(until)}: the exception has expired and has no effect; delete it"
+                return (f"{TRUST_EXCEPTION} {document.name}: spec.expiresAt: {problem}",)
+        return ()
 
     def _check_metadata(self, review: Review, value: Mapping[str, Any]) -> None:
         """Limit the labels and annotations of TrustPolicies, because every replica reads them.
@@ -168,7 +182,7 @@ class PolicyReviews:
         document = Document(value)
         match kind:
             case "TrustException":
-                compile_exception(document, self._limits, self._clock())
+                self._check_exception_count(compile_exception(document, self._limits, self._clock()))
             case "TrustRoot":
                 check_root(document, self._limits)
             case "AdvisoryFeed":
@@ -181,7 +195,11 @@ class PolicyReviews:
                     self._check_namespace_totals(document)
                 if review.operation is Operation.CREATE:
                     self._check_policy_count(document)
-                remarks = (unmatched_warning.for_applied_policy(compiled, self._unmatched), *compiled.warnings)
+                remarks = (
+                    unmatched_warning.for_applied_policy(compiled, self._unmatched),
+                    self._unknown_namespaces_warning(compiled),
+                    *compiled.warnings,
+                )
                 return tuple(f"{kind} {document.name}: {remark}" for remark in remarks if remark)
         return ()
 
@@ -218,6 +236,21 @@ class PolicyReviews:
             message = f"namespace {namespace} names too many Secrets and ConfigMaps in its TrustPolicies"
             expected = f"at most {allowed} (limits.referencedObjectsPerNamespace)"
             raise Invalid(Code.LIMIT_EXCEEDED, message, field="spec.authorities", expected=expected, found=str(object_count))
+
+    def _unknown_namespaces_warning(self, policy: CompiledPolicy) -> str:
+        snapshot = self._snapshot()
+        unknown = sorted(name for name in policy.namespace_modes if snapshot and name not in snapshot.namespaces)
+        return f"spec.namespaceModes: there is no namespace {shorten(unknown)}" if unknown else ""
+
+    def _check_exception_count(self, exception: TrustException) -> None:
+        """Refuse a further unexpired exception beyond the limit. If it were stored, it could displace one in force."""
+        snapshot, now, allowed = self._snapshot(), self._clock(), self._limits.exceptions
+        if snapshot is None or exception.until <= now:
+            return
+        in_force = {other.name for other in snapshot.exceptions if now < other.until}
+        if exception.name not in in_force and len(in_force) >= allowed:
+            expected = f"at most {allowed} that have not expired (limits.exceptions); delete or widen one of them"
+            raise Invalid(Code.LIMIT_EXCEEDED, "no further TrustException is allowed in the cluster", expected=expected)
 
     def _check_feed_count(self, document: Document) -> None:
         """Refuse a further feed beyond the limit. If it were stored, it could displace a feed that is in use."""

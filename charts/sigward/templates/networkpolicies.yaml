@@ -24,13 +24,13 @@ spec:
   ingress:
     {{- if eq . "webhook" }}
     # By default every client may connect, because a NetworkPolicy cannot select API servers by label.
-    - ports: [{port: webhook}]
+    - ports: [{port: webhook, protocol: TCP}]
       {{- with $.Values.networkPolicy.webhookFrom }}
       from:
         {{- concat . (include "sigward.preset" (list $ "controlPlane") | fromJsonArray) | toYaml | nindent 8 }}
       {{- end }}
     {{- end }}
-    - ports: [{port: metrics}]
+    - ports: [{port: metrics, protocol: TCP}]
       {{- with $.Values.networkPolicy.metricsFrom }}
       from:
         {{- toYaml . | nindent 8 }}
@@ -40,7 +40,7 @@ spec:
     {{- concat . (include "sigward.preset" (list $ "egress") | fromJsonArray) | toYaml | nindent 4 }}
   {{- end }}
   {{- if and (or (eq . "webhook") (and (eq . "operator") ($.Values.sharedCache).outages)) $.Values.networkPolicy.egress ($.Values.sharedCache).host ($.Values.sharedCache).peers }}
-    - ports: [{port: {{ $.Values.sharedCache.port | default 6379 }}}]
+    - ports: [{port: {{ $.Values.sharedCache.port | default 6379 }}, protocol: TCP}]
       to:
         {{- toYaml $.Values.sharedCache.peers | nindent 8 }}
   {{- end }}

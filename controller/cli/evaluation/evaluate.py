@@ -301,7 +301,7 @@ def _request(
 
 def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot, settings: Settings) -> None:
     """Print a note for exceptions that have no effect: they are invalid, have expired, or need a namespace."""
-    for name, reason in policies.invalid_exceptions:
+    for name, reason in policies.void_exceptions(time.time()):
         note(f"exception {name} is invalid and has no effect: {reason}")
     for exception in policies.exceptions:
         matching_subjects = list(_subjects_matching(exception, subjects, settings))

@@ -2,7 +2,7 @@
 
 An exception covers every combination of its images, digests, namespaces, policies and requirements. So refusals share an
 exception only if that adds no combination. The images are evaluated again with the exceptions, and only those are printed
-that admit an image.
+that admit an image. An image that only a mode admits gets the exceptions that mode Enforce would need.
 """
 
 import argparse
@@ -16,21 +16,22 @@ from typing import Any, Final, NamedTuple
 
 from controller.base.errors import Code, Invalid
 from controller.base.model.validity import format_time
+from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
 from controller.cli.output.messages import note
 from controller.cli.output.yaml import as_yaml
 from controller.gate.decision.exceptions import names_of_all_requirements
-from controller.gate.decision.report import Report, Verdict
+from controller.gate.decision.report import PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.api.exception import EVERY
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.api.files import TRUST_EXCEPTION, Document
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.exceptions import compile_exception
-from controller.report.enforcement import describe
-from controller.report.findings import refusals
+from controller.report.enforcement import describe, enforced_refusal
+from controller.report.findings import Finding, refusals
 
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8
@@ -60,7 +61,8 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.duration > limits.exception_lifetime:
         expected = f"at most {limits.exception_lifetime / 3600:g}h (limits.exceptionLifetime)"
         raise Invalid(Code.INVALID_USAGE, "is too long", field="--duration", expected=expected)
-    denied = [report for report in evaluation.reports if report.verdict is Verdict.DENY]
+    reports = evaluation.reports
+    denied = [report for report in reports if report.enforced is Verdict.DENY]
     if any(not report.container_image.namespace for report in denied):
         raise Invalid(Code.INVALID_USAGE, "is missing", field="--namespace", expected="the namespace of the exception")
 
@@ -69,17 +71,47 @@ def run(arguments: argparse.Namespace) -> int:
         compiled = [compile_exception(Document(document, "command line"), limits, now) for document in documents]
         policies = replace(request.policies, exceptions=(*request.policies.exceptions, *compiled))
         evaluation = evaluate.evaluate_again(replace(request, policies=policies), arguments)
-    admitted = [report for report in evaluation.reports if report.verdict is not Verdict.DENY]
-    used_names = {exception.name for report in admitted for result in report.policies for exception in result.exceptions}
-    if used := [document for document in documents if document["metadata"]["name"] in used_names]:
-        print(as_yaml(*used), end="")
-    if not denied:
-        note("no image is refused, so no exception is needed")
-    remaining = [report for report in evaluation.reports if report.verdict is Verdict.DENY]
-    for text in dict.fromkeys(f"{report.container_image.image}: {describe(refusals(report)[0])}" for report in remaining):
-        note(f"no exception for a digest admits {text}")
+    admitted: list[Report] = []
+    notes = [] if denied else ["no image is refused, so no exception is needed"]
+    for before, after in zip(reports, evaluation.reports, strict=True):
+        image = before.container_image.image
+        if (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
+            cause = enforced_refusal(after) or refusals(after)[0]
+            notes.append(f"no exception for a digest admits {image}: {describe(cause)}")
+        elif before.enforced is Verdict.DENY:
+            admitted.append(before)
+            notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings)]
+    if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, request.policies)]:
+        print(as_yaml(*needed), end="")
+    for text in dict.fromkeys(notes):
+        note(text)
     evaluation.print_notes()
     return evaluation.document().exit_code
+
+
+def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str]:
+    """Yield the facts to know before granting an exception. The reports are those without and with the exception."""
+    for result in before.policies:
+        if not _denies(result, before):
+            continue
+        if revocation := result.revoked_evidence:
+            yield f"the exception admits it although {Finding(revocation).why}"
+        if result.is_undecided:
+            yield (
+                f"the result of policy {result.policy} is unknown, so the exception lifts its requirements unread: "
+                f"{before.undecided_reason}"
+            )
+    if before.reference and before.reference.digest is None and (before.tag_kept_by or not settings.mutate):
+        yield f"its Pods must be pinned, or they are denied despite the exception: add @{before.digest} to the image's name"
+    if before.verdict is not Verdict.DENY:
+        yield "it is admitted at present, and needs the exception in mode Enforce"
+    elif after.enforced is Verdict.DENY:
+        yield "it would still be refused if every mode were Enforce; to prepare for that, apply this and repeat the command"
+
+
+def _denies(result: PolicyResult | RequirementResult, report: Report) -> bool:
+    """Whether a result needs an exception. For a refused image, a rule that is only being tried does not."""
+    return (result.effect if report.verdict is Verdict.DENY else result.enforced) is Effect.DENY
 
 
 def _check_flags(arguments: argparse.Namespace) -> None:
@@ -115,9 +147,9 @@ def _refusals_of(report: Report, snapshot: Snapshot) -> Iterator[_Refusal]:
     if report.reference is None or report.digest is None:
         return
     for result in report.policies:
-        if result.effect is not Effect.DENY:
+        if not _denies(result, report):
             continue
-        names = frozenset(requirement.name for requirement in result.requirements if requirement.effect is Effect.DENY)
+        names = frozenset(requirement.name for requirement in result.requirements if _denies(requirement, report))
         if result.reason is not None:  # the policy has failed as a whole
             policy = next((policy for policy in snapshot.policies if policy.id == result.policy), None)
             if policy is None:  # it is in a subfolder, and was not read

@@ -129,7 +129,7 @@ async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
     # An image that no policy matches is admitted, unless the cluster's setting, `--unmatched` or `--config` decides.
     if not (uses_cluster_unmatched_setting or arguments.unmatched or arguments.config):
         settings = settings.model_copy(update={"unmatched_images": Unmatched.ALLOW})
-    for name, reason in policies.invalid_exceptions:
+    for name, reason in policies.void_exceptions(time.time()):
         note(f"exception {name} is invalid and has no effect: {reason}")
     subfolders = SubfolderPolicies(arguments.policy or (), policies, settings)
     omissions += [*cluster.left_out, *subfolders.left_out(subjects), *left_out.invalid_exceptions(policies)]

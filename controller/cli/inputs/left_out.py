@@ -5,6 +5,7 @@ An entry is *incomplete* if the exit status cannot be 0 because of it. That may 
 a skipped kind makes a search incomplete, but not a report. So a command raises further entries with `as_incomplete`.
 """
 
+import time
 from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
@@ -79,7 +80,7 @@ def settings(reason: str, *, may_exist: bool) -> LeftOut:
 
 def invalid_exceptions(policies: "Snapshot") -> Iterator[LeftOut]:
     """Yield the exceptions that are read, but have no effect."""
-    for name, reason in policies.invalid_exceptions:
+    for name, reason in policies.void_exceptions(time.time()):
         yield entry("InvalidException", f"exception {name} is invalid and has no effect: {reason}")
 
 

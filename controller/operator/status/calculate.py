@@ -138,7 +138,7 @@ def status_of(document: Document, state: State) -> dict[str, Any] | None:
 
 def next_expiry(state: State) -> float:
     """Return the next time (POSIX seconds) at which a key, exception or feed expires, and a status changes; or infinity."""
-    expiries = [exception.until for exception in state.snapshot.exceptions]
+    expiries = [exception.until for exception in (*state.snapshot.exceptions, *state.snapshot.surplus_exceptions)]
     for policy in state.snapshot.policies:
         for authority in policy.authorities:
             expiries += [key.until for key in keys_of(authority) if key.until is not None]
@@ -167,7 +167,7 @@ def _policy_status(document: Document, state: State) -> dict[str, Any]:
     ready, expiry = _ready_condition(policy, state), _expiring_condition(policy, state)
     counts = _count_fields(policy, state)
     status: dict[str, Any] = {
-        "conditions": [ready, expiry, *_outage_condition(policy, state), *_no_images_warning(policy, counts)],
+        "conditions": [ready, expiry, *_outage_condition(policy, state), *_policy_warning(policy, counts, state)],
         "authorities": [
             {"name": authority.verifier.name, "keys": [_key_entry(key) for key in keys_of(authority)[:_LISTED_KEYS]]}
             for authority in policy.authorities
@@ -256,15 +256,19 @@ def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, An
     return [_condition(REGISTRY_UNAVAILABLE, "True", "NoAnswer", message)]
 
 
-def _no_images_warning(policy: CompiledPolicy, counts: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return a warning if a valid policy matches no image. A misspelled pattern would otherwise go unnoticed."""
-    if counts.get("matched") != 0 or policy.invalid_reason is not None:
+def _policy_warning(policy: CompiledPolicy, counts: Mapping[str, Any], state: State) -> list[dict[str, Any]]:
+    """Return a warning if a valid policy matches no image, or names a missing namespace. Either may be misspelt."""
+    if policy.invalid_reason is not None:
         return []
-    message = (
-        "the policy matches no running image. If it should, check spec.match: a pattern starts with the registry, * matches "
-        "one segment of the path, and ** several"
-    )
-    return [_condition(WARNING, "True", "NoImages", message)]
+    messages = {}
+    if unknown := sorted(name for name in policy.namespace_modes if name not in state.snapshot.namespaces):
+        messages["UnknownNamespace"] = f"spec.namespaceModes: there is no namespace {_join_names(unknown)}"
+    if counts.get("matched") == 0:
+        messages["NoImages"] = (
+            "the policy matches no running image. If it should, check spec.match: a pattern starts with the registry, * "
+            "matches one segment of the path, and ** several"
+        )
+    return _warning(messages)
 
 
 def _key_entry(key: TrustedKey) -> dict[str, Any]:
@@ -320,10 +324,11 @@ def _feed_ready_condition(feed: CompiledFeed, refreshed: FeedState, now: float) 
 
 def _exception_status(document: Document, state: State) -> dict[str, Any]:
     """Return the status of a TrustException: whether it has an effect, and to how many running images it applies."""
-    for name, reason in state.snapshot.invalid_exceptions:
+    for name, reason in state.snapshot.void_exceptions(state.now):
         if name == document.name:
             return {"conditions": [_condition(READY, "False", "Void", f"the exception has no effect: {reason}")]}
-    exception = next((candidate for candidate in state.snapshot.exceptions if candidate.name == document.name), None)
+    valid = (*state.snapshot.exceptions, *state.snapshot.surplus_exceptions)
+    exception = next((candidate for candidate in valid if candidate.name == document.name), None)
     if exception is None:  # the snapshot has the exception neither as valid nor as invalid
         return {"conditions": [_condition(READY, "Unknown", "NotCompiled", "")]}
     until = f"until {format_time(exception.until)}"
@@ -353,9 +358,13 @@ def _missing_objects_warning(document: Document, unknown_namespaces: Sequence[st
     if document.name in state.missing_requests:
         name = document.value["spec"].get("signingRequest")
         messages["UnknownSigningRequest"] = f"spec.signingRequest: there is no SigningRequest {name}"
+    return _warning(messages)
+
+
+def _warning(messages: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return the only condition of type `Warning`, if any. It has the reason of the first problem, and all messages."""
     if not messages:
         return []
-    # A status can have only one condition of type `Warning`. It gets the reason of the first problem, and all messages.
     first_reason = next(iter(messages))
     return [_condition(WARNING, "True", first_reason, "; ".join(messages.values()))]
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from msgspec import Struct, field
 
-from controller.base.errors import Reason
+from controller.base.errors import Code, Reason
 from controller.base.model.attachments import EvidenceKind
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.image_pattern import ImagePattern
@@ -422,7 +422,7 @@ class Snapshot(Struct, frozen=True):
         fingerprint: Equal on replicas with the same documents, trusted roots and feeds.
         namespaces: The known namespaces by name.
         built_in_roots: The built-in roots to which policies refer, or the reason why a root is unavailable.
-        exceptions: All valid TrustExceptions, including expired exceptions.
+        exceptions: The valid TrustExceptions that expire last, up to their limit. They may have expired.
         invalid_exceptions: Names of invalid TrustExceptions, with the reason.
         tuf_repositories: The TUF repositories of TrustRoots to which policies refer.
         match_condition_counts: Number of policies with match conditions by namespace; "" for ClusterTrustPolicies.
@@ -431,6 +431,7 @@ class Snapshot(Struct, frozen=True):
         feeds: All AdvisoryFeeds by name, including invalid feeds.
         feed_signers: For every valid feed, the policy that its file must pass.
         policy_fingerprint: The fingerprint without the files of feeds, which replicas fetch at different times.
+        surplus_exceptions: The other valid TrustExceptions. They have no effect.
     """
 
     number: int
@@ -447,6 +448,12 @@ class Snapshot(Struct, frozen=True):
     feeds: Mapping[str, CompiledFeed] = field(default_factory=dict)
     feed_signers: Mapping[str, CompiledPolicy] = field(default_factory=dict)
     policy_fingerprint: str = ""
+    surplus_exceptions: tuple[TrustException, ...] = ()
+
+    def void_exceptions(self, now: float) -> list[tuple[str, Reason]]:
+        """Return the names of the exceptions that are invalid, or unexpired and beyond the limit, with the reason."""
+        too_many = Reason(Code.LIMIT_EXCEEDED, "there are too many TrustExceptions", f"at most {len(self.exceptions)}")
+        return [*self.invalid_exceptions, *((each.name, too_many) for each in self.surplus_exceptions if now < each.until)]
 
     @property
     def named_feeds(self) -> frozenset[str]:

@@ -5,10 +5,9 @@ time counts from the creation of the object, and is at most `limits.exception_li
 """
 
 from collections.abc import Iterable
-from contextlib import suppress
-from typing import Final, cast
+from typing import Final, NamedTuple, cast
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.image_pattern import ImagePattern
@@ -20,7 +19,6 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.policy.api import exception
 from controller.policy.api.exception import EVERY, TrustExceptionResource
-from controller.policy.api.field_types import Time
 from controller.policy.api.files import TRUST_EXCEPTION, Document
 from controller.policy.compile.compiled import TrustException
 
@@ -29,23 +27,33 @@ _CLOCK_SKEW: Final = 300.0
 """Seconds by which an exception starts before its creation, so that it works at once on a replica with a slow clock."""
 
 
-def compile_exceptions(
-    documents: Iterable[Document], limits: Limits
-) -> tuple[tuple[TrustException, ...], tuple[tuple[str, Reason], ...]]:
-    """Return the valid exceptions, and the names of invalid exceptions with the reason."""
+class CompiledExceptions(NamedTuple):
+    """The fields `exceptions`, `surplus_exceptions` and `invalid_exceptions` of a snapshot."""
+
+    kept: tuple[TrustException, ...]
+    surplus: tuple[TrustException, ...]
+    invalid: tuple[tuple[str, Reason], ...]
+
+
+def compile_exceptions(documents: Iterable[Document], limits: Limits) -> CompiledExceptions:
+    """Compile the exceptions among `documents`, and keep the `limits.exceptions` that expire last, ordered by name.
+
+    So an expired exception never displaces one in force, and all replicas keep the same ones without a clock (ADR 0077).
+    """
     valid: list[TrustException] = []
     invalid: list[tuple[str, Reason]] = []
-    too_many = Reason(Code.LIMIT_EXCEEDED, "there are too many TrustExceptions", f"at most {limits.exceptions}")
     for document in documents:
         if document.kind != TRUST_EXCEPTION:
             continue
-        compiled = _compile_or_reason(document, limits) if len(valid) < limits.exceptions else too_many
+        compiled = _compile_or_reason(document, limits)
         if isinstance(compiled, TrustException):
             valid.append(compiled)
         else:
             origin_note = f" ({document.origin})" if document.origin else ""
             invalid.append((f"{document.name}{origin_note}", compiled))
-    return tuple(valid), tuple(invalid)
+    valid.sort(key=lambda each: (-each.until, each.name))
+    kept = sorted(valid[: limits.exceptions], key=lambda each: each.name)
+    return CompiledExceptions(tuple(kept), tuple(valid[limits.exceptions :]), tuple(invalid))
 
 
 def _compile_or_reason(document: Document, limits: Limits) -> TrustException | Reason:
@@ -58,13 +66,13 @@ def _compile_or_reason(document: Document, limits: Limits) -> TrustException | R
 
 
 def compile_exception(document: Document, limits: Limits, now: float | None = None) -> TrustException:
-    """Compile a TrustException.
+    """Compile a TrustException. It may have expired before its creation, if it was restored from Git or a backup.
 
     Args:
         document: The TrustException.
         limits: Includes `exception_lifetime`.
         now: The present time (POSIX seconds) if a user is just writing the exception; None for a stored exception.
-            With `now`, the exception needs no creationTimestamp yet, and must not have expired.
+            With `now`, the exception needs no creationTimestamp yet.
 
     Raises:
         Invalid: The message names all invalid fields.
@@ -83,21 +91,13 @@ def compile_exception(document: Document, limits: Limits, now: float | None = No
         expected = "the time of creation, such as 2026-01-31T00:00:00Z"
         problems.add("metadata.creationTimestamp", "is missing", expected=expected)
     else:
-        _check_lifetime(created, resource.spec.expires_at.timestamp(), limits, now, problems)
+        _check_lifetime(created, resource.spec.expires_at.timestamp(), limits, problems)
     return _compile(resource, created, problems)
 
 
 def with_assumed_creation(document: Document, now: float) -> Document:
-    """Return an exception from a file as if it were created at `now`, or just before its expiry if that is earlier.
-
-    So an exception that has expired in Git counts as expired, and not as invalid. Only commands may assume this time.
-    """
-    created = now
-    spec = document.value.get("spec")
-    if isinstance(spec, dict):
-        with suppress(ValidationError):  # the compilation reports it
-            created = min(now, TypeAdapter(Time).validate_python(spec.get("expiresAt")).timestamp() - 1)
-    metadata = {**document.value["metadata"], "creationTimestamp": format_time(created)}
+    """Return an exception from a file as if it were created at `now`. Only commands may assume this time."""
+    metadata = {**document.value["metadata"], "creationTimestamp": format_time(now)}
     return replace(document, value={**document.value, "metadata": metadata})
 
 
@@ -108,8 +108,8 @@ def _compile(resource: TrustExceptionResource, created: float | None, problems: 
     return _build_exception(resource, images, cast("float", created))  # `check` has raised if `created` is None
 
 
-def _check_lifetime(created: float, expires: float, limits: Limits, now: float | None, problems: Problems) -> None:
-    """Add a problem if the exception lasts too long, or ends before `now` (without `now`: before its creation)."""
+def _check_lifetime(created: float, expires: float, limits: Limits, problems: Problems) -> None:
+    """Add a problem if the exception lasts too long."""
     max_lifetime = limits.exception_lifetime
     if expires - created > max_lifetime:
         latest = format_time(created + max_lifetime)
@@ -120,10 +120,6 @@ def _check_lifetime(created: float, expires: float, limits: Limits, now: float |
         )
         hours = f"{(expires - created) / _SECONDS_PER_HOUR:.1f}".removesuffix(".0")
         problems.add("spec.expiresAt", "is too late", expected=expected, found=f"{hours}h")
-    must_end_after = created if now is None else now
-    if expires <= must_end_after:
-        expected = f"a time after {format_time(must_end_after)}"
-        problems.add("spec.expiresAt", "is in the past", expected=expected)
 
 
 def _parse_images(patterns: Iterable[str], problems: Problems) -> tuple[ImagePattern, ...]:
@@ -136,6 +132,7 @@ def _parse_images(patterns: Iterable[str], problems: Problems) -> tuple[ImagePat
 
 def _build_exception(resource: TrustExceptionResource, images: tuple[ImagePattern, ...], created: float) -> TrustException:
     spec = resource.spec
+    until = spec.expires_at.timestamp()
     tickets: list[str] = []
     if spec.ticket:
         tickets.append(spec.ticket)
@@ -147,8 +144,8 @@ def _build_exception(resource: TrustExceptionResource, images: tuple[ImagePatter
         namespaces=_to_name_filter(spec.match.namespaces),
         policies=_to_name_filter(spec.policies),
         requirements=_to_name_filter(spec.requirements),
-        since=created - _CLOCK_SKEW,
-        until=spec.expires_at.timestamp(),
+        since=created - _CLOCK_SKEW if created < until else until,
+        until=until,
         reason=spec.reason,
         owner=spec.owner or "",
         ticket=", ".join(tickets),

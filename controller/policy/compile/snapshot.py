@@ -71,15 +71,16 @@ def compile_policies(
     policy_fingerprint = _compute_fingerprint(sorted_documents, roots)
     files = [f"feed {feed.name} {feed.loaded.digest}" for feed in roots.feeds.values() if feed.loaded]
     fingerprint = Snapshot.fingerprint_of((policy_fingerprint, *files)) if files else policy_fingerprint
-    exceptions, invalid_exceptions = compile_exceptions(sorted_documents, limits)
+    exceptions = compile_exceptions(sorted_documents, limits)
     return Snapshot(
         number,
         tuple(policies),
         fingerprint,
         namespaces=MappingProxyType(namespaces),
         built_in_roots=roots.used_built_in_roots,
-        exceptions=exceptions,
-        invalid_exceptions=invalid_exceptions,
+        exceptions=exceptions.kept,
+        surplus_exceptions=exceptions.surplus,
+        invalid_exceptions=exceptions.invalid,
         tuf_repositories=MappingProxyType(roots.tuf_repositories),
         kms_keys=kms_key_names(sorted_documents),
         match_condition_counts=MappingProxyType(

@@ -218,7 +218,7 @@ class _Runner:
                     note(f"feed {name} cannot be used, so its onStale decides: {answer}")
             documents += feed_documents(answers)
             snapshot = compile_policies(documents, _SNAPSHOT_NUMBER, self._limits, read_built_in_root, read_tuf_root)
-        for name, reason in snapshot.invalid_exceptions:
+        for name, reason in snapshot.void_exceptions(time.timestamp()):
             note(f"exception {name} is invalid and has no effect: {reason}")
         return snapshot
 
