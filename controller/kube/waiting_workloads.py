@@ -181,10 +181,7 @@ def is_waiting(kind: str, value: Mapping[str, Any]) -> bool:
         case "CronJob":
             return True
         case "Job":
-            has_ended = any(
-                condition.get("type") in _JOB_ENDED and condition.get("status") == "True" for condition in conditions
-            )
-            return not has_ended and not status.get("active")
+            return not _has_ended(value) and not status.get("active")
         case "Deployment":  # it waits only if it cannot create its ReplicaSet; missing Pods count for the ReplicaSet
             return any(condition.get("reason") == "ReplicaSetCreateError" for condition in conditions)
         case "DaemonSet":
@@ -211,6 +208,27 @@ def is_active(kind: str, value: Mapping[str, Any]) -> bool:
             return bool(spec.get("replicas", 1))
 
 
+def is_idle(kind: str, value: Mapping[str, Any]) -> bool:
+    """Whether a workload creates no Pods at present, but may later: it is suspended, scaled to zero, or has no nodes."""
+    metadata = value["metadata"]
+    if metadata.get("deletionTimestamp") or is_active(kind, value):
+        return False
+    match kind:
+        case "Job":
+            return not _has_ended(value)
+        case "Deployment":
+            return (value.get("spec") or {}).get("replicas") == 0
+        case "ReplicaSet":  # with a controller, it is an old revision, or its controller is idle
+            return not any(owner.get("controller") for owner in metadata.get("ownerReferences") or ())
+        case _:
+            return True
+
+
+def _has_ended(job: Mapping[str, Any]) -> bool:
+    conditions = (job.get("status") or {}).get("conditions") or ()
+    return any(condition.get("type") in _JOB_ENDED and condition.get("status") == "True" for condition in conditions)
+
+
 def has_template(value: Mapping[str, Any]) -> bool:
     """Whether a workload has a template. Without one it creates no Pods."""
     spec = value.get("spec") or {}
@@ -231,7 +249,7 @@ def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTab
     revision = _revision(resource.kind, value)
     template = Pod(namespace, name, owner, subjects, generation=_TEMPLATE_GENERATION, is_template=True, revision=revision)
     lacks_pods = is_waiting(resource.kind, value)
-    if lacks_pods or not subjects:
+    if lacks_pods or not subjects or is_idle(resource.kind, value):
         return replace(template, waiting=lacks_pods, refusal=_refusal_in_status(value))
     # The workload has all its Pods, so the question is whether a replacement for a lost Pod would be admitted. At that
     # admission, the CEL variable `object` would be the Pod, and not the workload.

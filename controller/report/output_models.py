@@ -229,6 +229,8 @@ class Impact(Shape, frozen=True, tag_field="kind", tag="Impact"):
     # Workloads with an image that no cluster policy matches.
     unmatched: int
     workloads: list[RunningWorkload]
+    # Workloads that are suspended or scaled to zero. They do not count for `result`, `summary` and `unmatched`.
+    idle: list[RunningWorkload]
     gaps: list[str]
     cluster: Cluster
     left_out: list[LeftOut]

@@ -59,11 +59,11 @@ def add_running(parser: argparse.ArgumentParser) -> None:
 
 @asynccontextmanager
 async def open_running(
-    arguments: argparse.Namespace, namespaces: Sequence[str], *, with_excluded: bool = False
+    arguments: argparse.Namespace, namespaces: Sequence[str], *, with_excluded: bool = False, with_idle: bool = False
 ) -> AsyncIterator[tuple[LiveCluster, Workloads]]:
     """Open the cluster of the kubeconfig, and read its workloads.
 
-    `with_excluded` adds the namespaces that the settings exclude from re-verification.
+    `with_excluded` adds the namespaces that the settings exclude from re-verification. `with_idle` sets `Workloads.idle`.
 
     Raises:
         SigwardError: There is no cluster, or its workloads could not be read.
@@ -75,7 +75,7 @@ async def open_running(
         from controller.cli.evaluation.running_workloads import read_running  # noqa: PLC0415 - an extra
 
         excluded = () if with_excluded else cluster.settings.reverification.exclude_namespaces
-        yield cluster, await read_running(cluster, namespaces, excluded)
+        yield cluster, await read_running(cluster, namespaces, excluded, with_idle=with_idle)
 
 
 def run(arguments: argparse.Namespace, *, brief: bool) -> int:
@@ -112,8 +112,10 @@ def _reject_conflicting_flags(arguments: argparse.Namespace) -> None:
 
 
 async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
-    async with open_running(arguments, [arguments.namespace] if arguments.namespace else []) as (cluster, workloads):
-        settings, namespaces = cluster.settings, {workload.namespace for workload in workloads.items}
+    wanted_namespaces = [arguments.namespace] if arguments.namespace else []
+    async with open_running(arguments, wanted_namespaces, with_idle=True) as (cluster, workloads):
+        all_workloads = (*workloads.items, *workloads.idle)
+        settings, namespaces = cluster.settings, {workload.namespace for workload in all_workloads}
         subjects = [subject for workload in workloads.items for subject in workload.subjects]
         omissions = list(workloads.left_out)
         policies = await _compile_flag_policies(arguments, cluster, workloads)
@@ -133,12 +135,13 @@ async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
         note(f"exception {name} is invalid and has no effect: {reason}")
     subfolders = SubfolderPolicies(arguments.policy or (), policies, settings)
     omissions += [*cluster.left_out, *subfolders.left_out(subjects), *left_out.invalid_exceptions(policies)]
-    evaluated = await evaluate_workloads(workloads.items, policies, subfolders, settings, arguments)
+    results = await evaluate_workloads(all_workloads, policies, subfolders, settings, arguments)
+    evaluated, idle = results[: len(workloads.items)], results[len(workloads.items) :]
     omissions += unchecked_pods(evaluated)
     # Settings that could not be read may deny the images that no policy matches.
     if uses_cluster_policies and not arguments.unmatched and any(workload.has_unmatched_image for workload in evaluated):
         omissions = left_out.as_incomplete(omissions, "Settings")
-    return impact.ClusterImpact(cluster.document(namespaces), evaluated, left_out.in_order(omissions))
+    return impact.ClusterImpact(cluster.document(namespaces), evaluated, left_out.in_order(omissions), idle)
 
 
 async def _compile_flag_policies(

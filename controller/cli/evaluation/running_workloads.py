@@ -32,12 +32,14 @@ class _Listing(Struct):
 
     Attributes:
         pods: Pods and the templates of active workloads.
+        idle: The templates of idle workloads.
         left_out: Descriptions of everything that is left out.
         unread_kinds: The kinds of workloads that may not be listed.
         unread_owners: The owners of the further Pods and templates that were not read.
     """
 
     pods: list[Pod] = field(default_factory=list)
+    idle: list[Pod] = field(default_factory=list)
     left_out: list[LeftOut] = field(default_factory=list)
     unread_kinds: set[str] = field(default_factory=set)
     unread_owners: set[Regarding] = field(default_factory=set)
@@ -54,6 +56,16 @@ class _Listing(Struct):
             title = f"{resource.kind} {document.namespace}/{document.name}"
             self.skip(resource, document, table, f"the images of {title} could not be read")
 
+    def add_idle(self, resource: resources.ApiResource, document: Document, table: ImageTable, limit: int) -> None:
+        """Read the template of an idle workload. It has no part in the exit status, even if it cannot be read."""
+        if len(self.idle) >= limit:
+            self.left_out.append(left_out.entry("Workloads", f"only {limit} idle workloads were read (limits.scannedPods)"))
+        elif template := waiting_workloads.template_of(resource, document.value, table):
+            self.idle.append(template)
+        else:
+            title = f"{resource.kind} {document.namespace}/{document.name}"
+            self.left_out.append(left_out.entry("Workloads", f"the images of the idle {title} could not be read"))
+
     def skip(self, resource: resources.ApiResource, document: Document, table: ImageTable, message: str) -> None:
         """Record an object that is not read."""
         itself = Regarding(resource.api_version, resource.kind, document.name, document.namespace, "")
@@ -63,7 +75,9 @@ class _Listing(Struct):
             self.left_out.append(omission)
 
 
-async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded: Sequence[str]) -> Workloads:
+async def read_running(
+    cluster: LiveCluster, namespaces: Sequence[str], excluded: Sequence[str], *, with_idle: bool = False
+) -> Workloads:
     """Return the workloads of `namespaces`; if it is empty, of all namespaces but the `excluded`.
 
     Raises:
@@ -75,7 +89,7 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
             raise Invalid(Code.INVALID_USAGE, "is invalid", field="--namespace", expected="a single name", found=name)
     settings = cluster.settings
     table = ImageTable(settings.image_paths, settings.limits)
-    listing = await _read_pods(cluster, table, namespaces, excluded)
+    listing = await _read_pods(cluster, table, namespaces, excluded, with_idle=with_idle)
     pods, omissions = listing.pods, listing.left_out
     owners = Owners(cluster.client, table)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = defaultdict(list)  # by namespace, kind and name
@@ -88,7 +102,7 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
         raise Invalid(Code.INVALID_USAGE, f"no workload runs in {scope}", expected="at least one")
 
     namespace_objects: list[Document] = []
-    for name in sorted({pod.namespace for pod in pods}):
+    for name in sorted({pod.namespace for pod in (*pods, *listing.idle)}):
         try:
             namespace_objects.append(await read_namespace(cluster.client, name))
         except Undecided as error:  # go on: only a policy that needs the labels gives an unknown result
@@ -105,11 +119,18 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
         kinds = {kind, *(pod.owner.kind for pod in workload_pods)}
         is_partial = (namespace, kind, name) in partly_read or not kinds.isdisjoint(listing.unread_kinds)
         items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods, is_partial))
-    return Workloads(items, namespace_objects, omissions)
+    idle = [
+        OwnedWorkload(
+            pod.namespace, pod.owner.kind, pod.owner.name, owner_of(pod.subjects[0], labels, settings), pod.subjects, (pod,)
+        )
+        for pod in listing.idle
+        if pod.subjects
+    ]
+    return Workloads(items, namespace_objects, omissions, idle)
 
 
 async def _read_pods(
-    cluster: LiveCluster, table: ImageTable, namespaces: Sequence[str], excluded: Sequence[str]
+    cluster: LiveCluster, table: ImageTable, namespaces: Sequence[str], excluded: Sequence[str], *, with_idle: bool
 ) -> _Listing:
     listing = _Listing()
     skipped_namespaces: set[str] = set()
@@ -120,10 +141,14 @@ async def _read_pods(
         try:
             async for api_object in _list_objects(cluster, resource, namespaces):
                 document = Document(api_object)
-                if not is_pod and not _creates_pods(resource, api_object):
+                is_idle = with_idle and not is_pod and _is_idle(resource, api_object)
+                if not (is_pod or is_idle or _creates_pods(resource, api_object)):
                     continue
                 if not namespaces and document.namespace in excluded:
                     skipped_namespaces.add(document.namespace)
+                    continue
+                if is_idle:
+                    listing.add_idle(resource, document, table, limit)
                     continue
                 if count >= limit:
                     listing.skip(resource, document, table, f"only {limit} {resource.kind}s were read (limits.scannedPods)")
@@ -145,6 +170,10 @@ async def _read_pods(
 
 def _creates_pods(resource: resources.ApiResource, api_object: Any) -> bool:
     return waiting_workloads.has_template(api_object) and waiting_workloads.is_active(resource.kind, api_object)
+
+
+def _is_idle(resource: resources.ApiResource, api_object: Any) -> bool:
+    return waiting_workloads.has_template(api_object) and waiting_workloads.is_idle(resource.kind, api_object)
 
 
 async def _list_objects(

@@ -48,12 +48,14 @@ class OwnedWorkload(Struct, frozen=True):
 class Workloads(Struct, frozen=True):
     """Workloads and their Namespaces.
 
-    `left_out` describes the objects whose images are unknown.
+    `left_out` describes the objects whose images are unknown. `idle` are the templates of suspended workloads and of those
+    without replicas, if they were asked for.
     """
 
     items: Sequence[OwnedWorkload]
     namespaces: Sequence[Document] = ()
     left_out: Sequence[LeftOut] = ()
+    idle: Sequence[OwnedWorkload] = ()
 
 
 def labels_of(namespaces: Iterable[Document]) -> dict[str, Mapping[str, str]]:

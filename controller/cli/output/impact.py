@@ -12,7 +12,7 @@ from msgspec import Struct
 from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.cli.output import html, json, left_out
-from controller.cli.output.junit import STATUS_OF_RESULT, JunitCase
+from controller.cli.output.junit import SKIPPED, STATUS_OF_RESULT, JunitCase
 from controller.cli.output.tables import Table
 from controller.cli.output.text import group
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
@@ -87,23 +87,24 @@ class EvaluatedWorkload(Struct, frozen=True):
         """Whether it has an image that no cluster policy matches."""
         return any(report.reason and report.reason.code is Code.UNMATCHED for report in self.reports)
 
+    def document(self) -> output_models.RunningWorkload:
+        """Return the workload for `--output json`."""
+        return output_models.RunningWorkload(self.object, self.owner, self.result, list(map(json.image, self.reports)))
+
 
 class ClusterImpact(Struct, frozen=True):
-    """The evaluated workloads of a cluster."""
+    """The evaluated workloads of a cluster. The `idle` ones are shown, and have no part in the result."""
 
     cluster: output_models.Cluster
     workloads: Sequence[EvaluatedWorkload]
     left_out: Sequence[output_models.LeftOut]
+    idle: Sequence[EvaluatedWorkload] = ()
 
     def document(self) -> output_models.Impact:
         """Return the result for `--output json`."""
-        workloads = []
-        warned = 0
-        for workload in self.workloads:
-            images = [json.image(report) for report in workload.reports]
-            workloads.append(output_models.RunningWorkload(workload.object, workload.owner, workload.result, images))
-            if workload.result == "Pass" and any(image.enforced == "Warn" for image in images):
-                warned += 1
+        workloads = [workload.document() for workload in self.workloads]
+        passing = (workload for workload in workloads if workload.result == "Pass")
+        warned = sum(any(image.enforced == "Warn" for image in workload.images) for workload in passing)
         results = [workload.result for workload in workloads]
         # If a part of the cluster could not be read, the overall result is at best Undecided.
         gaps = left_out.gaps(self.left_out)
@@ -115,6 +116,7 @@ class ClusterImpact(Struct, frozen=True):
             summary=json.summary(results, warned),
             unmatched=self._count_unmatched(),
             workloads=workloads,
+            idle=[workload.document() for workload in self.idle],
             gaps=gaps,
             cluster=self.cluster,
             left_out=list(self.left_out),
@@ -139,6 +141,9 @@ class ClusterImpact(Struct, frozen=True):
             cases.append(
                 JunitCase(workload.object.namespace, workload.title, STATUS_OF_RESULT[workload.result], message, details)
             )
+        for workload in self._failing_idle:
+            details = [f"{image}: {why}" for image, why in workload.reasons]
+            cases.append(JunitCase(workload.object.namespace, f"{workload.title} (idle)", SKIPPED, details[0], details))
         return cases
 
     def page(self, now: float) -> str:
@@ -155,13 +160,19 @@ class ClusterImpact(Struct, frozen=True):
         return f"in context {self.cluster.context}" if self.cluster.context else f"at {self.cluster.server}"
 
     def _failing_by_owner(self) -> Iterator[tuple[str, list[EvaluatedWorkload]]]:
-        """Yield the workloads that do not pass, under a heading per owner. Workloads without an owner come last."""
+        """Yield the workloads that do not pass, under a heading per owner. Those without one follow, then the idle."""
         failing = sorted(
             (workload for workload in self.workloads if workload.failing),
             key=lambda workload: (not workload.owner, workload.owner),
         )
         for owner, workloads in groupby(failing, key=lambda workload: workload.owner):
             yield f"Owner {owner}" if owner else "No owner label", list(workloads)
+        if self._failing_idle:
+            yield "Idle: suspended or scaled to zero", self._failing_idle
+
+    @property
+    def _failing_idle(self) -> list[EvaluatedWorkload]:
+        return [workload for workload in self.idle if workload.failing]
 
     def _count_unmatched(self) -> int:
         """Count the workloads with an image that no policy matches."""
@@ -177,7 +188,11 @@ class ClusterImpact(Struct, frozen=True):
         counts = json.summary([workload.result for workload in self.workloads])
         verb = "is" if counts.refused == 1 else "are"
         line = f"If you enforce this, {counts.refused} of {counts.total} workloads {verb} refused"
-        return f"{line}; {counts.undecided} undecided" if counts.undecided else line
+        if counts.undecided:
+            line += f"; {counts.undecided} undecided"
+        if self._failing_idle:
+            line += f"; {len(self._failing_idle)} of {len(self.idle)} idle workloads would not pass"
+        return line
 
 
 def _brief_branch(workload: EvaluatedWorkload) -> Branch:
