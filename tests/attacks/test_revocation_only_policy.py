@@ -50,3 +50,12 @@ async def test_the_command_denies_like_the_webhook(registry: EmbeddedRegistry, i
     path.write_text(yaml.safe_dump(written(revoked={"digests": [str(OTHER)]})), encoding="utf-8")
     ran = await sigward("verify", image.reference, "--policy", path, "--insecure-registry", registry.host, "-o", "json")
     assert (ran.code, ran.document["images"][0]["reason"]["code"]) == (1, "Unmatched")
+
+
+@pytest.mark.parametrize("unmatched", Unmatched)
+def test_a_key_is_revoked_in_mode_audit_and_unmatched_images_stays_in_force(unmatched: Unmatched) -> None:
+    leaked = policy_document(written(mode="Audit", revoked={"keys": [signing_key().fingerprint]})["spec"], "leaked")
+    alone = verdict(leaked, unmatched=unmatched)
+    assert (alone.verdict.value, reason_codes(alone)) == (unmatched.value, {Code.UNMATCHED})
+    report = verdict([policy_document(spec()), leaked], signature(signing_key()), unmatched=unmatched)
+    assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.REVOKED})

@@ -15,7 +15,7 @@ from controller.tools.demo.signer import Signer, Style
 from controller.tools.signing.approvals import RequestEvaluator
 from controller.tools.signing.push import Pusher
 from controller.tools.signing.request import APPROVES, RESULT_OF, Object
-from tests.support.drivers.signing import HOUR, PARTS, PEOPLE, PLACE, Release, revoke, withdraw
+from tests.support.drivers.signing import HOUR, PARTS, PEOPLE, PLACE, RELEASE, Release, revoke, withdraw
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers import rekor
 from tests.support.signers.authorities import Identity
@@ -297,3 +297,10 @@ async def test_a_restart_at_every_step_gives_one_result(
             await release.advance()
     await release.signed()
     assert (release.pushed, release.events.count("Signed")) == (PARTS, 1)
+
+
+async def test_a_revoked_signing_key_signs_nothing(release: Release) -> None:
+    await release.request()
+    release.approve("alice", "bob")
+    revoke(release, keys=[RELEASE.fingerprint])
+    assert "revokes the signing key" in await release.unsigned()

@@ -290,3 +290,11 @@
   test: tests/attacks/test_advisory_for_another_package.py::test_the_flavours_of_guava_have_the_order_of_maven
 - reason: find reported the absence of a package although its record could match nothing.
   test: tests/integration/cli/find/test_osv.py::test_an_own_record_that_cannot_match_proves_no_absence
+- reason: A key that a cluster policy revokes still signed feeds.
+  test: tests/attacks/test_revoked_key_signs_feed.py::test_the_revocations_for_its_image_apply_to_a_feed
+- reason: A Signer trusted and used its own key after its revocation.
+  test: tests/attacks/test_signature_without_approval.py::test_a_revoked_signing_key_signs_nothing
+- reason: Expired exceptions were refused, and counted for the limit. An exception beyond the limit was stored without effect.
+  test: tests/integration/webhook/test_exceptions.py::test_at_the_limit_only_a_further_unexpired_exception_is_refused
+- reason: verify --print-exception printed nothing, and needed no namespace, for a policy in mode Warn or Audit.
+  test: tests/integration/cli/test_exceptions_and_modes.py::test_the_exception_for_enforce_is_printed_with_what_it_lifts

@@ -78,7 +78,7 @@ def run(arguments: argparse.Namespace) -> int:
         if (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
             cause = enforced_refusal(after) or refusals(after)[0]
             notes.append(f"no exception for a digest admits {image}: {describe(cause)}")
-        elif before.enforced is Verdict.DENY:
+        elif before.enforced is Verdict.DENY and not after.passed:  # a registry may have recovered meanwhile
             admitted.append(before)
             notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings)]
     if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, request.policies)]:

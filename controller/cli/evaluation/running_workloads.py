@@ -91,6 +91,8 @@ async def read_running(
     table = ImageTable(settings.image_paths, settings.limits)
     listing = await _read_pods(cluster, table, namespaces, excluded, with_idle=with_idle)
     pods, omissions = listing.pods, listing.left_out
+    if table.entries:
+        omissions.append(left_out.custom_kinds_in_cluster({entry.kind for entry in table.entries}))
     owners = Owners(cluster.client, table)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = defaultdict(list)  # by namespace, kind and name
     for pod in pods:
@@ -163,8 +165,6 @@ async def _read_pods(
             listing.left_out.append(left_out.workloads(f"the templates of {resource.kind}s are left out: {error.reason}"))
     if skipped_namespaces:
         listing.left_out.append(left_out.excluded_namespaces(skipped_namespaces))
-    if table.entries:
-        listing.left_out.append(left_out.custom_kinds_in_cluster({entry.kind for entry in table.entries}))
     return listing
 
 

@@ -21,6 +21,7 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, Source
 from controller.base.model.validity import format_time
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report
 from controller.gate.feeds.state import Build
@@ -164,6 +165,22 @@ async def verify_signature(
     reason = _first_reason(report)
     message = f"{artifact} is not signed by the feed's authority"
     raise Refused(reason.code, message, expected=reason.expected, found=reason.found or reason.message)
+
+
+async def read_other_signatures(
+    artifact: Artifact, signer: Snapshot, source: Source, settings: Settings, clock: Callable[[], float]
+) -> None:
+    """Ask `source` for the signatures that step 2 has skipped. They decide if the first signer is revoked later.
+
+    A gate stops reading when its policy passes. So this one asks for two authorities, although a feed has only one.
+    """
+    (policy,) = signer.policies
+    (requirement,) = policy.requirements
+    unreachable = replace(requirement, rule=replace(requirement.rule, threshold=2))
+    never_passing = replace(signer, policies=(replace(policy, requirements=(unreachable,)),))
+    with suppress(Refused, Undecided, TimeoutError):
+        async with asyncio.timeout(settings.limits.connect_timeout):  # a verified feed must not wait long for this
+            await verify_signature(artifact, never_passing, source, settings, clock)
 
 
 def _first_reason(report: Report) -> Reason:

@@ -259,6 +259,7 @@ class _Keeper:
             artifact = await fetch.resolve_artifact(image, self._source)
             signatures = KeptAnswers(self._source)
             await fetch.verify_signature(artifact, signer, signatures, self._settings, self._clock)
+            await fetch.read_other_signatures(artifact, signer, signatures, self._settings, self._clock)
             signatures.disconnect()
             content = await self._content_of(artifact)
         except (Refused, Undecided) as error:

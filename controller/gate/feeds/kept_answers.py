@@ -11,7 +11,7 @@ T = TypeVar("T")
 
 
 class KeptAnswers:
-    """A `Source` that forwards requests until `disconnect`, and after it only repeats the answers."""
+    """A `Source` that forwards each new request until `disconnect`, and after it only repeats the answers."""
 
     def __init__(self, source: Source) -> None:
         self._source = source
@@ -24,7 +24,7 @@ class KeptAnswers:
 
     async def answer(self, request: Hashable, send: Callable[[], Awaitable[T]]) -> T:
         """Return the answer to a request."""
-        if self._is_connected:
+        if self._is_connected and request not in self._answers:
             self._answers[request] = await send()
         if request not in self._answers:
             raise Undecided(Code.NOT_RECORDED, "the evidence for this authority was not fetched with the feed")

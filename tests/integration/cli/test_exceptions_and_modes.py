@@ -14,6 +14,8 @@ from tests.support.builders.policies import at
 from tests.support.builders.reviews import pod_spec, workload
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
+from tests.support.servers import faults
+from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
 RELEASE = signing_key("release")
@@ -121,3 +123,36 @@ async def test_the_report_names_the_namespaces_that_are_ready_to_enforce(
         text = (await sigward(*command, output)).out
         assert "Enforce in pay" in text
         assert "ready to enforce in shop" in text
+
+
+@pytest.mark.parametrize(
+    ("spec", "remark"),
+    [
+        ({"mode": "Warn"}, "needs the exception in mode Enforce"),
+        ({"mode": "Audit"}, "needs the exception in mode Enforce"),
+        ({}, "although the signer is revoked"),
+        ({"unsafeKeepTag": {"reason": "a tool compares tags"}}, "must be pinned"),
+    ],
+)
+async def test_the_exception_for_enforce_is_printed_with_what_it_lifts(
+    tmp_path: Path, registry: EmbeddedRegistry, spec: dict[str, Any], remark: str
+) -> None:
+    Signer(registry).sign(image := ImageBuilder(registry).image("shop/web", "1"), RELEASE)
+    leaked = policy("leaked", mode="Audit", revoked={"keys": [RELEASE.fingerprint]})
+    file = write(tmp_path / "corp.yaml", corp(registry.host, **spec), leaked)
+    command = ("verify", image.reference, "-n", "shop", "--policy", file, "--insecure-registry", registry.host)
+    printed = await sigward(*command, *PRINT)
+    assert (printed.code, remark in printed.err) == (0, True), printed.err
+    write(file, corp(registry.host), leaked, yaml.safe_load(printed.out))
+    assert (await sigward(*command)).code == 0
+
+
+async def test_an_exception_for_an_unread_image_says_so_and_lifts_no_rule_on_trial(
+    tmp_path: Path, faulty_registry: FaultyRegistry
+) -> None:
+    image, host = ImageBuilder(faulty_registry).image("shop/web", "1"), faulty_registry.host
+    faulty_registry.inject(faults.status(401))
+    file = write(tmp_path / "corp.yaml", corp(host), corp(host, name="trial", mode="Audit"))
+    printed = await sigward("verify", image.pinned, "-n", "shop", "--policy", file, "--insecure-registry", host, *PRINT)
+    assert yaml.safe_load(printed.out)["spec"]["policies"] == ["corp"]
+    assert ("lifts its requirements unread" in printed.err, "still be refused" in printed.err) == (True, True)

@@ -153,3 +153,23 @@ async def test_verify_writes_html_for_single_images_too(world: World) -> None:
     flags = (*world.policy(mode="Enforce"), "--insecure-registry", world.registry.host, "-o", "html")
     ran = await sigward("verify", world.bad.reference, *flags)
     assert (ran.code, ran.lines[0]) == (1, "<!DOCTYPE html>")
+
+
+async def test_idle_workloads_are_named_and_leave_the_exit_status(world: World) -> None:
+    def put(kind: str, name: str, status: Any = None, owners: Any = (), **spec: Any) -> None:
+        document = workload(kind, pod_spec(str(world.bad.reference)), namespace="lab")
+        document["metadata"] |= {"name": name, "ownerReferences": list(owners)}
+        world.api.put(f"{kind.lower()}s", document | {"spec": document["spec"] | spec, "status": status or {}})
+
+    scaled, suspended = ["Deployment", "StatefulSet", "ReplicaSet"], ["CronJob", "Job"]
+    for kind in scaled:
+        put(kind, "night", replicas=0)
+    for kind in suspended:
+        put(kind, "night", suspend=True)
+    put("Job", "done", status={"conditions": [{"type": "Complete", "status": "True"}]})
+    owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "other", "uid": "1", "controller": True}
+    put("ReplicaSet", "old", owners=[owner], replicas=0)
+    ran = await world.run(*world.policy(), "-n", "lab")
+    assert (ran.code, ran.lines[-1].partition("; ")[2]) == (0, "5 of 5 idle workloads would not pass")
+    idle = (await world.run(*world.policy(), "-o", "json")).document["idle"]
+    assert {each["object"]["kind"]: each["result"] for each in idle} == dict.fromkeys(scaled + suspended, "Refused")

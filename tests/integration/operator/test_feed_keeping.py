@@ -27,7 +27,7 @@ from controller.policy.compile.compiled import Snapshot
 from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
-from controller.tools.demo.signer import Signer
+from controller.tools.demo.signer import Signer, Style
 from tests.support.builders import policies
 from tests.support.builders.evidence import statement
 from tests.support.builders.reviews import review
@@ -388,3 +388,39 @@ def test_a_process_without_a_feed_does_not_load_the_code_that_fetches_and_reads_
     code = f"import {imports}; controller.base.on_demand.load_all(); print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     assert not {fetch.__name__, Feed.__module__}.intersection(modules)
+
+
+def revoking(key: str, **more: Any) -> dict[str, Any]:
+    return policy(f"leaked-{key}", mode="Audit", revoked={"keys": [signing_key(key).fingerprint], **more})
+
+
+@pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
+@pytest.mark.parametrize(("first", "second"), [("security", "next"), ("next", "security")])
+async def test_in_an_outage_a_feed_stays_until_its_last_signer_is_revoked(
+    site: Site, style: Style, first: str, second: str
+) -> None:
+    image = push_feed(site.registry, naming("a"))
+    Signer(site.registry).sign(image, NEXT, style=style)
+    put(site.api, advisory_feed(site.registry, SECURITY, NEXT))
+    replica = await site.replica()
+    site.registry.inject(faults.status(503))
+    put(site.api, revoking(first, digests=[str(Digest.of(b"another image"))]))
+    await until(lambda: (snapshot := replica.app.policies.current) and len(snapshot.policies) == 2)
+    await replica.app._engine.refresh_feeds()
+    await applied(replica)
+    assert in_use(replica) == image.digest
+    put(site.api, revoking(second))
+    await until(lambda: in_use(replica) is None)
+
+
+@pytest.mark.slow
+async def test_a_revocation_discards_the_feed_although_the_secret_of_its_key_is_deleted(site: Site) -> None:
+    keys = [{"secretKeyRef": {"namespace": "shop", "name": "keys", "key": "pub"}}]
+    put(site.api, holding("keys", "shop", {"pub": SECURITY.public_pem.encode()}))
+    put(site.api, advisory_feed(site.registry, authority={"keys": keys}))
+    push_feed(site.registry, naming("a"))
+    replica = await site.replica()
+    site.api.delete("secrets", "keys", "shop")
+    await until(lambda: sample(replica, "refresh_failing", code="KeyUnavailable"))
+    put(site.api, revoking("security"))
+    await until(lambda: in_use(replica) is None)

@@ -13,6 +13,7 @@ from controller.kube.events import EventRecorder
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from tests.support.builders import policies
+from tests.support.builders.reviews import review
 from tests.support.drivers.cluster import (
     CTP,
     QUICK,
@@ -23,10 +24,12 @@ from tests.support.drivers.cluster import (
     running_pod,
     webhook_configuration,
 )
+from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import local, policy
-from tests.support.drivers.webhook_in_cluster import until
+from tests.support.drivers.webhook_in_cluster import until, webhook_in_cluster
 from tests.support.scenes.failing_workloads import AUDIT, ENFORCE, TRUSTED, status_of
 from tests.support.servers.apiserver import ApiServer
+from tests.support.signers.keys import signing_key
 
 EXCEPTIONS = "trustexceptions"
 
@@ -124,3 +127,33 @@ def test_a_full_backlog_drops_from_the_largest_namespace() -> None:
     assert not backlog.add("many", 3)
     assert [backlog.take(name) for name in ("one", "many", "many")] == [(0, 2), (2, 1), (3, 1)]
     assert (len(backlog), backlog.namespaces()) == (0, [])
+
+
+async def test_a_misspelt_name_in_namespace_modes_gets_a_warning(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
+    corp = policy(mode="Warn", authorities=TRUSTED, namespaceModes=[{"namespaces": ["biling", "shop"], "mode": "Enforce"}])
+    api.put(CTP, corp)
+    async with webhook_in_cluster(
+        api, tmp_path / "replica", local(limits=QUICK.model_copy(update={"lame_duck": 0}))
+    ) as replica:
+        assert any(text.endswith("no namespace biling") for text in (await replica.apply(review(corp))).warnings)
+    async with operating(api, tmp_path, settings):
+        await until(lambda: condition(api, CTP, "corp", "Warning").get("reason") == "UnknownNamespace")
+        api.put("namespaces", {"metadata": {"name": "biling"}})
+        await until(lambda: condition(api, CTP, "corp", "Warning").get("reason") != "UnknownNamespace")
+
+
+async def test_status_names_a_policy_that_a_revocation_misses(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
+    def is_named() -> bool:
+        return "revoked by leaked" in condition(api, CTP, "corp", "LintPassed").get("message", "")
+
+    revoked = {"keys": [signing_key("release").fingerprint]}
+    api.put(CTP, policy(mode="Warn", authorities=TRUSTED))
+    api.put(CTP, policy("leaked", match={"images": ["*/billing/**"]}, revoked=revoked))
+    async with operating(api, tmp_path, settings):
+        await until(is_named)
+        assert (
+            "revoked-key-still-counts"
+            in (await sigward("status", "--kubeconfig", api.kubeconfig(tmp_path), "-o", "json")).out
+        )
+        api.put(CTP, policy("leaked", revoked=revoked))
+        await until(lambda: not is_named())

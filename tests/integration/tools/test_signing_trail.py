@@ -184,3 +184,11 @@ async def test_the_readiness_of_a_signer(release: Release, spec: Any, data: dict
     release.spec.update(spec)
     release.cluster.data.update(data)
     assert (await check(await release.cluster.signer("release"), KeyAccess(release.cluster.secret))).reason == reason
+
+
+async def test_a_signer_names_an_approver_that_is_revoked_only_for_other_images(release: Release) -> None:
+    for pattern, is_named in (("other.example.com/**", True), ("*/**", False)):
+        spec = {"match": {"images": [pattern]}, "revoked": {"keys": [PEOPLE["bob"].fingerprint]}}
+        release.cluster.policies.append({"spec": spec})
+        readiness = await check(await release.cluster.signer("release"), KeyAccess(release.cluster.secret))
+        assert ("authority bob still trusts" in readiness.message) is is_named

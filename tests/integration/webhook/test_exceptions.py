@@ -5,7 +5,7 @@ from pathlib import Path
 from controller.base.settings import Limits
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
-from tests.support.builders.policies import HOUR, NOON, outage_exception
+from tests.support.builders.policies import HOUR, NOON, exception, outage_exception
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.gates import Clock, authority, local, policy
 from tests.support.drivers.webhook import Webhook
@@ -55,3 +55,16 @@ async def test_an_exception_admits_only_its_images_while_the_registry_is_unavail
         refused = await webhook.validate(review(pod(str(image.reference), str(other.reference))))
         assert not refused.allowed
         assert "/spec/containers/1/image" in refused.message
+
+
+async def test_at_the_limit_only_a_further_unexpired_exception_is_refused(tmp_path: Path) -> None:
+    stored = {"active": dict(exception("active").value), "expired": dict(exception("expired", ends=-30).value)}
+    async with Webhook(
+        tmp_path / "app", {"corp": CORP, **stored}, local(limits=Limits(lame_duck=0, exceptions=1))
+    ) as webhook:
+        for name in ("active", "expired", "new"):
+            for ends in (2 * HOUR, -30):
+                document, operation = dict(exception(name, ends=ends).value), "UPDATE" if name in stored else "CREATE"
+                answer = await webhook.apply(review(document, operation=operation, old=stored.get(name)))
+                assert answer.allowed == (name == "active" or ends < 0), answer.message
+                assert any("has expired" in warning for warning in answer.warnings) == (ends < 0)

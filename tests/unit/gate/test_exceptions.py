@@ -5,6 +5,8 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from controller.base.errors import Code, Invalid
 from controller.base.structs import replace
@@ -43,7 +45,6 @@ def problem(document: Document, now: float | None = None) -> Invalid:
         ({"reason": ""}, "spec.reason"),
         ({"expiresAt": "2026-13-01"}, "spec.expiresAt"),
         pytest.param({"expiresAt": at(200 * 3600)}, "spec.expiresAt", id="too-late"),  # keep the time out of the test's id
-        pytest.param({"expiresAt": at(-7200)}, "spec.expiresAt", id="before-its-creation"),
         ({"requirments": ["signed"]}, "spec.requirments"),
     ],
     ids=lambda value: value if isinstance(value, str) else next(iter(value)),  # two fields contain the current time
@@ -79,17 +80,18 @@ def replace_lifetime(seconds: float) -> Any:
     return LIMITS.model_copy(update={"exception_lifetime": seconds})
 
 
-def test_an_expired_exception_cannot_be_created() -> None:
-    expired = exception(made=-7200, ends=-1)
-    assert problem(expired, time.time()).field == "spec.expiresAt"
-    assert compile_exception(expired, LIMITS).until < time.time()  # a stored exception may expire
+def test_an_exception_that_expired_before_its_creation_is_never_in_force() -> None:
+    compiled = compile_exception(exception(made=60, ends=30), LIMITS)
+    assert compiled.since >= compiled.until
 
 
-def test_exceptions_above_the_limit_are_invalid_with_a_reason() -> None:
-    documents = [exception(f"e{number}") for number in range(3)]
-    found = snapshot_of(*documents, limits=LIMITS.model_copy(update={"exceptions": 2}))
-    assert [each.name for each in found.exceptions] == ["e0", "e1"]
-    assert [(name, reason.code) for name, reason in found.invalid_exceptions] == [("e2", Code.LIMIT_EXCEEDED)]
+@given(st.lists(st.sampled_from([-2, -1, 1, 2, 3]), max_size=6))
+def test_only_unexpired_exceptions_count_for_the_limit(hours: list[int]) -> None:
+    documents = [exception(f"e{number}", made=-5400, ends=hour * 3600) for number, hour in enumerate(hours)]
+    found, now = snapshot_of(*documents, limits=LIMITS.model_copy(update={"exceptions": 2})), time.time()
+    unexpired = sum(hour > 0 for hour in hours)
+    assert sum(now < each.until for each in found.exceptions) == min(unexpired, 2)
+    assert [reason.code for _, reason in found.void_exceptions(now)] == [Code.LIMIT_EXCEEDED] * (unexpired - 2)
 
 
 def test_the_snapshots_fingerprint_depends_on_the_creation_timestamp() -> None:
