@@ -9,6 +9,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/break-glass.md
           summary: No replica of Sigward is ready.
           description: >-
             With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces until a replica is ready.
@@ -32,6 +33,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/break-glass.md
           summary: The API server gets no answer from Sigward's webhook.
           description: >-
             With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
@@ -81,6 +83,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/break-glass.md
           summary: More than 20 % of all requests are denied.
           description: Possible causes are an unsigned release, a policy that is too strict, or an attack. The audit log contains the images.
       - alert: SigwardSlow
@@ -174,8 +177,9 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/key-rotation.md
           summary: A key or certificate of authority {{ $labels.authority }} in policy {{ $labels.policy }} expires within two weeks.
-          description: After its expiry, its signatures do not count. Add the next key to the authority now.
+          description: After its expiry, its signatures do not count. Add the next key, and sign the running images again.
       - alert: SigwardRootsStale
         expr: >-
           sigward_trusted_root_age_seconds > 86400 and sigward_trusted_root_refresh_failing == 1
@@ -196,6 +200,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/leaked-key.md
           summary: Feed {{ $labels.feed }} is not refreshed ({{ $labels.code }}).
           description: The last good feed stays in use. kubectl describe advisoryfeed {{ $labels.feed }} and the logs show the cause.
       - alert: SigwardFeedStale
@@ -276,6 +281,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/leaked-key.md
           summary: Sigward has reported an unusual change ({{ $labels.reason }}).
           description: kubectl get events -A --field-selector reason={{ $labels.reason }} shows it. Check that it was intended.
       - alert: SigwardNotificationsFail

@@ -7,7 +7,7 @@ eks:
   namespaces: [amazon-guardduty]
   egress:
     - to: [{ipBlock: {cidr: 169.254.170.23/32}}, {ipBlock: {cidr: "fd00:ec2::23/128"}}]
-      ports: [{port: 80}]
+      ports: [{port: 80, protocol: TCP}]
 gke: &gke
   namespaces: [gke-gmp-system, gke-managed-cim, gke-managed-filestorecsi, gke-managed-system, gke-managed-volumepopulator, gmp-system]
   extended:
@@ -27,9 +27,9 @@ gke: &gke
       podSelector: {matchLabels: {k8s-app: konnectivity-agent}}
   egress:
     - to: [{ipBlock: {cidr: 169.254.169.252/32}}]
-      ports: [{port: 987}, {port: 988}]
+      ports: [{port: 987, protocol: TCP}, {port: 988, protocol: TCP}]
     - to: [{ipBlock: {cidr: 169.254.169.254/32}}]
-      ports: [{port: 80}, {port: 8080}]
+      ports: [{port: 80, protocol: TCP}, {port: 8080, protocol: TCP}]
 gke-autopilot: *gke
 aks:
   namespaces: [aks-istio-system, app-routing-system, calico-system, gatekeeper-system, tigera-operator]
@@ -39,7 +39,7 @@ aks:
       podSelector: {matchLabels: {app: konnectivity-agent}}
   egress:
     - to: [{ipBlock: {cidr: 169.254.169.254/32}}]
-      ports: [{port: 80}]
+      ports: [{port: 80, protocol: TCP}]
 openshift:
   controlPlane:
     - namespaceSelector: {matchLabels: {policy-group.network.openshift.io/host-network: ""}}

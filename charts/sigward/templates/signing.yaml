@@ -117,7 +117,7 @@ spec:
   policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
   ingress:
     {{- range $port := list "webhook" "metrics" }}
-    - ports: [{port: {{ $port }}}]
+    - ports: [{port: {{ $port }}, protocol: TCP}]
       {{- with get $.Values.networkPolicy (printf "%sFrom" $port) }}
       {{- $preset := include "sigward.preset" (list $ "controlPlane") | fromJsonArray }}
       from:

@@ -373,8 +373,8 @@ spec:
     - Ingress
   ingress:
     # By default every client may connect, because a NetworkPolicy cannot select API servers by label.
-    - ports: [{port: webhook}]
-    - ports: [{port: metrics}]
+    - ports: [{port: webhook, protocol: TCP}]
+    - ports: [{port: metrics, protocol: TCP}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -398,7 +398,7 @@ spec:
   policyTypes:
     - Ingress
   ingress:
-    - ports: [{port: metrics}]
+    - ports: [{port: metrics, protocol: TCP}]
 
 # open-start.yaml
 apiVersion: rbac.authorization.k8s.io/v1

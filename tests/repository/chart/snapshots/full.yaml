@@ -503,11 +503,11 @@ spec:
     - Egress
   ingress:
     # By default every client may connect, because a NetworkPolicy cannot select API servers by label.
-    - ports: [{port: webhook}]
+    - ports: [{port: webhook, protocol: TCP}]
       from:
         - ipBlock:
             cidr: 10.0.0.0/24
-    - ports: [{port: metrics}]
+    - ports: [{port: metrics, protocol: TCP}]
       from:
         - namespaceSelector: {}
   egress:
@@ -538,7 +538,7 @@ spec:
     - Ingress
     - Egress
   ingress:
-    - ports: [{port: metrics}]
+    - ports: [{port: metrics, protocol: TCP}]
       from:
         - namespaceSelector: {}
   egress:
@@ -569,7 +569,7 @@ spec:
     - Ingress
     - Egress
   ingress:
-    - ports: [{port: metrics}]
+    - ports: [{port: metrics, protocol: TCP}]
       from:
         - namespaceSelector: {}
   egress:
