@@ -59,3 +59,12 @@ def test_a_key_is_revoked_in_mode_audit_and_unmatched_images_stays_in_force(unma
     assert (alone.verdict.value, reason_codes(alone)) == (unmatched.value, {Code.UNMATCHED})
     report = verdict([policy_document(spec()), leaked], signature(signing_key()), unmatched=unmatched)
     assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.REVOKED})
+
+
+async def test_a_revoked_key_causes_no_lookup_of_an_unmatched_image(
+    registry: EmbeddedRegistry, images: ImageBuilder
+) -> None:
+    leaked = snapshot(written(mode="Audit", revoked={"keys": [signing_key().fingerprint]}))
+    async with RunningGate(local(registry.host, unmatched_images=Unmatched.DENY)) as running_gate:
+        report = await running_gate.evaluate(images.image("shop/web", "1").reference, leaked)
+    assert (report.verdict, codes(report), len(registry.requests)) == (Verdict.DENY, [Code.UNMATCHED], 0)

@@ -75,7 +75,7 @@ def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
     with following("guides/operations/key-rotation.md", tmp_path, loop) as day:
         release, unsigned = day.key("release"), day.shop.unsigned()
         web, night, retired = (day.signed(f"shop/{name}", "release") for name in ("web", "night", "retired"))
-        day.deploy("unsigned", unsigned.pinned)
+        day.deploy("unsigned", str(unsigned.pinned))
         day.shop.enforce(trusting(day, release))
         day.deploy("web", web)
         day.deploy("night", night, replicas=0)

@@ -332,10 +332,13 @@ class PolicySelector:
 
         uncertain_ids = {policy.id for policy, _ in uncertain}
         matched = (*evaluated, *(policy for policy, _ in failed))
+        is_covered = any(policy.counts_as_match and policy.id not in uncertain_ids for policy in matched)
+        # A key is revoked for `*/**`. That alone must not cause a lookup of every image in every registry.
+        has_effect = is_covered or uncertain or any(each.would_pin or not each.only_revokes_signers for each in matched)
         return MatchedPolicies(
-            tuple(evaluated),
+            tuple(evaluated) if has_effect else (),
             tuple(failed),
-            is_covered=any(policy.counts_as_match and policy.id not in uncertain_ids for policy in matched),
+            is_covered=is_covered,
             exceptions=self._exceptions(reference, candidates.second_name),
             uncertain=tuple(uncertain),
             labels=tuple(sorted(set(labels))),

@@ -12,7 +12,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final, cast
 
 from msgspec import Struct
 
@@ -32,6 +32,9 @@ from controller.policy.compile.compiled import CompiledRevocations, Snapshot
 from controller.policy.compile.compiled_feed import LoadedFeed
 from controller.policy.compile.feeds import signer_snapshot, with_revocations
 from controller.registry.certificate_status import StatusSource
+
+if TYPE_CHECKING:
+    from controller.policy.compile.requirements import CompiledSignature
 
 _CLOCK_DIFFERENCE: Final = 300.0
 """Seconds by which the clock of the machine that built a feed may be ahead."""
@@ -176,7 +179,7 @@ async def read_other_signatures(
     """
     (policy,) = signer.policies
     (requirement,) = policy.requirements
-    unreachable = replace(requirement, rule=replace(requirement.rule, threshold=2))
+    unreachable = replace(requirement, rule=replace(cast("CompiledSignature", requirement.rule), threshold=2))
     never_passing = replace(signer, policies=(replace(policy, requirements=(unreachable,)),))
     with suppress(Refused, Undecided, TimeoutError):
         async with asyncio.timeout(settings.limits.connect_timeout):  # a verified feed must not wait long for this

@@ -263,7 +263,7 @@ def _policy_warning(policy: CompiledPolicy, counts: Mapping[str, Any], state: St
     messages = {}
     if unknown := sorted(name for name in policy.namespace_modes if name not in state.snapshot.namespaces):
         messages["UnknownNamespace"] = f"spec.namespaceModes: there is no namespace {_join_names(unknown)}"
-    if counts.get("matched") == 0:
+    if counts.get("matched") == 0 and not policy.only_revokes_signers:
         messages["NoImages"] = (
             "the policy matches no running image. If it should, check spec.match: a pattern starts with the registry, * "
             "matches one segment of the path, and ** several"

@@ -340,6 +340,11 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         return self.id.kind == "ClusterTrustPolicy"
 
     @cached_property
+    def only_revokes_signers(self) -> bool:
+        """Whether the policy refuses nothing by itself, in any mode, and only takes signers away from other policies."""
+        return bool(self.revoked.signers) and not (self.requirements or self.revoked.digests or self.invalid_reason)
+
+    @cached_property
     def counts_as_match(self) -> bool:
         """Whether a match of this policy counts. An image without a match that counts gets the verdict `unmatchedImages`."""
         if not self.is_cluster:  # otherwise a tenant could escape `unmatchedImages: Deny` with a lax TrustPolicy

@@ -30,11 +30,10 @@ def check(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[Li
     else:
         for index in fully_excluded_indexes:
             yield policy.finding("pattern-excluded", f"spec.match.images[{index}]", match.images[index])
-    revoked = policy.compiled.revoked
-    only_revokes_keys = revoked.signers and not revoked.digests and not policy.compiled.requirements
+    may_refuse = policy.enforces and not policy.compiled.only_revokes_signers
     for index, pattern in enumerate(match.images):
         # A cluster policy (it has no namespace) for every registry also matches system images, such as CoreDNS.
-        if pattern.startswith("*/") and policy.enforces and not policy.compiled.id.namespace and not only_revokes_keys:
+        if pattern.startswith("*/") and may_refuse and not policy.compiled.id.namespace:
             yield policy.finding("matches-every-registry", f"spec.match.images[{index}]", pattern)
     if policy.spec.on_unavailable is OnUnavailable.WARN and policy.enforces:
         yield policy.finding("unavailable-passes", "spec.onUnavailable", "Warn")

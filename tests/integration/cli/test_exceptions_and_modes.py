@@ -156,3 +156,16 @@ async def test_an_exception_for_an_unread_image_says_so_and_lifts_no_rule_on_tri
     printed = await sigward("verify", image.pinned, "-n", "shop", "--policy", file, "--insecure-registry", host, *PRINT)
     assert yaml.safe_load(printed.out)["spec"]["policies"] == ["corp"]
     assert ("lifts its requirements unread" in printed.err, "still be refused" in printed.err) == (True, True)
+
+
+async def test_the_report_does_not_advise_to_enforce_a_revoked_key(tmp_path: Path, registry: EmbeddedRegistry) -> None:
+    Signer(registry).sign(image := ImageBuilder(registry).image("shop/web", "1"), RELEASE)
+    leaked = policy("leaked", mode="Audit", revoked={"keys": [signing_key("old").fingerprint]})
+    file, manifests = (
+        write(tmp_path / "corp.yaml", corp(registry.host), leaked),
+        write(tmp_path / "pods.yaml", *pods(shop=image)),
+    )
+    text = (
+        await sigward("report", "-f", manifests, "--policy", file, "--insecure-registry", registry.host, "-o", "markdown")
+    ).out
+    assert ("leaked" in text, "Enforce policy" in text, "ready to enforce" in text) == (True, False, False)

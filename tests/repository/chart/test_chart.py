@@ -217,7 +217,10 @@ def test_settings_take_days_and_sizes_with_units() -> None:
 def test_the_network_policy_admits_the_peers_of_the_values() -> None:
     peers = [{"ipBlock": {"cidr": "10.0.0.0/24"}}]
     made = chart.one("NetworkPolicy", values={"networkPolicy": {"webhookFrom": peers}})["spec"]["ingress"]
-    assert made == [{"ports": [{"port": "webhook"}], "from": peers}, {"ports": [{"port": "metrics"}]}]
+    assert made == [
+        {"ports": [{"port": "webhook", "protocol": "TCP"}], "from": peers},
+        {"ports": [{"port": "metrics", "protocol": "TCP"}]},
+    ]
 
 
 class TestPods:

@@ -158,7 +158,10 @@ def test_every_process_gets_a_token_for_vault_only_with_its_setting() -> None:
 )
 def test_network_policies_admit_the_control_plane_and_the_identity(platform: str, peer: str, destination: str) -> None:
     default = chart.one("NetworkPolicy", values={"platform": platform})["spec"]
-    assert (default["ingress"][0], default["policyTypes"]) == ({"ports": [{"port": "webhook"}]}, ["Ingress"])
+    assert (default["ingress"][0], default["policyTypes"]) == (
+        {"ports": [{"port": "webhook", "protocol": "TCP"}]},
+        ["Ingress"],
+    )
     own = {"webhookFrom": [{"ipBlock": {"cidr": "10.0.0.0/28"}}], "egress": [{"ports": [{"port": 443}]}]}
     narrow = chart.one("NetworkPolicy", values={"platform": platform, "networkPolicy": own})["spec"]
     assert peer in str(narrow["ingress"][0]["from"])

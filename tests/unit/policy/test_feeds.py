@@ -19,7 +19,7 @@ KMS = "hashivault://feeds"
 
 def test_the_signer_of_a_feed_is_a_policy_for_its_repository_and_for_no_workload() -> None:
     snapshot = compile_policies([feed_resource()], 1, Limits())
-    (policy,) = signer_snapshot(snapshot, "daily").policies
+    (policy,) = signer_snapshot(snapshot, "daily", lambda _: None).policies
     image = snapshot.feeds["daily"].image
     assert image is not None
     assert policy.scope.matches(image.repository)

@@ -50,7 +50,7 @@ def reported_policies(
             failing=results[str(policy.id)]["Failing"],
             undecided=results[str(policy.id)]["Undecided"],
             other_modes=describe_modes(policy.namespace_modes),
-            enforceable_namespaces=enforceable.get(policy.id, []),
+            enforceable_namespaces=[] if policy.only_revokes_signers else enforceable.get(policy.id, []),
         )
         for policy in snapshot.policies
     ]
