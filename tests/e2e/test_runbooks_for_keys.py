@@ -85,6 +85,7 @@ def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
         day.expect(starting=[day.signed("shop/web", "next", tag="2")])
         day.step(2)
         day.step(3)
+        day.values["sleep 20"] = "sleep 1"  # `cache.refusalTtl` of this installation
         day.step(4, refused=[retired])
 
 
