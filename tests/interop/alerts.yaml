@@ -82,6 +82,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
+              runbook: docs/guides/operations/break-glass.md
               summary: No replica of Sigward is ready.
               description: With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces until a replica is ready.
       - eval_time: 15m
@@ -327,6 +328,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, feed: daily, code: TooOld}
             exp_annotations:
+              runbook: docs/guides/operations/leaked-key.md
               summary: Feed daily is not refreshed (TooOld).
               description: The last good feed stays in use. kubectl describe advisoryfeed daily and the logs show the cause.
     promql_expr_test:
@@ -377,6 +379,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
+              runbook: docs/guides/operations/break-glass.md
               summary: The API server gets no answer from Sigward's webhook.
               description: >-
                 With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
