@@ -8,6 +8,7 @@ A *block* (`is_block`) is a registry's deliberate refusal to serve content, such
 """
 
 import asyncio
+import math
 import sys
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
@@ -278,8 +279,29 @@ class RegistryClient:
         # With `search`, only one read at a time tries the logins, and concurrent reads wait for its result. Reads of
         # evidence do not need this, because their search is `_find_login_for_image` above.
         return await accepted_logins.try_logins(
-            access, logins, lambda login: read(requests.with_login(login)), search=evidence_of is None
+            access,
+            logins,
+            lambda login: read(requests.with_login(login)),
+            search=evidence_of is None,
+            still_reads=partial(self._still_reads, requests, evidence_of if holds_image else None),
         )
+
+    async def _still_reads(self, requests: RepositoryRequests, image: Digest | None, login: Login, since: float) -> bool:
+        """Test whether a login finds the image, or else a tag. A lookup reuses its tests from the time `since` or later."""
+        requests = requests.with_login(login)
+
+        async def run_test() -> bool:
+            # A HEAD uses no pull quota.
+            return bool(await (requests.resolve_tag(str(image)) if image else requests.can_list_tags()))
+
+        with current_lookup(self._limits.lookup_timeout) as lookup:
+            key = (requests.repository, image, login)
+            started, test = lookup.login_checks.get(key, (-math.inf, None))
+            if started < since:
+                started, test = lookup.login_checks[key] = asyncio.get_running_loop().time(), asyncio.create_task(run_test())
+                test.add_done_callback(retrieve_exception)
+                lookup.login_searches[key, started] = test  # the end of the lookup cancels it
+            return bool(await asyncio.shield(test))
 
     async def _find_login_for_image(
         self, requests: RepositoryRequests, access: RepositoryAccess, logins: Logins, image: Digest, *, holds_image: bool

@@ -121,6 +121,21 @@ async def test_a_login_that_gets_404_hides_no_failing_statement(
         assert await workload_verdict(webhook, image, imagePullSecrets=of("wrong")) == (False, ["PackageDenied"])
 
 
+@pytest.mark.parametrize("kinds", [(), (Kind.BLOB, Kind.TAGS)], ids=["before the lookup", "after the listing"])
+async def test_a_login_that_loses_its_rights_hides_no_failing_statement(
+    api: ApiServer, tmp_path: Path, closed: FaultyRegistry, settings: Settings, kinds: tuple[Kind, ...]
+) -> None:
+    closed.authentication = BasicAuthentication(SHOP, TENANT)
+    put(api, corp(BILL), pull_secret("lost", closed.host, TENANT))
+    first, second = (ImageBuilder(closed).image("shop/evil", tag, content=tag.encode()) for tag in "12")
+    for image in (first, second):
+        Signer(closed).attest(image, RELEASE, predicate_type=CYCLONEDX, predicate=WITH_DENIED_PACKAGE, style=Style.TAG)
+    async with webhook_in_cluster(api, tmp_path, settings) as webhook:
+        assert await workload_verdict(webhook, first, imagePullSecrets=of("lost")) == (False, ["PackageDenied"])
+        closed.inject(for_the_tenants_login(faults.status(404)), *kinds, before_authentication=True)
+        assert await workload_verdict(webhook, second, imagePullSecrets=of("lost")) == (False, ["PackageDenied"])
+
+
 async def test_a_login_that_reads_the_image_but_not_its_evidence_hides_none(
     api: ApiServer, tmp_path: Path, closed: FaultyRegistry, settings: Settings
 ) -> None:

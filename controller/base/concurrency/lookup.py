@@ -35,7 +35,7 @@ class Lookup:
         self.requesters = requesters
         self.image_repository: Repository | None = None
         self.login_checks: dict[Hashable, Any] = {}
-        self.login_searches: dict[Hashable, asyncio.Task[None]] = {}
+        self.login_searches: dict[Hashable, asyncio.Task[object]] = {}
         self._waiting: list[str] = []
 
     @property

@@ -6,11 +6,12 @@ finally sends the request without a login. So a wrong pull secret cannot hide ev
 that secret.
 
 `client.py` calls `AcceptedLogins.try_logins`. The difficulty is that "not found" is ambiguous: some registries answer 404 to
-a login without rights. So a login is *accepted* only after it has read content of the repository. Only the "not found" of
-an accepted login ends the search at once. A login is a `Credential`, or None for the anonymous request.
+a login without rights. So a login is *accepted* only after it has read content of the repository. Its "not found" ends the
+search only if it can still read the repository. A login is a `Credential`, or None for the anonymous request.
 """
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Final, Generic, NamedTuple, TypeVar
@@ -31,10 +32,11 @@ from controller.registry.http.calls import Login
 T = TypeVar("T")
 
 _ACCEPTED_SECONDS: Final = 600.0
-"""Seconds for which a login stays accepted after its last answer with content.
+"""Seconds for which a login stays accepted after its last answer with content."""
+_ONLY_LOGIN_SECONDS: Final = 5.0
+"""Seconds for which content proves the rights of a repository's only credential. That saves a request for most images.
 
-GitHub answers 404 to a login that has lost its rights. Within this time, such a 404 still counts as the absence of
-evidence."""
+A lost right could then hide only content that the registry serves without a login."""
 _SEARCH_PATIENCE: Final = 2.0
 """Seconds for which others wait for a search after its start, and after each login that turns out to be wrong.
 
@@ -44,6 +46,17 @@ _REJECTION_CODES: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
 """Codes for an answer in which the registry rejects or limits the login."""
 _LOGIN_INDEPENDENT_CODES: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.BLOCKED})
 """Codes after which no other login is tried: the request was not sent, or the registry blocks the content."""
+
+
+StillReads = Callable[[Login, float], Awaitable[bool]]
+"""Tests whether a login can read the repository, with a request that is sent no earlier than this event loop time."""
+
+
+class _Accepted(NamedTuple):
+    """A login, and the event loop time of its last request that got content."""
+
+    login: Login
+    asked_at: float
 
 
 class RepositoryAccess(NamedTuple):
@@ -59,21 +72,22 @@ class AcceptedLogins:
     def __init__(self, limits: Limits) -> None:
         """Remember as many logins as `limits.tokens`."""
         self._limits = limits
-        # The value is `(login,)`, so that a missing entry differs from the anonymous login None.
-        self._accepted: TTLCache[RepositoryAccess, tuple[Login]] = TTLCache(limits.tokens, _ACCEPTED_SECONDS)
+        self._accepted: TTLCache[RepositoryAccess, _Accepted] = TTLCache(limits.tokens, _ACCEPTED_SECONDS)
         self._searches: dict[RepositoryAccess, _Search] = {}
 
     def accepted_among(self, access: RepositoryAccess, logins: Logins) -> tuple[Login, ...]:
         """Return `(login,)` if a login among `logins` is accepted for the repository, else an empty tuple."""
-        return tuple(login for login in self._accepted.get(access, ()) if login in logins.candidates)
+        accepted = self._accepted.get(access)
+        return (accepted.login,) if accepted and accepted.login in logins.candidates else ()
 
-    def is_accepted(self, access: RepositoryAccess, login: Login) -> bool:
-        """Return whether `login` is known to read the repository."""
-        return self._accepted.get(access) == (login,)
+    def is_accepted(self, access: RepositoryAccess, login: Login, since: float = -math.inf) -> bool:
+        """Return whether `login` has read the repository, with a request from the event loop time `since` or later."""
+        accepted = self._accepted.get(access)
+        return accepted is not None and accepted.login == login and accepted.asked_at >= since
 
-    def accept(self, access: RepositoryAccess, login: Login) -> None:
+    def accept(self, access: RepositoryAccess, login: Login, asked_at: float) -> None:
         """Remember that `login` has read content of the repository."""
-        self._accepted[access] = (login,)
+        self._accepted[access] = _Accepted(login, asked_at)
 
     @property
     def searches(self) -> int:
@@ -81,13 +95,19 @@ class AcceptedLogins:
         return len(self._searches)
 
     async def try_logins(
-        self, access: RepositoryAccess, logins: Logins, read: Callable[[Login], Awaitable[T | None]], *, search: bool
+        self,
+        access: RepositoryAccess,
+        logins: Logins,
+        read: Callable[[Login], Awaitable[T | None]],
+        *,
+        search: bool,
+        still_reads: StillReads | None = None,
     ) -> T | None:
         """Call `read` with the accepted login, then with the remaining logins, until an answer is conclusive.
 
         1. An answer with content is conclusive, and its login becomes the accepted login.
-        2. An answer without content (None or empty) is conclusive if its login is accepted. It is also conclusive if every
-           remaining login gets no content either, or gets `Unauthorized`.
+        2. An answer without content (None or empty) is conclusive if its login is accepted, and `still_reads`. It is also
+           conclusive if every remaining login gets no content either, or gets `Unauthorized`.
         3. After a rejection (`Unauthorized` or a rate limit) the next login is tried. The same applies to any failure of a
            login that is not accepted: a tenant can write a login that makes the registry fail.
 
@@ -99,7 +119,7 @@ class AcceptedLogins:
             Undecided: No answer is conclusive. The message gives the number of logins that were tried.
             Refused: For the reasons that `read` lists.
         """
-        attempt = _Attempt(self, access, logins, read, self._limits.lookup_timeout)
+        attempt = _Attempt(self, access, logins, read, still_reads, self._limits.lookup_timeout)
         if await attempt.try_accepted():
             return attempt.answer
         # Another request is already searching for this repository's login. Wait for it, and try the login that it found.
@@ -172,10 +192,11 @@ class _Attempt(Struct, Generic[T]):
         access: The repository.
         logins: The logins to try.
         read: Sends the request with a login.
+        still_reads: Tests the accepted login after an answer without content.
         timeout: The seconds for a lookup.
         doubted: The logins that were wrong for another request. They are tried after the other credentials.
         answer: The latest answer.
-        empty_answers: The answers without content to logins that are not accepted.
+        empty_answers: The answers without content to logins that may lack rights.
         failures: The error for every login that has failed.
     """
 
@@ -183,24 +204,25 @@ class _Attempt(Struct, Generic[T]):
     access: RepositoryAccess
     logins: Logins
     read: Callable[[Login], Awaitable[T | None]]
+    still_reads: StillReads | None
     timeout: float
     doubted: Sequence[Login] = ()
     answer: T | None = None
-    empty_answers: list[T | None] = msgspec.field(default_factory=list)
+    empty_answers: dict[Login, T | None] = msgspec.field(default_factory=dict)
     failures: dict[Login, SigwardError] = msgspec.field(default_factory=dict)
 
     async def try_accepted(self) -> bool:
         """Try the accepted login, if there is any; return whether its answer is conclusive."""
         for login in self.accepted_logins.accepted_among(self.access, self.logins):
-            if login not in self.failures:
+            if self._is_untried(login):
                 return await self._try_login(login)
         return False
 
     async def try_remaining(self, on_wrong: Callable[[Login], None] = lambda _: None) -> T | None:
-        """Try all logins that have not failed yet; return the conclusive answer. `on_wrong` gets each wrong login."""
+        """Try all logins that were not tried yet; return the conclusive answer. `on_wrong` gets each wrong login."""
         for login in sorted(self.logins.candidates, key=lambda each: (each is None, each in self.doubted)):
             # A concurrent request may have found the login meanwhile.
-            if await self.try_accepted() or (login not in self.failures and await self._try_login(login)):
+            if await self.try_accepted() or (self._is_untried(login) and await self._try_login(login)):
                 return self.answer
             if login not in self.failures or self.failures[login].reason.code is Code.UNAUTHORIZED:
                 on_wrong(login)
@@ -209,7 +231,7 @@ class _Attempt(Struct, Generic[T]):
         # No login got content. The content is absent only if all failures are `Unauthorized`: a login that failed in
         # another way, such as by a timeout or a rate limit, might have seen content.
         if self.empty_answers and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
-            return self.empty_answers[0]
+            return next(iter(self.empty_answers.values()))
         # The partial listing of a login that works may be enough, and even an empty one shows what was removed (law 2).
         for login, error in self.failures.items():
             if isinstance(error, PartialListing) and (error.listed or self.accepted_logins.is_accepted(self.access, login)):
@@ -222,9 +244,13 @@ class _Attempt(Struct, Generic[T]):
             raise PartialListing(summary, (), is_from_tag=True in are_from_tag)
         raise summary
 
+    def _is_untried(self, login: Login) -> bool:
+        return login not in self.failures and login not in self.empty_answers
+
     async def _try_login(self, login: Login) -> bool:
         """Call `read` with a login; return whether its answer is conclusive. Record the login's success or failure."""
         was_accepted = self.accepted_logins.is_accepted(self.access, login)
+        asked_at = asyncio.get_running_loop().time()
         try:
             with self._count_as_internal_delay():
                 self.answer = await self.read(login)
@@ -234,15 +260,31 @@ class _Attempt(Struct, Generic[T]):
             self.failures[login] = error
             return False
         if self.answer:
-            self.accepted_logins.accept(self.access, login)
+            self.accepted_logins.accept(self.access, login, asked_at)
             return True
-        if self.accepted_logins.is_accepted(self.access, login):  # a concurrent request may have changed this meanwhile
+        if await self._has_rights(login):
             return True
         # "Not found" may only mean that this login lacks rights.
-        self.empty_answers.append(self.answer)
+        self.empty_answers[login] = self.answer
         # A tenant could use up the time with such logins, too. Every lookup may need one login and the request without one.
         if login is not None and len(self.empty_answers) > 1:
             current_requesters().note_delay(f"{len(self.empty_answers)} of the logins found nothing")
+        return False
+
+    async def _has_rights(self, login: Login) -> bool:
+        """Return whether a login that has just found nothing is accepted, and has not lost its rights since.
+
+        A test that fails or hangs is no error, because the remaining logins can also show that the content is absent.
+        """
+        since = asyncio.get_running_loop().time()
+        if all(other in {login, None} for other in self.logins.candidates) and not self.logins.read_failure:
+            since -= _ONLY_LOGIN_SECONDS
+        if self.accepted_logins.is_accepted(self.access, login, since):
+            return True
+        if self.still_reads and self.accepted_logins.is_accepted(self.access, login):
+            with suppress(SigwardError, TimeoutError), self._count_as_internal_delay():
+                async with asyncio.timeout(_SEARCH_PATIENCE):
+                    return await self.still_reads(login, since)
         return False
 
     def _ends_search(self, error: SigwardError, *, was_accepted: bool) -> bool:
