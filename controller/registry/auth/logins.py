@@ -42,8 +42,10 @@ _SEARCH_PATIENCE: Final = 2.0
 
 A search reads the image of its own lookup. If only that image hangs, a longer wait would look like an outage of the other
 images (law 1). Without any wait, a burst would repeat every wrong login, and the registry might lock the account."""
-_REJECTION_CODES: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
+_LOGIN_DEPENDENT_CODES: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
 """Codes for an answer in which the registry rejects or limits the login."""
+_MAX_LIMITED_LOGINS: Final = 4
+"""The logins that may get a 429 before the time for further logins counts as a delay by Sigward."""
 _LOGIN_INDEPENDENT_CODES: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.BLOCKED})
 """Codes after which no other login is tried: the request was not sent, or the registry blocks the content."""
 
@@ -108,7 +110,7 @@ class AcceptedLogins:
         1. An answer with content is conclusive, and its login becomes the accepted login.
         2. An answer without content (None or empty) is conclusive if its login is accepted, and `still_reads`. It is also
            conclusive if every remaining login gets no content either, or gets `Unauthorized`.
-        3. After a rejection (`Unauthorized` or a rate limit) the next login is tried. The same applies to any failure of a
+        3. After a rejection (`Unauthorized`) or a rate limit, the next login is tried. The same applies to any failure of a
            login that is not accepted: a tenant can write a login that makes the registry fail.
 
         Trying the remaining logins is a *search*. With `search=True`, concurrent calls for a repository wait for the first
@@ -293,16 +295,19 @@ class _Attempt(Struct, Generic[T]):
         with current_lookup(self.timeout) as lookup:
             if code in _LOGIN_INDEPENDENT_CODES or lookup.remaining <= 0:
                 return True
-            # An accepted login is known to work. Unless the registry rejects it, the login is not the cause of the error.
-            return was_accepted and code not in _REJECTION_CODES
+            # An accepted login is known to work. Unless it is rejected or limited, it is not the cause of the error.
+            return was_accepted and code not in _LOGIN_DEPENDENT_CODES
 
     def _count_as_internal_delay(self) -> AbstractContextManager[None]:
         """Once the registry has rejected a login, it is known to be up. So count further requests as a delay by Sigward.
 
         Otherwise a tenant could use up the time of an admission with wrong logins. The registry would count as unavailable,
-        and `onUnavailable: Warn` would admit the image.
+        and `onUnavailable: Warn` would admit the image. A 429 is an outage, unless many logins keep a further one waiting.
         """
-        rejections = sum(error.reason.code in _REJECTION_CODES for error in self.failures.values())
+        codes = [error.reason.code for error in self.failures.values()]
+        rejections, limited = codes.count(Code.UNAUTHORIZED), codes.count(Code.RATE_LIMITED)
+        if limited > _MAX_LIMITED_LOGINS:
+            rejections += limited
         if not rejections:
             return nullcontext()
         return current_requesters().waiting(

@@ -137,7 +137,7 @@ async def test_the_accepted_login_is_cached(closed: FaultyRegistry) -> None:
         again = RegistryClient(connections, of_accounts(closed, OLD, SHOP))
         await again.resolve(second.reference)
         await again.referrers(second.repository, second.digest)
-    assert sorted(request.status for request in closed.requests) == [200, 200, 404]
+    assert sorted(request.status for request in closed.requests) == [200, 200, 200, 404], "one tests the login after the 404"
 
 
 @pytest.mark.usefixtures("long_patience")
@@ -292,6 +292,39 @@ async def test_logins_that_find_nothing_cannot_fake_an_outage(
         with begin_lookup(60), pytest.raises(Undecided) as caught:
             await timed_out(client.resolve(image.reference), 60 - blind * seconds_each, lambda: hanging.hits)
     assert caught.value.reason.code is code
+
+
+@pytest.mark.parametrize(("limited", "code"), [(4, Code.UNREACHABLE), (5, Code.BUSY)])
+async def test_many_limited_logins_cannot_fake_an_outage(closed: FaultyRegistry, limited: int, code: Code) -> None:
+    image = signed(closed)
+    closed.inject(faults.status(429, {"Retry-After": "600"}), Kind.MANIFEST, times=limited, before_authentication=True)
+    hanging = closed.inject(faults.hang(), Kind.MANIFEST, before_authentication=True)
+    accounts = [Account(f"limited{number}", "x") for number in range(limited)]
+    async with transport(closed, limits=PATIENTLY.model_copy(update={"lookup_timeout": 60})) as connections:
+        client = RegistryClient(connections, of_accounts(closed, *accounts, SHOP))
+        with begin_lookup(60), pytest.raises(Undecided) as caught:
+            await timed_out(client.resolve(image.reference), 60, lambda: hanging.hits)
+    assert caught.value.reason.code is code
+
+
+async def test_the_only_login_hides_no_public_evidence_after_it_has_lost_its_rights(closed: FaultyRegistry) -> None:
+    async def hide_from_login(call: Call) -> web.StreamResponse:
+        token = call.request.headers.get("Authorization")
+        return web.Response(status=404) if token in tokens else await call.proceed()
+
+    async def note_token(call: Call) -> web.StreamResponse:
+        tokens.add(call.request.headers["Authorization"])
+        return await call.proceed()
+
+    image, tokens, reader = signed(closed, "public/web"), set[str](), Account("reader", "x")
+    closed.authentication = TokenAuthentication(reader, EVERYBODY)
+    closed.inject(note_token, Kind.MANIFEST, times=1)
+    async with transport(closed) as connections:
+        client = RegistryClient(connections, of_accounts(closed, reader))
+        await client.resolve(image.reference)
+        closed.inject(hide_from_login, before_authentication=True)
+        set_forward(6)
+        assert await client.manifest(image.repository, f"sha256-{image.digest.hex}.sig")
 
 
 async def test_the_next_login_is_tried_after_the_accepted_login_is_revoked(closed: FaultyRegistry) -> None:
