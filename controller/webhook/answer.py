@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Code
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_WARNING, MAX_WARNINGS, ReviewAnswer
 from controller.gate.decision.report import Report, Verdict
@@ -123,10 +123,17 @@ def _reason_warnings(report: Report, name: str) -> Iterator[str]:
 
 
 def _format_finding(prefix: str, finding: Finding) -> str:
-    """Return a warning with the whole reason if that is short, or else without its part "found …"."""
+    """Return a warning with the whole reason if that is short, or else without its part "found …".
+
+    An undecided requirement keeps its cause instead. The code comes first, because the end may be cut off.
+    """
     text = prefix + clean(finding.why)
     if len(text) <= _SHORT_WARNING:
         return text
+    if finding.reason.has(Clue.SAYS_UNDECIDED):
+        reason = finding.reason
+        cause = short_digests(str(reason.cause or reason.found))
+        return clip(prefix + clean(f"{reason.message}: {reason.code}: {cause}"), MAX_WARNING)
     return clip(prefix + clean(str(replace(finding.reason, found=""))), MAX_WARNING)
 
 
