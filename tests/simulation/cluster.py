@@ -38,7 +38,7 @@ from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
 from controller.registry.transport import RegistryTransport
 from tests.simulation import content, history, virtual_time
 from tests.simulation.history import Ask, Fail, History, Piece, Policy, Process, Renew, Revoke, Setup, Step
-from tests.simulation.registry import THE_TAG, Location, Registry, Sent, Served, View, login_of
+from tests.simulation.registry import SECOND, THE_TAG, Location, Registry, Sent, Served, View, login_of
 
 _PROCESS: Final[contextvars.ContextVar[str]] = contextvars.ContextVar("process")
 """The process to which a task belongs. The name changes with each restart."""
@@ -150,6 +150,8 @@ def _settings(setup: Setup) -> Settings:
         document["limits"]["signaturesPerImage"] = 2 if setup.has_lost_layers else 1  # it also limits a referrer's layers
     if setup.drops_payloads:
         document["cache"]["payloadKeptBytes"] = 1
+    if setup.shared_bytes:
+        document["cache"]["sharedBytes"] = setup.shared_bytes
     if setup.has_shared_cache:
         document["sharedCache"] = {"host": "cache.example.com", "keysFile": f"{_folder().name}/keys", "insecure": True}
     return settings_file.parse(document)
@@ -205,6 +207,10 @@ class _SharedCache:
         if self.is_down:
             raise ConnectionRefusedError
         return [self._reply(*command) for command in commands]
+
+    def lose(self, every: int) -> None:
+        for name in list(self._entries)[::every]:
+            del self._entries[name]
 
     def _reply(self, verb: object, name: object, *arguments: Any) -> object:
         value, expires = self._entries.get(name, (None, 0.0))
@@ -352,6 +358,10 @@ class _Cluster:
                 self.registry.faults.append(step)
             case history.FailSharedCache():
                 self.shared_cache.is_down = True
+            case history.LoseRight():
+                self.registry.is_right_lost = self._setup.has_second_login
+            case history.LoseEntries(every):
+                self.shared_cache.lose(every)
             case history.Heal():
                 self.registry.faults.clear()
                 self.shared_cache.is_down = False
@@ -383,6 +393,8 @@ class _Cluster:
         if login:
             login += f".{self._renewals[Renew('registry', ask.namespace)]}"
         secrets = [_pull_secret(login, self._renewals[Renew("other", ask.namespace)])]
+        if login and self._setup.has_second_login:
+            secrets.append(_pull_secret(SECOND + login, 0))
         policies = tuple(self._policies.values())
         own = tuple(policy for policy in policies if policy.namespace in {None, ask.namespace})
         pins = revoked != Revoke() or any(policy.mode != "Audit" and not policy.keeps_tag for policy in own)

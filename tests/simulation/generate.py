@@ -27,6 +27,8 @@ from tests.simulation.history import (
     Key,
     Kind,
     Listed,
+    LoseEntries,
+    LoseRight,
     MoveTag,
     Namespace,
     Part,
@@ -37,6 +39,7 @@ from tests.simulation.history import (
     Process,
     Push,
     Remove,
+    Renew,
     Requirement,
     Restart,
     Revoke,
@@ -62,8 +65,14 @@ _KINDS: Final[Mapping[Requirement, tuple[Kind, ...]]] = {
 }
 """The evidence that a requirement reads. The first kind meets it."""
 _AFTER_EACH_TIME: Final = tuple(time + LOOKUP_TIMEOUT + 5 for time in (REFUSAL_TTL, TAG_TTL, EVIDENCE_TTL, MAX_STALE))
-HOWS: Final[Mapping[Any, float]] = {503: 5, 429: 1, "refuse": 2, "hang": 2, "late": 1.5, 401: 0.5}
+_HOWS: Final[Mapping[Any, float]] = {503: 5, 429: 2, "refuse": 2, "hang": 2, "late": 1.5, 401: 0.5}
 """The kinds of faults, with their weights."""
+_SECONDS: Final[Mapping[Any, tuple[float, ...]]] = {
+    429: (0, 1, 3, 3, 5, 60),
+    503: (0, 0, 0, 0, 2, 60),
+    "late": (0.3, 1.5, 0, 0, 7),
+}
+"""The values of `Fail.seconds`."""
 _CROWDED: Final = 0.3
 """The share of the seeds that use `_CrowdedGenerator`."""
 
@@ -72,7 +81,35 @@ def generate(seed: int) -> History:
     is_crowded = random.Random(f"crowd of {seed}").random() < _CROWDED
     story = (_CrowdedGenerator if is_crowded else _Generator)(random.Random(seed)).history()
     chance = random.Random(f"feeds {seed}")
-    return replace(story, steps=tuple(_with_feeds(story.steps, chance))) if chance.random() < 0.4 else story
+    if chance.random() < 0.4:
+        story = replace(story, steps=tuple(_with_feeds(story.steps, chance)))
+    return _with_losses(story, random.Random(f"losses {seed}"))
+
+
+def fault_at(path: Path, chance: random.Random) -> Fail:
+    (how,) = chance.choices(list(_HOWS), list(_HOWS.values()))
+    return Fail(how, path, chance.choice(_SECONDS.get(how, (0,))))
+
+
+def _with_losses(story: History, chance: random.Random) -> History:
+    """Let passwords change, a login lose its rights, the Secrets overflow, and the shared cache lose entries."""
+    setup, steps = story.setup, list(story.steps)
+    losses: list[Step] = []
+    if chance.random() < 0.4:
+        losses += [Renew("other", namespace) for namespace in get_args(Namespace) * 2]
+    if setup.logins != "none" and chance.random() < 0.15:
+        losses.append(Renew("registry", chance.choice(get_args(Namespace))))
+    if setup.logins != "none" and chance.random() < 0.3:
+        setup = replace(setup, has_second_login=True)
+        losses.append(LoseRight())
+    if setup.has_operator and chance.random() < 0.3:
+        setup = replace(setup, shared_bytes=chance.choice((16, 24, 32, 64)) * 1024)
+    if setup.has_shared_cache and chance.random() < 0.5:
+        losses += [LoseEntries(chance.randint(1, 3)) for _ in range(2)]
+    first_ask = next(position for position, step in enumerate(steps) if isinstance(step, Ask))
+    for loss in losses:
+        steps.insert(chance.randrange(first_ask, len(steps)), loss)
+    return History(tuple(steps), setup)
 
 
 def _with_feeds(steps: Sequence[Step], chance: random.Random) -> Iterator[Step]:
@@ -131,6 +168,9 @@ class _Generator:
     def _pick(self, weights: Mapping[Any, float]) -> Any:
         return self._chance.choices(list(weights), list(weights.values()))[0]
 
+    def _fail(self, path: Path) -> Fail:
+        return fault_at(path, self._chance)
+
     def _some(self, items: Sequence[T], most: int) -> list[T]:
         return self._chance.sample(items, self._chance.randint(1, min(most, len(items))))
 
@@ -149,6 +189,7 @@ class _Generator:
             self._wait: 2,
             self._fault: 3,
             self._outage: 2,
+            self._rejection_before_an_outage: 1,
             self._change_policy: 1,
             self._restart: 0.7,
         }
@@ -260,6 +301,11 @@ class _Generator:
         yield self._chance.choice(everybody)
         yield from self._outage() if self._maybe(0.6) else self._fault()
 
+    def _rejection_before_an_outage(self) -> Iterator[Step]:
+        ask = self._chance.choice(self._asked)
+        path = self._chance.choice((Path(), Path(repository="app"), Path(self._chance.choice(PLACES))))
+        yield from (ask, Wait(_AFTER_EACH_TIME[2]), Fail(401, path), ask, Heal(), self._fail(Path()), ask, Heal())
+
     def _move_tag(self) -> Iterator[Step]:
         yield MoveTag(self._chance.choice((*self._images, *self._images, "next", "next", None)))
         if self._maybe(0.5):
@@ -290,13 +336,14 @@ class _Generator:
             yield from self._during(FailSharedCache())
             return
         part: Part = self._chance.choice((*get_args(Part), *PLACES, "manifest"))
-        has_subject = part not in {"ping", "token", "tag", "content"} and self._maybe(0.4)
+        has_subject = part not in {"ping", "token", "tag", "tags", "content"} and self._maybe(0.4)
         repository = self._pick({None: 1, "signatures": 1}) if self._has_signature_repository else None
-        yield from self._during(Fail(self._pick(HOWS), Path(part, self._subject() if has_subject else None, repository)))
+        yield from self._during(self._fail(Path(part, self._subject() if has_subject else None, repository)))
 
     def _outage(self) -> Iterator[Step]:
+        """All requests fail, or only those for the repository: tokens and pings then work."""
         host = None if self._setup.mirror == "none" else self._pick({None: 2, "registry": 1, "mirror": 1})
-        yield from self._during(Fail(self._pick(HOWS), Path(host=host)))
+        yield from self._during(self._fail(Path(host=host, repository="app" if self._maybe(0.25) else None)))
 
     def _during(self, fault: Step) -> Iterator[Step]:
         if self._maybe(0.7):
@@ -335,9 +382,9 @@ class _CrowdedGenerator(_Generator):
             if self._maybe(0.7):
                 steps.append(Wait(self._chance.choice(_AFTER_EACH_TIME[:3:2])))
             for _ in range(self._pick({0: 3, 1: 6, 2: 2})):
-                steps.append(Fail(self._pick(HOWS), self._path_of_evidence()))
+                steps.append(self._fail(self._path_of_evidence()))
             steps += [*self._ask_everybody(), Heal()]
-        steps += [*self._wait(), Fail(self._pick(HOWS)), *self._ask_everybody()]
+        steps += [*self._wait(), self._fail(Path()), *self._ask_everybody()]
         return History(tuple(steps), self._setup)
 
     def _path_of_evidence(self) -> Path:

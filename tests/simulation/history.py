@@ -43,8 +43,8 @@ Requirement = Literal[
 """`content.REQUIREMENTS` has their fields."""
 Listed = Literal["badlib", "goodlib", "otherlib"]
 """The only package in a feed. A bad SBOM has `badlib`, every other has `goodlib`, and none has `otherlib`."""
-Part = Literal["ping", "token", "tag", "manifest", "config", "referrers", "fallback", ".sig", ".att", "content"]
-"""What a request asks for. `content` is a manifest or blob that a place lists."""
+Part = Literal["ping", "token", "tag", "tags", "manifest", "config", "referrers", "fallback", ".sig", ".att", "content"]
+"""What a request asks for. `content` is a manifest or blob that a place lists, and `tags` is the list of all tags."""
 
 
 class Value(Struct, frozen=True):
@@ -74,6 +74,8 @@ class Setup(Value, frozen=True):
         has_short_rounds: Whether a round reads only one entry of each place.
         drops_payloads: Whether every payload is too long for the cache.
         has_lost_layers: Whether every signature and statement among the referrers has a second layer that is missing.
+        has_second_login: Whether each pull secret is followed by another one, whose login sees the same.
+        shared_bytes: `cache.sharedBytes`, if the operator's Secrets are so small that they overflow.
     """
 
     logins: Literal["none", "equal", "different", "blind"] = "none"
@@ -84,6 +86,8 @@ class Setup(Value, frozen=True):
     has_short_rounds: bool = False
     drops_payloads: bool = False
     has_lost_layers: bool = False
+    has_second_login: bool = False
+    shared_bytes: int = 0
 
 
 class Piece(Value, frozen=True):
@@ -184,10 +188,24 @@ class Wait(Value, frozen=True):
 
 
 class Fail(Value, frozen=True):
-    """Until `Heal`, answer with a status, fail to connect in one of three ways, never answer, or answer late."""
+    """Until `Heal`, answer with a status, fail to connect in one of three ways, never answer, or answer late.
+
+    `seconds` is the `Retry-After` of a status, or the delay of a late answer in place of `registry.LATE`.
+    """
 
     how: Literal[401, 404, 429, 503, "refuse", "no route", "no name", "hang", "late"] = 503
     path: Path = Path()
+    seconds: float = 0
+
+
+class LoseRight(Value, frozen=True):
+    """From here on, the first login of each namespace gets 404 for all content. It needs `Setup.has_second_login`."""
+
+
+class LoseEntries(Value, frozen=True):
+    """The server of the shared cache loses every n-th of its entries."""
+
+    every: int = 1
 
 
 class FailSharedCache(Value, frozen=True):
@@ -233,6 +251,8 @@ Step = (
     | Wait
     | Fail
     | FailSharedCache
+    | LoseRight
+    | LoseEntries
     | Heal
     | SlowDown
     | Restart

@@ -228,6 +228,7 @@ class _Judge:
                 for check_name, message in self._check_requirement(policy, name, result):
                     yield check_name, f"{policy.name}/{name} is {result}, {message}"
             yield from self._check_bridging(policy, results)
+            yield from self._check_rejection(policy, results)
         yield from self._check_independence()
 
     # What the registry held, and what the process was told.
@@ -328,6 +329,8 @@ class _Judge:
             return True
         if path.part == "tag":
             return self._admission.name == "tag"
+        if path.part == "tags":  # in a signature repository, this list takes the place of the image's manifest
+            return bool(self._admission.login) and policy.has_signature_repository
         if path.subject and path.subject not in content.family(image):
             return False
         if path.part == "manifest":
@@ -345,7 +348,7 @@ class _Judge:
         assert admission.image
         subjects = content.family(admission.image)
         pieces = tuple(piece for at, view in state.views.items() if at.subject in subjects for piece in view)
-        setup = replace(self._trace.setup, has_operator=False, has_shared_cache=False)
+        setup = replace(self._trace.setup, has_operator=False, has_shared_cache=False, shared_bytes=0)
         return _new_gate(
             setup, policies, admission.revoked, pieces, state.faults, Ask((admission.image,), admission.ask.namespace)
         )
@@ -534,21 +537,53 @@ class _Judge:
         if is_enough and _reference(self._admission, policy, name, reachable).outcome is Outcome.PASS:
             yield "rule 10: sufficient evidence is not enough", "but the sources that answer meet it"
 
+    def _check_rejection(self, policy: Policy, results: Mapping[Requirement, Result]) -> Iterator[_Finding]:
+        """Law 3: after its sources have rejected the logins, a requirement passes only on a later answer."""
+        admission = self._admission
+        if not admission.image or not admission.report.stale:
+            return
+        for earlier in self._trace.admissions:
+            is_same = (earlier.process, earlier.login, earlier.image) == (
+                admission.process,
+                admission.login,
+                admission.image,
+            )
+            if not is_same or policy not in earlier.policies or earlier.ended >= admission.started:
+                continue
+            states = _Judge(self._trace, self._ledger, earlier)._states(LOOKUP_TIMEOUT)
+            if not {fault for state in states for fault in state.faults} <= {Fail(401), Fail(401, Path(repository="app"))}:
+                continue
+            for name, rejected in results_of(earlier.report, policy).items():
+                locations = _locations(policy, name, admission.image)
+                # A source is not asked while its answer is in a cache.
+                is_served = any(
+                    served.read >= earlier.started - EVIDENCE_TTL - _SLACK for at in locations for served in self._served(at)
+                )
+                if (
+                    Code.UNAUTHORIZED in rejected.codes
+                    and results[name].outcome is Outcome.PASS
+                    and locations
+                    and not is_served
+                ):
+                    yield (
+                        "law 3: earlier evidence outlasts a rejected login",
+                        f"{policy.name}/{name}, see step {earlier.step}",
+                    )
+
     def _check_bridging(self, policy: Policy, results: Mapping[Requirement, Result]) -> Iterator[_Finding]:
         """Law 3: an outage does not deny what the same policy has admitted with the answers that are still the latest."""
         admission = self._admission
         denying = [result for result in results.values() if result.is_undecided and result.effect is Effect.DENY]
         if not denying or not self._is_replica:
             return
-        # Exception: the reason is `Busy` if the time ends while further logins are tried, or a further round is interrupted.
-        tries_logins = bool(admission.login) and any(fault.how == 429 for fault in self._faults)
+        # Exception: the reason is `Busy` if a further round is interrupted.
         # A further round follows only a first round that has answered, or that is too recent to be asked again.
         is_partial = not all(any(fault.path == Path() for fault in state.faults) for state in self._states(REFUSAL_TTL))
         # The same if slow answers leave too little time for the next step. A registry that answers has no outage.
         is_slow = any(fault.how == "late" for fault in self._faults)
         # A registry that has recovered has no outage either, although hanging requests may still fill the queue (ADR 0023).
         has_recovered = not any(state.faults for state in self._states(0))
-        may_be_busy = tries_logins or is_slow or has_recovered or (self._trace.setup.has_short_rounds and is_partial)
+        may_be_busy = is_slow or has_recovered or (self._trace.setup.has_short_rounds and is_partial)
         if may_be_busy and all(Code.BUSY in result.codes for result in denying):
             return
         for earlier in self._trace.admissions:
@@ -569,7 +604,9 @@ class _Judge:
     def _bridges(self, earlier: Admission, policy: Policy) -> bool:  # noqa: C901, PLR0911 - a list of conditions
         """Whether the evidence of an earlier admission is still there, and does not deny."""
         admission = self._admission
-        is_stored = self._trace.setup.has_operator and earlier.ask.process == "operator"
+        setup = self._trace.setup
+        # Exception: Secrets that overflow may lack the evidence.
+        is_stored = setup.has_operator and earlier.ask.process == "operator" and not setup.shared_bytes
         # Exception: what was never fetched is unknown. So the earlier request had the same policy, keys and login.
         has_policy = any(_admits_no_less(policy, other) for other in earlier.policies)
         if (earlier.login, earlier.revoked) != (admission.login, admission.revoked) or not has_policy:

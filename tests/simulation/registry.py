@@ -24,6 +24,8 @@ from tests.simulation.history import Fail, Lose, Part, Path, Piece, Repository, 
 ROUND_TRIP: Final = 0.01
 LATE: Final = 4.0
 """Seconds of a late answer. A request has time for two of them in a row, and not for three."""
+SECOND: Final = "second-"
+"""The start of the user name in a second pull secret."""
 PLACES: Final[tuple[Part, ...]] = ("referrers", "fallback", ".sig", ".att")
 _CONNECTION_ERRORS: Final[Mapping[object, tuple[type[OSError], int]]] = {
     "refuse": (ConnectionRefusedError, errno.ECONNREFUSED),
@@ -120,6 +122,8 @@ def _parse(host: str, url_path: str) -> tuple[Path, str]:  # noqa: PLR0911 - a c
         return Path("ping" if url_path == "/v2/" else "token", host=at), ""
     name_of_repository, route, name = url_path.removeprefix("/v2/shop/").split("/")
     repository: Repository = "app" if name_of_repository == "app" else "signatures"
+    if route == "tags":
+        return Path("tags", None, repository, at), ""
     if name == content.TAG:
         return Path("tag", "", repository, at), ""
     digest, _, suffix = name.replace("-", ":").partition(".")
@@ -148,6 +152,7 @@ class Registry:
         self._lost: dict[Piece, str] = {}
         self.views: dict[Location, View] = {THE_TAG: (Piece("app"),)}
         self.faults: list[Fail] = []
+        self.is_right_lost = False
         self.ledger: list[Served] = []
         self.requests: list[Sent] = []
 
@@ -191,11 +196,16 @@ class Registry:
         is_gone &= digest != content.LOST_LAYER.digest
         self.requests.append(Sent(process, path, read, fault, is_gone))
         login = _login(headers.get("Authorization", ""))
+        lacks_right = self.is_right_lost and bool(login and path.repository) and not login.startswith(SECOND)
+        if path.part != "token":
+            login = login.removeprefix(SECOND)
+        seconds = fault.seconds if fault else 0
+        delay = (seconds or LATE) if how == "late" else ROUND_TRIP
         if how in _CONNECTION_ERRORS:
             await asyncio.sleep(ROUND_TRIP)
             kind, number = _CONNECTION_ERRORS[how]
             raise kind(number, how)
-        if how == "hang" or (how == "late" and (timeout.sock_read or LATE) < LATE):
+        if how == "hang" or (how == "late" and (timeout.sock_read or delay) < delay):
             await asyncio.sleep(timeout.sock_read or 0)
             raise TimeoutError
 
@@ -204,12 +214,14 @@ class Registry:
             challenge = f'Bearer realm="{url.origin()}/token",service="{url.host}"'
             response = _Response(401, headers={"WWW-Authenticate": challenge})
         elif isinstance(how, int):
-            response = _Response(how)
+            response = _Response(how, headers={"Retry-After": f"{seconds:.0f}"} if seconds else None)
+        elif lacks_right:
+            response = _found(None)
         else:
             response, view = self._answer(path, digest, login)
         if method == "HEAD":
             response.body = b""
-        await asyncio.sleep(LATE if how == "late" else ROUND_TRIP)
+        await asyncio.sleep(delay)
         if how != "late" and now() - read > (timeout.sock_connect or math.inf):
             raise TimeoutError  # a slow processor has not seen the answer in time
         if view is not None and path.part and path.subject is not None and path.repository:
@@ -217,7 +229,7 @@ class Registry:
             self.ledger.append(Served(process, login, location, view, read, now(), is_from_mirror=path.host == "mirror"))
         yield response
 
-    def _answer(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:
+    def _answer(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:  # noqa: PLR0911 - one for each part
         """Return the answer of a healthy host, and the view that it shows. A mirror may lack anything."""
         match path.part:
             case "ping":
@@ -228,6 +240,8 @@ class Registry:
                 view = self.views[THE_TAG]
                 is_shown = bool(view) or path.host == "registry"
                 return _found(content.manifest_of(view[0].subject) if view else None), view if is_shown else None
+            case "tags":
+                return _Response(200, json.dumps({"tags": [content.TAG]}).encode()), None
             case "manifest":
                 return _found(content.manifest_of(_subjects()[digest]) if path.repository == "app" else None), None
             case "config":

@@ -9,7 +9,7 @@ from msgspec.structs import fields, replace
 
 from tests.simulation import cluster, laws
 from tests.simulation.cluster import Trace
-from tests.simulation.generate import HOWS, generate
+from tests.simulation.generate import fault_at, generate
 from tests.simulation.history import (
     EVIDENCE_TTL,
     LOOKUP_TIMEOUT,
@@ -65,7 +65,7 @@ def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
     ask = history.steps[position]
     assert isinstance(ask, Ask)
     for path in sorted(set(recorded[position]), key=repr):
-        fault = Fail(chance.choices(list(HOWS), list(HOWS.values()))[0], path)
+        fault = fault_at(path, chance)
         # The second request meets what the failed lookup has left behind.
         variant = replace(history, steps=(*history.steps[:position], fault, ask, ask))
         yield variant, cluster.run(variant)

@@ -2,9 +2,11 @@
 
 import pytest
 
+from controller.base.errors import Code
 from controller.gate.decision.report import Verdict
-from tests.simulation.history import Apply, Ask, Fail, Policy, Process, Push, Renew, Setup
-from tests.simulation.test_written_histories import EXPIRY, SIGNATURE, answer
+from controller.webhook.answer import warnings
+from tests.simulation.history import Apply, Ask, Fail, LoseRight, Path, Piece, Policy, Process, Push, Renew, Setup
+from tests.simulation.test_written_histories import EXPIRY, SIGNATURE, answer, codes
 
 SIGNED = (Apply(Policy("corp")), Push(SIGNATURE))
 BY_TAG = Ask(("tag",))
@@ -18,3 +20,32 @@ def test_earlier_evidence_ends_only_with_a_login_for_its_registry(reader: Proces
 
     assert answer(*admitted, Renew(), *outage, setup=setup).verdict is Verdict.ALLOW
     assert is_public or answer(*admitted, Renew("registry"), *outage, setup=setup).verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize("has_second_login", [False, True])
+@pytest.mark.parametrize("retry_after", [0, 1, 2, 3, 5, 60])
+def test_a_rate_limit_is_an_outage(retry_after: int, *, has_second_login: bool) -> None:
+    limited = Fail(429, Path(repository="app"), retry_after)
+    report = answer(
+        *SIGNED, BY_TAG, EXPIRY, limited, BY_TAG, BY_TAG, setup=Setup("equal", has_second_login=has_second_login)
+    )
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+@pytest.mark.parametrize("faults", [(), (Fail(503, Path("manifest")),), (Fail("hang", Path("manifest")),)], ids=repr)
+def test_a_login_that_loses_its_rights_hides_no_evidence(faults: tuple[Fail, ...]) -> None:
+    denied = (Apply(Policy("corp", ("optional-sbom",))), Push(Piece("app", "bad-sbom")), Ask())
+    report = answer(*denied, LoseRight(), EXPIRY, *faults, Ask(), setup=Setup("equal", has_second_login=True))
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.PACKAGE_DENIED})
+
+
+@pytest.mark.parametrize("image", ["app", "tag"])
+@pytest.mark.parametrize(
+    ("fault", "cause"), [(Fail(401), "requires a login with access"), (Fail(429), "limits the rate")], ids=["401", "429"]
+)
+def test_the_warning_about_an_undecided_requirement_has_the_cause(image: str, fault: Fail, cause: str) -> None:
+    report = answer(Apply(Policy("corp", on_unavailable="Warn")), fault, Ask((image,)), setup=Setup("equal"))
+
+    assert cause in warnings([report])[0]
