@@ -86,6 +86,11 @@ def generate(seed: int) -> History:
     return _with_losses(story, random.Random(f"losses {seed}"))
 
 
+def generate_short(seed: int) -> History:
+    chance = random.Random(f"short {seed}")
+    return _with_losses(_RunningGenerator(chance).history(), chance)
+
+
 def fault_at(path: Path, chance: random.Random) -> Fail:
     (how,) = chance.choices(list(_HOWS), list(_HOWS.values()))
     return Fail(how, path, chance.choice(_SECONDS.get(how, (0,))))
@@ -411,3 +416,61 @@ class _CrowdedGenerator(_Generator):
     def _ask_everybody(self) -> Iterator[Step]:
         for process in self._some(self._processes, 3):
             yield Ask((self._images[0],), self._pick({"shop": 3, "bank": 1}), process)
+
+
+class _RunningGenerator(_Generator):
+    """An image that passes, and one event. In the longer histories, few images still pass when such an event comes."""
+
+    def __init__(self, chance: random.Random) -> None:
+        super().__init__(chance)
+        self._images, self._has_signature_repository = self._images[:1], False
+        self._ask = Ask((self._images[0],))
+        self._asked = [self._ask]
+
+    def history(self) -> History:
+        events = (
+            self._neighbour_sees_a_change,
+            self._unread_entry,
+            self._unread_older_entry,
+            self._rate_limit,
+            self._rejection,
+        )
+        steps = tuple(self._chance.choice(events)())
+        return History(steps, self._setup)
+
+    def _start(self, *choices: Requirement) -> Iterator[Step]:
+        self._requirements = [self._chance.choice(choices or get_args(Requirement))]
+        yield Apply(Policy("p", tuple(self._requirements), keys=("a", "b")))
+        yield from self._meet(self._images[0], self._requirements[0])
+
+    def _admit(self) -> Iterator[Step]:
+        for process in self._some(self._processes, 3):
+            yield replace(self._ask, process=process)
+
+    def _neighbour_sees_a_change(self) -> Iterator[Step]:
+        """The neighbour's policy fails, so it asks the registry while the first report is still cached."""
+        yield from self._start()
+        yield Apply(Policy("q", tuple(self._requirements), "bank", keys=("b",)))
+        yield from (*self._admit(), Delete(self._chance.choice(self._pieces)), Wait(_AFTER_EACH_TIME[0]))
+        yield from (replace(self._ask, namespace="bank"), self._ask)
+
+    def _unread_entry(self) -> Iterator[Step]:
+        yield from (*self._start("all-sboms", "all-scans", "newest-scan"), *self._admit())
+        yield from self._push(self._subject(), _KINDS[self._requirements[0]][1], "a", age=0)
+        yield from (Wait(_AFTER_EACH_TIME[2]), self._fail(Path("content")), self._ask, self._fail(Path()), self._ask)
+
+    def _unread_older_entry(self) -> Iterator[Step]:
+        """The outage begins while the listing is fresh, so only a further round meets it."""
+        self._setup, self._places = replace(self._setup, has_short_rounds=True), self._places[:1]
+        yield from self._start("sbom", "approval")
+        older = self._pieces[0]
+        yield from (*self._push(older.subject, "scan", "a", age=0), *self._admit(), Wait(_AFTER_EACH_TIME[2]))
+        yield from (Fail(503, Path("content", digest=content.blobs_of(older)[-1].digest[7:15])), self._ask, Heal())
+        yield from (Fail("hang") if self._maybe(0.5) else self._fail(Path()), Wait(_AFTER_EACH_TIME[0]), self._ask)
+
+    def _rate_limit(self) -> Iterator[Step]:
+        yield from (*self._start(), *self._admit(), Wait(_AFTER_EACH_TIME[2]))
+        yield from (Fail(429, Path(repository="app"), self._chance.choice(_SECONDS[429])), self._ask, self._ask)
+
+    def _rejection(self) -> Iterator[Step]:
+        yield from (*self._start(), *self._admit(), *self._rejection_before_an_outage())

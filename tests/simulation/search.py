@@ -9,7 +9,7 @@ from msgspec.structs import fields, replace
 
 from tests.simulation import cluster, laws
 from tests.simulation.cluster import Trace
-from tests.simulation.generate import fault_at, generate
+from tests.simulation.generate import fault_at, generate, generate_short
 from tests.simulation.history import (
     EVIDENCE_TTL,
     LOOKUP_TIMEOUT,
@@ -43,7 +43,9 @@ class Failure(Struct, frozen=True):
 
 
 def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
-    """Run the history of a seed. For some seeds, run it again up to an admission, once for each request of it that fails."""
+    """Run the histories of a seed. For some seeds, repeat one up to an admission, once for each request of it that fails."""
+    short = generate_short(seed)
+    yield short, cluster.run(short)
     history = generate(seed)
     trace = cluster.run(history)
     yield history, trace

@@ -343,10 +343,9 @@ def test_turns_in_step_with_the_timer_that_measures_the_lag_are_no_outage(turn_s
     report = answer(
         Apply(Policy("corp", on_unavailable="Warn", platforms="Each", has_signature_repository=True)),
         MoveTag("multi"),
-        Fail(404, Path("tags")),
         SlowDown(turn_seconds),
         Ask(("next", "app", "tag")),
-        setup=Setup(logins="different", mirror="images", has_shared_cache=True),
+        setup=Setup(logins="different", mirror="images", has_shared_cache=True, has_second_login=True),
     )
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})
