@@ -41,6 +41,14 @@ def test_a_login_that_loses_its_rights_hides_no_evidence(faults: tuple[Fail, ...
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.PACKAGE_DENIED})
 
 
+@pytest.mark.parametrize("fault", [Fail(503, Path("referrers")), Fail(429, Path("referrers"))], ids=repr)
+def test_a_login_that_loses_its_rights_removes_no_earlier_evidence(fault: Fail) -> None:
+    denied = (Apply(Policy("corp", ("optional-sbom",))), Push(Piece("app", "bad-sbom", "fallback")), Ask())
+    report = answer(*denied, LoseRight(), EXPIRY, fault, Ask(), setup=Setup("equal", has_second_login=True))
+
+    assert report.verdict is Verdict.DENY
+
+
 @pytest.mark.parametrize("image", ["app", "tag"])
 @pytest.mark.parametrize(
     ("fault", "cause"), [(Fail(401), "requires a login with access"), (Fail(429), "limits the rate")], ids=["401", "429"]

@@ -200,6 +200,7 @@ class _Attempt(Struct, Generic[T]):
         answer: The latest answer.
         empty_answers: The answers without content to logins that may lack rights.
         failures: The error for every login that has failed.
+        partial_listing: The first of these errors that has a part of a listing, from a login with rights.
     """
 
     accepted_logins: AcceptedLogins
@@ -212,6 +213,7 @@ class _Attempt(Struct, Generic[T]):
     answer: T | None = None
     empty_answers: dict[Login, T | None] = msgspec.field(default_factory=dict)
     failures: dict[Login, SigwardError] = msgspec.field(default_factory=dict)
+    partial_listing: PartialListing | None = None
 
     async def try_accepted(self) -> bool:
         """Try the accepted login, if there is any; return whether its answer is conclusive."""
@@ -235,9 +237,8 @@ class _Attempt(Struct, Generic[T]):
         if self.empty_answers and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
             return next(iter(self.empty_answers.values()))
         # The partial listing of a login that works may be enough, and even an empty one shows what was removed (law 2).
-        for login, error in self.failures.items():
-            if isinstance(error, PartialListing) and (error.listed or self.accepted_logins.is_accepted(self.access, login)):
-                raise error
+        if self.partial_listing:
+            raise self.partial_listing
         # So does an empty one that every login has got, unless it was rejected.
         summary = self._most_helpful_error()
         errors = [error for error in self.failures.values() if error.reason.code is not Code.UNAUTHORIZED]
@@ -257,8 +258,14 @@ class _Attempt(Struct, Generic[T]):
             with self._count_as_internal_delay():
                 self.answer = await self.read(login)
         except SigwardError as error:
-            if self._ends_search(error, was_accepted=was_accepted):
-                raise
+            # An empty partial listing removes earlier evidence, so it needs the same proof as any other "not found".
+            is_doubtful = isinstance(error, PartialListing) and not error.listed and not await self._has_rights(login)
+            if self._ends_search(error, was_accepted=was_accepted and not is_doubtful):
+                if not is_doubtful:
+                    raise
+                raise Undecided(error.reason.code, error.reason.message, found=error.reason.found) from None
+            if isinstance(error, PartialListing) and not is_doubtful:
+                self.partial_listing = self.partial_listing or error
             self.failures[login] = error
             return False
         if self.answer:
