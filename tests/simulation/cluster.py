@@ -70,6 +70,7 @@ class Admission(Struct, frozen=True):
         ended: The time of the answer.
         report: The answer.
         pinned: The time at which `/mutate` has answered; infinity if it was not asked.
+        covered_step: The operator's last request, if it reports its images as covered, and the server is unharmed since.
     """
 
     step: int
@@ -84,10 +85,14 @@ class Admission(Struct, frozen=True):
     ended: float
     report: Report
     pinned: float
+    covered_step: int | None
 
 
 class Trace(Struct, frozen=True):
-    """All that happened in a history. `errors` are the exceptions that reached the event loop."""
+    """All that happened in a history.
+
+    `errors` are the exceptions that reached the event loop. `stops` has the time at which a restart has ended a process.
+    """
 
     setup: Setup
     admissions: Sequence[Admission]
@@ -95,6 +100,7 @@ class Trace(Struct, frozen=True):
     ledger: Sequence[Served]
     requests: Sequence[Sent]
     errors: Sequence[str]
+    stops: Mapping[str, float]
 
 
 def run(story: History) -> Trace:
@@ -154,6 +160,7 @@ def _settings(setup: Setup) -> Settings:
         document["cache"]["sharedBytes"] = setup.shared_bytes
     if setup.has_shared_cache:
         document["sharedCache"] = {"host": "cache.example.com", "keysFile": f"{_folder().name}/keys", "insecure": True}
+        document["sharedCache"]["outages"] = setup.has_content_server
     return settings_file.parse(document)
 
 
@@ -220,6 +227,10 @@ class _SharedCache:
                 return value if exists else b""
             case "EXISTS":
                 return int(exists)
+            case "PEXPIRE":
+                if exists:
+                    self._entries[name] = value, time.monotonic() + arguments[0] / 1000
+                return int(exists)
             case "DEL":
                 self._entries.pop(name, None)
                 return int(exists)
@@ -284,10 +295,14 @@ class _Running:
         names = [tag if image == "tag" else f"{content.NAME}@{content.manifest_of(image).digest}" for image in ask.images]
         pinned = math.inf
         if not self._is_replica:
+            if self._writer:
+                await self._writer.begin_round(is_requested=False)
             with not_awaiting(engine.gate.unawaited):
                 reports = await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
             if self._writer:
-                self._writer.write_renewals()  # as at the end of a round
+                for report in reports:
+                    self._writer.answers.note_report(report, is_of_workload=True)
+                self._writer.end_round()
             return reports, pinned
         engine.load.begin_request()
         if is_pinned and tag in names:
@@ -297,6 +312,12 @@ class _Running:
             engine.load.begin_request()
             pinned = now()
         return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME), pinned
+
+    @property
+    def covers_all_images(self) -> bool:
+        """Whether `status` would say that all images of the last round can start in an outage."""
+        coverage = self._writer.coverage if self._writer else None
+        return coverage is not None and coverage.covered == coverage.running
 
     async def stop(self) -> None:
         await asyncio.gather(*self.requests)
@@ -312,6 +333,8 @@ class _Cluster:
         self._setup = setup
         self._secrets = _Secrets()
         self._running: dict[Process, _Running] = {}
+        self._stops: dict[str, float] = {}
+        self._last_round: int | None = None
         self._starts = itertools.count(1)
         self._policies: dict[str, Policy] = {}
         self._revoked = Revoke()
@@ -332,9 +355,9 @@ class _Cluster:
             await asyncio.sleep(0.001)  # no two steps have the same time
         for running in self._running.values():
             await running.stop()
-        return Trace(self._setup, self._admissions, states, registry.ledger, registry.requests, errors)
+        return Trace(self._setup, self._admissions, states, registry.ledger, registry.requests, errors, self._stops)
 
-    async def _do(self, position: int, step: Step) -> None:  # noqa: C901, PLR0912 - a case for each kind of step
+    async def _do(self, position: int, step: Step) -> None:  # noqa: C901, PLR0912, PLR0915 - a case for each kind of step
         match step:
             case history.Push(piece):
                 self.registry.push(piece)
@@ -357,11 +380,12 @@ class _Cluster:
             case Fail():
                 self.registry.faults.append(step)
             case history.FailSharedCache():
-                self.shared_cache.is_down = True
+                self.shared_cache.is_down, self._last_round = True, None
             case history.LoseRight():
                 self.registry.is_right_lost = self._setup.has_second_login
             case history.LoseEntries(every):
                 self.shared_cache.lose(every)
+                self._last_round = None
             case history.Heal():
                 self.registry.faults.clear()
                 self.shared_cache.is_down = False
@@ -372,6 +396,7 @@ class _Cluster:
                     running.measure_load()
             case history.Restart(process):
                 if process in self._running:
+                    self._stops[self._running[process].name] = asyncio.get_running_loop().time()
                     await self._running.pop(process).stop()
             case Ask(process=process):
                 if process not in self._running:
@@ -398,12 +423,18 @@ class _Cluster:
         policies = tuple(self._policies.values())
         own = tuple(policy for policy in policies if policy.namespace in {None, ask.namespace})
         pins = revoked != Revoke() or any(policy.mode != "Audit" and not policy.keeps_tag for policy in own)
+        if ask.process == "operator":
+            self._last_round = None if self.shared_cache.is_down or ask.overlaps else position
         reports, pinned = await running.evaluate(
             ask, secrets, _snapshot(policies, revoked), is_pinned=pins and ask.kind == "Pod"
         )
+        operator = self._running.get("operator")
+        covered = self._last_round if operator and operator.covers_all_images else None
         images = {content.manifest_of(image).digest: image for image in content.IMAGES}
         for name, report in zip(ask.images, reports, strict=True):
             image = images.get(str(report.digest)) if name == "tag" else name
             self._admissions.append(
-                Admission(position, ask, name, image, running.name, login, own, revoked, started, now(), report, pinned)
+                Admission(
+                    position, ask, name, image, running.name, login, own, revoked, started, now(), report, pinned, covered
+                )
             )

@@ -107,7 +107,9 @@ def _with_losses(story: History, chance: random.Random) -> History:
     if setup.logins != "none" and chance.random() < 0.3:
         setup = replace(setup, has_second_login=True)
         losses.append(LoseRight())
-    if setup.has_operator and chance.random() < 0.3:
+    if setup.has_operator and chance.random() < 0.4:
+        setup = replace(setup, has_shared_cache=True, has_content_server=True)
+    if setup.has_operator and chance.random() < (0.7 if setup.has_content_server else 0.3):
         setup = replace(setup, shared_bytes=chance.choice((16, 24, 32, 64)) * 1024)
     if setup.has_shared_cache and chance.random() < 0.5:
         losses += [LoseEntries(chance.randint(1, 3)) for _ in range(2)]
@@ -433,6 +435,7 @@ class _RunningGenerator(_Generator):
             self._unread_entry,
             self._unread_older_entry,
             self._rate_limit,
+            self._new_replica,
             self._rejection,
         )
         steps = tuple(self._chance.choice(events)())
@@ -467,6 +470,15 @@ class _RunningGenerator(_Generator):
         yield from (*self._push(older.subject, "scan", "a", age=0), *self._admit(), Wait(_AFTER_EACH_TIME[2]))
         yield from (Fail(503, Path("content", digest=content.blobs_of(older)[-1].digest[7:15])), self._ask, Heal())
         yield from (Fail("hang") if self._maybe(0.5) else self._fail(Path()), Wait(_AFTER_EACH_TIME[0]), self._ask)
+
+    def _new_replica(self) -> Iterator[Step]:
+        """The operator makes some rounds. In the outage, only its store has the evidence."""
+        self._setup, operator = replace(self._setup, has_operator=True), replace(self._ask, process="operator")
+        yield from (*self._start(), operator)
+        for _ in range(self._chance.randint(0, 2)):
+            yield from self._change_evidence() if self._maybe(0.6) else (Wait(2), Restart("operator"))
+            yield from (Wait(_AFTER_EACH_TIME[2]), operator)
+        yield from (Wait(_AFTER_EACH_TIME[0]), self._fail(Path()), self._ask)
 
     def _rate_limit(self) -> Iterator[Step]:
         yield from (*self._start(), *self._admit(), Wait(_AFTER_EACH_TIME[2]))

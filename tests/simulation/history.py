@@ -76,6 +76,7 @@ class Setup(Value, frozen=True):
         has_lost_layers: Whether every signature and statement among the referrers has a second layer that is missing.
         has_second_login: Whether each pull secret is followed by another one, whose login sees the same.
         shared_bytes: `cache.sharedBytes`, if the operator's Secrets are so small that they overflow.
+        has_content_server: `sharedCache.outages`. It needs the operator and the shared cache.
     """
 
     logins: Literal["none", "equal", "different", "blind"] = "none"
@@ -88,6 +89,7 @@ class Setup(Value, frozen=True):
     has_lost_layers: bool = False
     has_second_login: bool = False
     shared_bytes: int = 0
+    has_content_server: bool = False
 
 
 class Piece(Value, frozen=True):

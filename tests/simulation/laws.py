@@ -49,6 +49,8 @@ _SLACK: Final = LOOKUP_TIMEOUT + 2
 """A cache time may count from the end of a lookup, and so end this much later than its oldest answer suggests."""
 _RENEWAL: Final = MAX_STALE / 48
 """The operator does not renew the time of an unchanged answer sooner."""
+_WRITE_AND_READ: Final = 10.0
+"""Seconds in which the operator writes a Secret, and the copy of a replica expires."""
 _SIGNATURES: Final = frozenset({"signature", "two-signatures"})
 _SLOW: Final = frozenset({"hang", "late"})
 _BEARABLE_TURN: Final = 0.03
@@ -268,6 +270,16 @@ class _Judge:
         is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < ended
         return served.delivered < admission.started or is_for_this_request
 
+    def _is_in_the_secrets(self, served: Served) -> bool:
+        """Whether the operator has got an answer from a healthy registry, and has had the time to replace its older ones."""
+        written = served.delivered + _WRITE_AND_READ
+        if not served.process.startswith("operator") or written > min(
+            self._admission.started, self._trace.stops.get(served.process, written)
+        ):
+            return False
+        states = self._states(self._admission.started - served.read + LOOKUP_TIMEOUT)
+        return not any(state.faults for state in states if state.since <= served.delivered)
+
     def _may_end_its_lookup(self, served: Served) -> bool:
         """Whether a slow request before this one may have left the lookup less time than the read timeout."""
         return any(
@@ -308,11 +320,12 @@ class _Judge:
         if may_be_stale and self._is_out_of_reach(location):  # Exception: earlier answers count in an outage.
             ttl = MAX_STALE
         last_seen = 0.0 if even_if_replaced else max((entry.read for entry in served if self._has_seen(entry)), default=0.0)
+        last_stored = max((entry.read for entry in served if self._is_in_the_secrets(entry)), default=0.0)
         views = self._actual(location)
         for entry in served:
             is_stored = entry.process.startswith("operator")
             if is_stored and entry.process != admission.process:
-                is_reachable = setup.has_operator and bool(self._faults)
+                is_reachable = setup.has_operator and bool(self._faults) and (even_if_replaced or entry.read >= last_stored)
             else:
                 is_reachable = entry.process == admission.process or (setup.has_shared_cache and self._is_replica)
             if is_reachable and entry.read >= last_seen and admission.started - entry.read <= ttl + _SLACK:
@@ -579,6 +592,9 @@ class _Judge:
         # Exception: the reason is `Busy` if a further round is interrupted.
         # A further round follows only a first round that has answered, or that is too recent to be asked again.
         is_partial = not all(any(fault.path == Path() for fault in state.faults) for state in self._states(REFUSAL_TTL))
+        # A ping does not fail on 429. So a round that an earlier fault has left unread stays `Busy` (ADR 0026).
+        recent_faults = {fault for state in self._states(EVIDENCE_TTL + _SLACK) for fault in state.faults}
+        is_partial |= len(recent_faults) > 1 and any(fault.how == 429 for fault in self._faults)
         # The same if slow answers leave too little time for the next step. A registry that answers has no outage.
         is_slow = any(fault.how == "late" for fault in self._faults)
         # A registry that has recovered has no outage either, although hanging requests may still fill the queue (ADR 0023).
@@ -605,8 +621,9 @@ class _Judge:
         """Whether the evidence of an earlier admission is still there, and does not deny."""
         admission = self._admission
         setup = self._trace.setup
-        # Exception: Secrets that overflow may lack the evidence.
-        is_stored = setup.has_operator and earlier.ask.process == "operator" and not setup.shared_bytes
+        # Exception: Secrets that overflow may lack the evidence, but the operator must have said so.
+        has_room = not setup.shared_bytes or (earlier.step == admission.covered_step and policy.mode == "Enforce")
+        is_stored = setup.has_operator and earlier.ask.process == "operator" and has_room
         # Exception: what was never fetched is unknown. So the earlier request had the same policy, keys and login.
         has_policy = any(_admits_no_less(policy, other) for other in earlier.policies)
         if (earlier.login, earlier.revoked) != (admission.login, admission.revoked) or not has_policy:

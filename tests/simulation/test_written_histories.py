@@ -23,6 +23,7 @@ from tests.simulation.history import (
     History,
     Listed,
     Lose,
+    LoseRight,
     MoveTag,
     Namespace,
     Path,
@@ -344,6 +345,7 @@ def test_turns_in_step_with_the_timer_that_measures_the_lag_are_no_outage(turn_s
         Apply(Policy("corp", on_unavailable="Warn", platforms="Each", has_signature_repository=True)),
         MoveTag("multi"),
         SlowDown(turn_seconds),
+        LoseRight(),  # the search for a login takes many turns
         Ask(("next", "app", "tag")),
         setup=Setup(logins="different", mirror="images", has_shared_cache=True, has_second_login=True),
     )
