@@ -17,6 +17,7 @@ from msgspec import Struct
 from msgspec.structs import astuple, replace
 
 from controller.base.errors import UNAVAILABLE, Code
+from controller.base.settings import Limits
 from controller.gate.decision.report import VERDICTS, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.compile.effect import Effect
 from tests.simulation import cluster, content
@@ -166,6 +167,11 @@ def _hits(fault: Fail, location: Location) -> bool:
     return replace(fault.path, host=None).covers(Path(location.part, location.subject, location.repository))
 
 
+def _asks_to_wait(fault: Fail) -> bool:
+    """Whether Sigward repeats the request after a `Retry-After`. That delays the failure, as a hanging request does."""
+    return fault.how in {429, 503} and 0 < fault.seconds <= Limits().retry_after_longest
+
+
 def _hits_a_search_for_a_login(fault: Fail) -> bool:
     """The search reads the manifest whose evidence is wanted. That is an image, or a document with signatures."""
     documents = {content.manifest_of(subject).digest[7:15] for subject in content.SUBJECTS if "/" in subject}
@@ -263,6 +269,8 @@ class _Judge:
         if served.location.part == "fallback" and faults:
             if 401 in faults:
                 return False
+            if "wait" in faults:
+                return served.delivered + LOOKUP_TIMEOUT < admission.started
             if faults & _SLOW:
                 return served.delivered + READ_TIMEOUT < admission.started and not self._may_end_its_lookup(served)
         # The tag is replaced by `/mutate`, which may end before `/validate` receives a late answer.
@@ -296,7 +304,9 @@ class _Judge:
         other = Path("referrers" if at.part == "fallback" else "fallback", at.subject, at.repository)
         beside = (sent for sent in self._trace.requests if abs(sent.at - served.read) < READ_TIMEOUT)
         return {
-            sent.fault.how for sent in beside if sent.fault and sent.process == served.process and other.covers(sent.path)
+            "wait" if _asks_to_wait(sent.fault) else sent.fault.how
+            for sent in beside
+            if sent.fault and sent.process == served.process and other.covers(sent.path)
         }
 
     def _is_out_of_reach(self, location: Location) -> bool:
@@ -309,6 +319,7 @@ class _Judge:
             or (bool(document) and (fault.path.part == "content" or any(_hits(fault, each) for each in before)))
             or fault.how in _SLOW
             or _hits(fault, location)
+            or (location.part == "fallback" and _asks_to_wait(fault) and _hits(fault, replace(location, part="referrers")))
             for fault in self._outages
         )
 
@@ -534,7 +545,9 @@ class _Judge:
             return
         faults = [fault for fault in self._faults if self._needs(policy, name, fault)]
         # Exception: a slow source uses up the time of the request.
-        if any(fault.path.part not in PLACES or fault.how in {"hang", "late", 401} for fault in faults):
+        if any(
+            fault.path.part not in PLACES or fault.how in {"hang", "late", 401} or _asks_to_wait(fault) for fault in faults
+        ):
             return
         reachable = [view for at, view in present.items() if not any(_hits(fault, at) for fault in faults)]
         is_enough = _is_enough_without_the_rest(name, self._admission.image)

@@ -263,7 +263,8 @@ class _Attempt(Struct, Generic[T]):
             if self._ends_search(error, was_accepted=was_accepted and not is_doubtful):
                 if not is_doubtful:
                     raise
-                raise Undecided(error.reason.code, error.reason.message, found=error.reason.found) from None
+                reason = error.reason
+                raise Undecided(reason.code, reason.message, found=reason.found).keeping(reason.clues) from None
             if isinstance(error, PartialListing) and not is_doubtful:
                 self.partial_listing = self.partial_listing or error
             self.failures[login] = error
