@@ -301,7 +301,7 @@ class _Running:
                 reports = await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
             if self._writer:
                 for report in reports:
-                    self._writer.answers.note_report(report, is_of_workload=True)
+                    self._writer.answers.note_report(report, (workload.namespace, workload.name))
                 self._writer.end_round()
             return reports, pinned
         engine.load.begin_request()
