@@ -217,6 +217,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/outages.md
           summary: The evidence of {{ $value }} running images does not fit, so they cannot start while their registry is down.
           description: Set sharedCache.outages with a Valkey or Redis server, or give that server more memory. kubectl sigward status has the numbers.
       - alert: SigwardVerifiersDisagree
@@ -261,6 +262,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/malicious-package.md
           summary: "{{ $value }} workloads have an image that Enforce refuses or would refuse."
           description: >-
             Under Enforce they cannot start again. kubectl sigward status --failing lists them. A key was revoked, a policy changed, or the image
