@@ -32,6 +32,7 @@ from controller.registry.transport import RegistryTransport
 _UNAUTHORIZED: Final = 401
 _FORBIDDEN: Final = 403
 _NOT_FOUND: Final = 404
+_SERVER_ERROR: Final = 500
 _MANIFEST_LIMIT_NAME: Final = "limits.manifestBytes"
 
 
@@ -156,7 +157,7 @@ class RepositoryRequests(Struct, frozen=True):
             Undecided: The host has an outage.
         """
         answer = await self._send(replace(call, head=True, is_long=False))
-        if answer.status in RETRIED_STATUSES:
+        if answer.status in RETRIED_STATUSES and answer.status != _SERVER_ERROR:  # a 500 may be due to the method
             self.check_status(answer, call.what)
         # A web page with a login form has the status 200, too.
         announced = answer.headers.get("Docker-Content-Digest")

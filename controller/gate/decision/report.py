@@ -346,7 +346,7 @@ class OutageNeeds(Struct, frozen=True, gc=False):
         to_start: The answers without which a policy denies.
         further: The remaining answers of the evaluation.
         has_failures: Whether a source has failed, so that keys may be missing.
-        is_start_in_doubt: Whether that concerns `to_start`.
+        is_start_in_doubt: Whether that has left a policy undecided that can deny.
     """
 
     scope: str = ""

@@ -21,7 +21,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
-from controller.gate.decision.report import Report, Verdict
+from controller.gate.decision.report import OutageNeeds, Report, Verdict
 from controller.gate.pipeline.caller import Caller, CountCacheLookup, ObserveStep, SharedCache
 from controller.gate.pipeline.gate import Gate
 from controller.gate.pipeline.loop.fetcher import Secrets
@@ -168,15 +168,27 @@ class OutageGate(Gate):
             reports = await super().evaluate(subjects, snapshot, source, deadline)
         finally:
             timer.cancel()
+        if self.writer and isinstance(source, ObservedSource):
+            reports = tuple([self._pass_to_writer(report, source) for report in reports])
         for position, report in enumerate(reports):
-            if self.writer:
-                self.on_report(report)
             # `cached_until` is a fast test before `is_outage`: it is 0 for every report from an outage.
             if not report.cached_until and is_outage(report, UNANSWERED):
                 self._suspect_registries([subjects[position]], snapshot)
                 if self._is_replica and self._lacks_earlier(report):
                     reports = (*reports[:position], replace(report, lacks_earlier=True), *reports[position + 1 :])
         return reports
+
+    def _pass_to_writer(self, report: Report, source: ObservedSource) -> Report:
+        """Call `on_report`. If a tag was not resolved, first do for it what the loop does for an image."""
+        if (reference := report.reference) and report.policies and report.digest is None:
+            is_unanswered, scope = is_outage(report, UNANSWERED), source.scope_of(reference.repository)
+            if not is_unanswered:
+                source.forget_released(reference.repository, reference.wanted_tag or "")
+            report = replace(
+                report, outage_needs=OutageNeeds(scope, has_failures=is_unanswered, is_start_in_doubt=is_unanswered)
+            )
+        self.on_report(report)
+        return report
 
     def _lacks_earlier(self, report: Report) -> bool:
         """Whether an outage denies an image, and earlier evidence could have prevented that."""

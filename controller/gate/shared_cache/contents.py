@@ -10,6 +10,8 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final
 
+from valkey.exceptions import OutOfMemoryError
+
 from controller.base.errors import Code, Undecided
 from controller.base.settings import Settings, SharedCacheSettings
 from controller.base.telemetry import Telemetry
@@ -60,7 +62,7 @@ class ContentServer:
         return b""
 
     async def write_some(self, contents: Mapping[bytes, bytes]) -> dict[bytes, bool]:
-        """Write the first contents, as many as suit one request. Return for each of them whether the server has taken it."""
+        """Write the first contents, as many as suit one request. Return for each of them whether the server had room."""
         key, size = self._key_file.current()[0], 0
         commands: dict[bytes, Command] = {}
         for fingerprint, packed in itertools.islice(contents.items(), _BATCH_COMMANDS):
@@ -69,6 +71,8 @@ class ContentServer:
             if (size := size + len(packed)) >= _BATCH_BYTES:
                 break
         replies = await self._server.send(*commands.values())
+        if not all(reply == b"OK" or isinstance(reply, OutOfMemoryError) for reply in replies):
+            raise Undecided(Code.UNREACHABLE, "the shared cache rejects the command SET")
         return {fingerprint: reply == b"OK" for fingerprint, reply in zip(commands, replies, strict=True)}
 
     async def prolong(self, fingerprints: Iterable[bytes]) -> set[bytes]:

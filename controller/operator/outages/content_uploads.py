@@ -20,6 +20,8 @@ _MAX_LOSSES: Final = 2
 """Content that the server has lost this often does not fit. Otherwise each round would fetch what a full server evicts."""
 _LOSS_MEMORY_SHARE: Final = 1 / 4
 """Losses are forgotten after this share of `cache.maxStale`, because the server may have been enlarged."""
+_SHARE_AFTER_RESTART: Final = 1 / 10
+"""A server with no more than this share of its entries was emptied. It has received these since."""
 _SHORTEST_PAUSE: Final = 1.0
 
 
@@ -101,7 +103,7 @@ class ContentUploads:
         else:
             self._is_available = True
             self._stored = (self._stored - expected) | found
-            if found:
+            if len(expected & found) > len(expected) * _SHARE_AFTER_RESTART:
                 for fingerprint in expected - found:
                     self._losses[fingerprint] = self._losses.get(fingerprint, 0) + 1
             elif expected:  # a restart or a new key, and no lack of room

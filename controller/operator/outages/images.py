@@ -7,16 +7,20 @@ set of logins and set of policies, because each of these changes what it needs.
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 from enum import IntEnum
+from typing import Final
 
 from msgspec import Struct
 
-from controller.base.model.reference import Repository
+from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision.report import OutageNeeds, Report, Verdict
 from controller.kube.running_pods import PodKey
 from controller.operator.outages.placement import Group, Held
 from controller.report.status_models import OutageCoverage
+
+_IMAGES_PER_POD: Final = 4
+"""Limits the list with `limits.scannedPods`. Without regular rounds, nothing else would remove an image."""
 
 
 class State(IntEnum):
@@ -36,7 +40,7 @@ class _Image(Struct, gc=False):
     state_if_stored: State
     round: int
     seen_at: float
-    counted_as: Hashable = None
+    counted_as: tuple[Repository, Digest] | str | None = None
 
 
 class EvaluatedImages:
@@ -66,12 +70,18 @@ class EvaluatedImages:
             to_start = earlier.needs.to_start if needs.is_start_in_doubt else needs.to_start
             needs = replace(needs, to_start=to_start, further=tuple(sorted(further.difference(to_start))))
         image = _Image(
-            named.namespace, needs, self._state_if_stored(report), self._round, now, earlier and earlier.counted_as
+            named.namespace, needs, self._state_if_stored(report), self._round, now, earlier.counted_as if earlier else None
         )
         if pod and report.reference:
             self._pods[key] = pod, report.reference.repository
-            image.counted_as = (report.reference.repository, report.digest) if report.digest else named.image
+            image.counted_as = (
+                (report.reference.repository, report.digest) if report.digest else image.counted_as or named.image
+            )
         self._images[key] = image
+        if len(self._images) > _IMAGES_PER_POD * self._settings.limits.scanned_pods + self._settings.cache.entries:
+            oldest = next(iter(self._images))
+            del self._images[oldest]
+            self._pods.pop(oldest, None)
         return not (earlier and self._is_running(earlier)) or replace(earlier, round=image.round, seen_at=now) != image
 
     def _state_if_stored(self, report: Report) -> State:

@@ -119,7 +119,7 @@ async def test_a_request_with_new_rules_does_not_join_a_lookup_that_skips_its_pa
     assert (await confirming, codes(await verifying)) == (ALLOWED, [])
 
 
-@pytest.mark.parametrize("status", [200, 403, 404, 405])
+@pytest.mark.parametrize("status", [200, 403, 404, 405, 500])
 async def test_a_get_decides_if_the_head_confirms_nothing(scene: DocumentScene, image: Image, status: int) -> None:
     blob = attest(scene, image)
     await scene.result(image, ATTESTED)

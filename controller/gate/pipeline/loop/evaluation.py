@@ -434,11 +434,11 @@ class _Evaluation:
                 to_start |= of_image | outage_needs.evidence_keys(view, outage_needs.dispensable_content(view, decide))
         failed = [case for case in self._cases if case.view.failures or self._views[case.live].failures]
         return OutageNeeds(
-            source.scope_of(self._image.origin.repository),
+            source.scope_of(self._image.reference.repository),
             tuple(sorted(to_start)),
             tuple(sorted(in_all - to_start)),
             has_failures=bool(failed),
-            is_start_in_doubt=any(case.result.can_deny for case in failed),
+            is_start_in_doubt=any(case.result.can_deny and case.result.is_undecided for case in failed),
         )
 
     def _expires(self, case: _Case) -> float:

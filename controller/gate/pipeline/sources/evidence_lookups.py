@@ -123,7 +123,8 @@ class EvidenceLookups:
 
         def needs_payload(piece: Evidence) -> bool:
             cached = self._verification.cached_results(piece, location.digest, authorities)
-            if cached is None or piece.size <= kept_bytes:
+            # Only the payload of a signature tells whether the image's manifest must be read with it.
+            if cached is None or piece.size <= kept_bytes or not piece.claimed_type:
                 return True
             results[piece.id] = cached
             return False
