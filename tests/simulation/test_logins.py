@@ -6,7 +6,7 @@ from controller.base.errors import Code
 from controller.gate.decision.report import Verdict
 from controller.webhook.answer import warnings
 from tests.simulation.history import Apply, Ask, Fail, LoseRight, Path, Piece, Policy, Process, Push, Renew, Setup
-from tests.simulation.test_written_histories import EXPIRY, SIGNATURE, answer, codes
+from tests.simulation.written import EXPIRY, SIGNATURE, answer, codes
 
 SIGNED = (Apply(Policy("corp")), Push(SIGNATURE))
 BY_TAG = Ask(("tag",))

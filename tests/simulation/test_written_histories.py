@@ -6,7 +6,7 @@ from typing import Literal
 import pytest
 
 from controller.base.errors import Code
-from controller.gate.decision.report import Report, Verdict
+from controller.gate.decision.report import Verdict
 from tests.simulation import cluster, content, laws
 from tests.simulation.history import (
     EVIDENCE_TTL,
@@ -40,27 +40,7 @@ from tests.simulation.history import (
     Wait,
 )
 from tests.simulation.registry import PLACES, ROUND_TRIP
-
-SIGNATURE = Piece("app")
-EXPIRY = Wait(EVIDENCE_TTL + 1)
-
-
-def verdicts(*steps: Step, setup: Setup | None = None) -> list[Verdict]:
-    """For a history that the laws cannot check."""
-    return [admission.report.verdict for admission in cluster.run(History(steps, setup or Setup())).admissions]
-
-
-def answer(*steps: Step, setup: Setup | None = None) -> Report:
-    trace = cluster.run(History(steps, setup or Setup()))
-    assert list(laws.check(trace)) == []
-    return trace.admissions[-1].report
-
-
-def codes(report: Report, policy: str = "corp") -> set[Code]:
-    (result,) = (result for result in report.policies if result.policy.name == policy)
-    return {part.reason.code for part in result.requirements if part.reason} | (
-        {result.reason.code} if result.reason else set()
-    )
+from tests.simulation.written import EXPIRY, SIGNATURE, answer, codes, verdicts
 
 
 def blob_of(piece: Piece) -> Path:
