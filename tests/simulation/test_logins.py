@@ -5,7 +5,7 @@ import pytest
 from controller.base.errors import Code
 from controller.gate.decision.report import Verdict
 from controller.webhook.answer import warnings
-from tests.simulation.history import Apply, Ask, Fail, LoseRight, Path, Piece, Policy, Process, Push, Renew, Setup
+from tests.simulation.history import Apply, Ask, Fail, Heal, LoseRight, Path, Piece, Policy, Process, Push, Renew, Setup
 from tests.simulation.written import EXPIRY, SIGNATURE, answer, codes
 
 SIGNED = (Apply(Policy("corp")), Push(SIGNATURE))
@@ -57,3 +57,10 @@ def test_the_warning_about_an_undecided_requirement_has_the_cause(image: str, fa
     report = answer(Apply(Policy("corp", on_unavailable="Warn")), fault, Ask((image,)), setup=Setup("equal"))
 
     assert cause in warnings([report])[0]
+
+
+def test_a_401_without_a_login_at_the_end_of_a_lookup_is_no_rejected_login() -> None:
+    admitted = (Apply(Policy("corp")), Push(Piece("app", place="fallback")), Ask(), EXPIRY)
+    faults = (Fail(429, seconds=3), Ask(), Heal(), Fail("hang", Path("referrers")), Ask())
+
+    assert answer(*admitted, *faults, Ask(), setup=Setup("equal")).verdict is Verdict.ALLOW

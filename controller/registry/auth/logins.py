@@ -260,7 +260,9 @@ class _Attempt(Struct, Generic[T]):
         except SigwardError as error:
             # An empty partial listing removes earlier evidence, so it needs the same proof as any other "not found".
             is_doubtful = isinstance(error, PartialListing) and not error.listed and not await self._has_rights(login)
-            if self._ends_search(error, was_accepted=was_accepted and not is_doubtful):
+            # The request without a login comes last. Its 401 must not hide the outage that the logins have met.
+            is_last_rejection = login is None and not was_accepted and error.reason.code is Code.UNAUTHORIZED
+            if not is_last_rejection and self._ends_search(error, was_accepted=was_accepted and not is_doubtful):
                 if not is_doubtful:
                     raise
                 reason = error.reason
