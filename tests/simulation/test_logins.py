@@ -5,7 +5,21 @@ import pytest
 from controller.base.errors import Code
 from controller.gate.decision.report import Verdict
 from controller.webhook.answer import warnings
-from tests.simulation.history import Apply, Ask, Fail, Heal, LoseRight, Path, Piece, Policy, Process, Push, Renew, Setup
+from tests.simulation.history import (
+    Apply,
+    Ask,
+    Delete,
+    Fail,
+    Heal,
+    LoseRight,
+    Path,
+    Piece,
+    Policy,
+    Process,
+    Push,
+    Renew,
+    Setup,
+)
 from tests.simulation.written import EXPIRY, SIGNATURE, answer, codes
 
 SIGNED = (Apply(Policy("corp")), Push(SIGNATURE))
@@ -64,3 +78,9 @@ def test_a_401_without_a_login_at_the_end_of_a_lookup_is_no_rejected_login() -> 
     faults = (Fail(429, seconds=3), Ask(), Heal(), Fail("hang", Path("referrers")), Ask())
 
     assert answer(*admitted, *faults, Ask(), setup=Setup("equal")).verdict is Verdict.ALLOW
+
+
+def test_a_slow_404_for_the_only_login_shows_a_deletion() -> None:
+    report = answer(*SIGNED, Ask(), Delete(SIGNATURE), EXPIRY, Fail("late"), Ask(), setup=Setup("equal"))
+
+    assert report.verdict is Verdict.DENY

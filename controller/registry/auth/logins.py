@@ -37,6 +37,8 @@ _ONLY_LOGIN_SECONDS: Final = 5.0
 """Seconds for which content proves the rights of a repository's only credential. That saves a request for most images.
 
 A lost right could then hide only content that the registry serves without a login."""
+_SLOW_ANSWER: Final = 1.0
+"""Seconds of an answer after which the only credential is not tested either."""
 _SEARCH_PATIENCE: Final = 2.0
 """Seconds for which others wait for a search after its start, and after each login that turns out to be wrong.
 
@@ -259,7 +261,9 @@ class _Attempt(Struct, Generic[T]):
                 self.answer = await self.read(login)
         except SigwardError as error:
             # An empty partial listing removes earlier evidence, so it needs the same proof as any other "not found".
-            is_doubtful = isinstance(error, PartialListing) and not error.listed and not await self._has_rights(login)
+            is_doubtful = (
+                isinstance(error, PartialListing) and not error.listed and not await self._has_rights(login, asked_at)
+            )
             # The request without a login comes last. Its 401 must not hide the outage that the logins have met.
             is_last_rejection = login is None and not was_accepted and error.reason.code is Code.UNAUTHORIZED
             if not is_last_rejection and self._ends_search(error, was_accepted=was_accepted and not is_doubtful):
@@ -274,7 +278,7 @@ class _Attempt(Struct, Generic[T]):
         if self.answer:
             self.accepted_logins.accept(self.access, login, asked_at)
             return True
-        if await self._has_rights(login):
+        if await self._has_rights(login, asked_at):
             return True
         # "Not found" may only mean that this login lacks rights.
         self.empty_answers[login] = self.answer
@@ -283,14 +287,15 @@ class _Attempt(Struct, Generic[T]):
             current_requesters().note_delay(f"{len(self.empty_answers)} of the logins found nothing")
         return False
 
-    async def _has_rights(self, login: Login) -> bool:
+    async def _has_rights(self, login: Login, asked_at: float) -> bool:
         """Return whether a login that has just found nothing is accepted, and has not lost its rights since.
 
         A test that fails or hangs is no error, because the remaining logins can also show that the content is absent.
         """
         since = asyncio.get_running_loop().time()
         if all(other in {login, None} for other in self.logins.candidates) and not self.logins.read_failure:
-            since -= _ONLY_LOGIN_SECONDS
+            # At a slow registry, the test could miss the deadline. Earlier evidence would then hide a deletion (law 2).
+            since -= math.inf if since - asked_at > _SLOW_ANSWER else _ONLY_LOGIN_SECONDS
         if self.accepted_logins.is_accepted(self.access, login, since):
             return True
         if self.still_reads and self.accepted_logins.is_accepted(self.access, login):
