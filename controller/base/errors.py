@@ -167,6 +167,8 @@ class Trait(Enum):
     """An answer is no listing of referrers at all, such as a web page."""
     LONGER_THAN_SIGNATURE = auto()
     """Content is over the size limit for signatures, so it is something else."""
+    MAY_BE_REMOVED = auto()
+    """The time has ended while Sigward was confirming a 404. Earlier evidence could hide this removal."""
 
 
 class Clue(Enum):

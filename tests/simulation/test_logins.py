@@ -80,7 +80,25 @@ def test_a_401_without_a_login_at_the_end_of_a_lookup_is_no_rejected_login() -> 
     assert answer(*admitted, *faults, Ask(), setup=Setup("equal")).verdict is Verdict.ALLOW
 
 
-def test_a_slow_404_for_the_only_login_shows_a_deletion() -> None:
-    report = answer(*SIGNED, Ask(), Delete(SIGNATURE), EXPIRY, Fail("late"), Ask(), setup=Setup("equal"))
+@pytest.mark.parametrize("has_second_login", [False, True])
+@pytest.mark.parametrize("seconds", [4, 7])
+def test_a_slow_404_hides_no_deletion(seconds: int, *, has_second_login: bool) -> None:
+    report = answer(
+        *SIGNED,
+        Ask(),
+        Delete(SIGNATURE),
+        EXPIRY,
+        Fail("late", seconds=seconds),
+        Ask(),
+        setup=Setup("equal", has_second_login=has_second_login),
+    )
 
     assert report.verdict is Verdict.DENY
+
+
+def test_a_moment_in_the_queue_between_two_pauses_for_a_rate_limit_is_no_overload() -> None:
+    wide = Policy("wide", ("signature", "optional-sbom"), platforms="IndexOrEach", has_signature_repository=True)
+    admitted = (Apply(Policy("corp", ("optional-sbom",))), Apply(wide), Ask(("multi",)), EXPIRY)
+    report = answer(*admitted, Fail(429, seconds=3), Ask(("multi",)), setup=Setup("equal"))
+
+    assert not report.policies[0].is_undecided

@@ -21,7 +21,7 @@ from controller.base.concurrency.load import deadline_error_by_load, lag_error
 from controller.base.concurrency.lookup import Lookup, begin_shared_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.concurrency.unawaited import grace_for
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Code, Trait, Undecided
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -221,7 +221,8 @@ class SharedLookups(Generic[K, V]):
         if grace is not None:
             raise _registry_down_error(registry)
         if delay := flight.requesters.delay_within(remaining):
-            raise _delayed_error(flight, what, holder, delay)
+            busy = _delayed_error(flight, what, holder, delay)
+            raise busy.having(Trait.MAY_BE_REMOVED) if flight.requesters.is_confirming_absence else busy
         if remaining <= 0:
             raise Undecided(Code.BUSY, f"no time was left for {what}", source=what)
         raise deadline_error_by_load(what, now() - joined) or _deadline_error(flight, what)

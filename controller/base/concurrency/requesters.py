@@ -19,6 +19,8 @@ from msgspec import Struct
 
 NO_NAMESPACE: Final = ""
 """Stands for a request without a namespace. No share limits such a request."""
+_HARMLESS_QUEUE_SHARE: Final = 1 / 20
+"""Waits in queues that add up to less than this share of a timeout do not explain it, even if they came late."""
 
 
 class Delay(Protocol):
@@ -67,7 +69,15 @@ class Requesters:
         namespaces: The namespaces in order of their requests.
     """
 
-    __slots__ = ("_delays", "_dependencies", "_last_delay", "_last_delay_was_cancelled", "_preparation", "namespaces")
+    __slots__ = (
+        "_delays",
+        "_dependencies",
+        "_last_delay",
+        "_last_delay_was_cancelled",
+        "_preparation",
+        "_queued_seconds",
+        "namespaces",
+    )
 
     def __init__(self, *namespaces: str) -> None:
         self.namespaces = list(namespaces)
@@ -75,6 +85,7 @@ class Requesters:
         self._delays: list[Delay] = []  # the delays in progress
         self._last_delay = _LatestDelay()  # of those that have ended
         self._last_delay_was_cancelled = False  # for example by a timeout
+        self._queued_seconds = 0.0  # the sum of the waits in queues; infinite after a delay of any other kind
         self._preparation: _Preparation | None = None  # the latest block of `preparing`
 
     def add(self, namespace: str) -> None:
@@ -103,6 +114,7 @@ class Requesters:
             self._dependencies.remove(dependency)
             ended, reason = dependency.latest_delay(seen={self})
             self._last_delay = max(self._last_delay, _LatestDelay(min(ended, now()), reason))
+            self._queued_seconds += math.inf if reason else 0.0
 
     def _latest_delay(self, seen: set["Requesters"]) -> _LatestDelay:
         """Return the latest delay of this lookup and of those for which it waits. Lookups may wait for each other."""
@@ -116,6 +128,11 @@ class Requesters:
     def delay(self) -> str:
         """The reason of the oldest delay in progress; empty if Sigward is not holding up the lookup."""
         return self._delays[0].why() if self._delays else ""
+
+    @property
+    def is_confirming_absence(self) -> bool:
+        """Whether the lookup waits for the confirmation of a 404."""
+        return CONFIRMING_ABSENCE in self._delays
 
     def delay_within(self, seconds: float) -> str:
         """After a timeout of `seconds`, return the reason why Sigward itself caused it; empty if the registry caused it.
@@ -137,6 +154,8 @@ class Requesters:
         # 2. A delay is still in progress, or ended so recently that the registry has had less than half of the timeout.
         # 3. The last delay was cancelled.
         ended, reason = self._latest_delay(seen=set())
+        if ended == self._last_delay.ended and self._queued_seconds < seconds * _HARMLESS_QUEUE_SHARE:
+            ended = -math.inf
         return reason if now - ended < half_of_timeout or self._last_delay_was_cancelled else ""
 
     @contextmanager
@@ -156,12 +175,14 @@ class Requesters:
 
     def note_delay(self, reason: str) -> None:
         """Record that the time until now was a delay by Sigward, which was not known when it began."""
+        self._queued_seconds = math.inf
         self._last_delay = _LatestDelay(asyncio.get_running_loop().time(), reason)
 
     @contextmanager
     def waiting(self, delay: Delay) -> Iterator[None]:
         """Record the time inside the block as a delay by Sigward. Namespaces that are added meanwhile join the delay."""
         self._delays.append(delay)
+        started = -math.inf if isinstance(delay, InternalDelay) else asyncio.get_running_loop().time()
         reason = self.delay  # keep the text, because the reason may be gone when an error needs it
         try:
             yield
@@ -171,6 +192,7 @@ class Requesters:
             raise
         finally:
             self._last_delay = _LatestDelay(asyncio.get_running_loop().time(), reason)
+            self._queued_seconds += self._last_delay.ended - started
             self._delays.remove(delay)
 
 
@@ -185,3 +207,6 @@ class InternalDelay(NamedTuple):
 
     def join(self, namespace: str) -> None:
         """Do nothing: the work does not depend on the namespaces."""
+
+
+CONFIRMING_ABSENCE: Final = InternalDelay("a login found nothing, and its rights are being tested")

@@ -125,7 +125,7 @@ class Connections:
         async with self._slots:
             if loop.time() >= self._paused_until:
                 try:
-                    async with self._timeout_without_lag() if outlasts_lag else asyncio.timeout(self._settings.timeout):
+                    async with self._timeout(outlasts_lag=outlasts_lag):
                         return await self._send_on_any_connection(commands)
                 except TimeoutError:
                     self._report_error("timeout", "no answer within sharedCache.timeout")
@@ -137,12 +137,12 @@ class Connections:
         raise Undecided(Code.UNREACHABLE, "the shared cache is unavailable")
 
     @asynccontextmanager
-    async def _timeout_without_lag(self) -> AsyncIterator[None]:
+    async def _timeout(self, *, outlasts_lag: bool) -> AsyncIterator[None]:
         loop, seconds = asyncio.get_running_loop(), self._settings.timeout
 
         def check() -> None:
             nonlocal timer
-            if lag_error(self._settings.host, seconds):
+            if outlasts_lag and lag_error(self._settings.host, seconds):
                 timer = loop.call_later(seconds, check)
             else:
                 timeout.reschedule(loop.time())

@@ -21,7 +21,7 @@ from cachetools import TTLCache
 from msgspec import Struct
 
 from controller.base.concurrency.lookup import current_lookup, current_requesters
-from controller.base.concurrency.requesters import InternalDelay, Requesters
+from controller.base.concurrency.requesters import CONFIRMING_ABSENCE, InternalDelay, Requesters
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Repository
 from controller.base.model.source import PartialListing
@@ -203,6 +203,7 @@ class _Attempt(Struct, Generic[T]):
         empty_answers: The answers without content to logins that may lack rights.
         failures: The error for every login that has failed.
         partial_listing: The first of these errors that has a part of a listing, from a login with rights.
+        doubts_absence: Whether the accepted login has found nothing. Further requests only confirm this answer.
     """
 
     accepted_logins: AcceptedLogins
@@ -216,6 +217,7 @@ class _Attempt(Struct, Generic[T]):
     empty_answers: dict[Login, T | None] = msgspec.field(default_factory=dict)
     failures: dict[Login, SigwardError] = msgspec.field(default_factory=dict)
     partial_listing: PartialListing | None = None
+    doubts_absence: bool = False
 
     async def try_accepted(self) -> bool:
         """Try the accepted login, if there is any; return whether its answer is conclusive."""
@@ -278,6 +280,7 @@ class _Attempt(Struct, Generic[T]):
         if self.answer:
             self.accepted_logins.accept(self.access, login, asked_at)
             return True
+        self.doubts_absence |= was_accepted
         if await self._has_rights(login, asked_at):
             return True
         # "Not found" may only mean that this login lacks rights.
@@ -293,14 +296,15 @@ class _Attempt(Struct, Generic[T]):
         A test that fails or hangs is no error, because the remaining logins can also show that the content is absent.
         """
         since = asyncio.get_running_loop().time()
+        seconds = since - asked_at
         if all(other in {login, None} for other in self.logins.candidates) and not self.logins.read_failure:
-            # At a slow registry, the test could miss the deadline. Earlier evidence would then hide a deletion (law 2).
-            since -= math.inf if since - asked_at > _SLOW_ANSWER else _ONLY_LOGIN_SECONDS
+            # At a slow registry, the test could miss the deadline. The image would then be denied as `Busy`.
+            since -= math.inf if seconds > _SLOW_ANSWER else _ONLY_LOGIN_SECONDS
         if self.accepted_logins.is_accepted(self.access, login, since):
             return True
         if self.still_reads and self.accepted_logins.is_accepted(self.access, login):
             with suppress(SigwardError, TimeoutError), self._count_as_internal_delay():
-                async with asyncio.timeout(_SEARCH_PATIENCE):
+                async with asyncio.timeout(_SEARCH_PATIENCE + (seconds if self.doubts_absence else 0)):
                     return await self.still_reads(login, since)
         return False
 
@@ -319,6 +323,8 @@ class _Attempt(Struct, Generic[T]):
         Otherwise a tenant could use up the time of an admission with wrong logins. The registry would count as unavailable,
         and `onUnavailable: Warn` would admit the image. A 429 is an outage, unless many logins keep a further one waiting.
         """
+        if self.doubts_absence:
+            return current_requesters().waiting(CONFIRMING_ABSENCE)
         codes = [error.reason.code for error in self.failures.values()]
         rejections, limited = codes.count(Code.UNAUTHORIZED), codes.count(Code.RATE_LIMITED)
         if limited > _MAX_LIMITED_LOGINS:

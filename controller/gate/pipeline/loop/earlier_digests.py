@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 from msgspec import Struct
 
 from controller.base.concurrency.unawaited import not_awaiting
-from controller.base.errors import UNANSWERED, UNAVAILABLE, Undecided
+from controller.base.errors import UNANSWERED, UNAVAILABLE, Trait, Undecided
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.pipeline.caller import Caller
@@ -75,7 +75,8 @@ async def resolve_or_fall_back(
         return await digests.resolve(caller, reference, will_be_pinned=will_be_pinned)
     except Undecided as error:
         code = error.reason.code
-        earlier = await start_fallback(pings=code not in UNAVAILABLE) if code in UNANSWERED else None
+        is_unanswered = code in UNANSWERED and error.reason.trait is not Trait.MAY_BE_REMOVED
+        earlier = await start_fallback(pings=code not in UNAVAILABLE) if is_unanswered else None
         if earlier is None or not earlier.is_valid():
             raise
         # The remaining code is `Busy`, which is an outage only if a ping fails, too.

@@ -7,7 +7,7 @@ from collections.abc import Container, Mapping
 
 from msgspec import Struct
 
-from controller.base.errors import UNANSWERED, Reason, Refused, Undecided
+from controller.base.errors import UNANSWERED, Reason, Refused, Trait, Undecided
 from controller.base.model.attachments import UnreadEntry
 from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.locations import Location
@@ -248,7 +248,9 @@ class View:
                 if not gap.is_final
             ]
             self.failures += failures
-            may_bridge = self._inquiry.uses_earlier and all(failure.reason.code in UNANSWERED for failure in failures)
+            may_bridge = self._inquiry.uses_earlier and all(
+                each.reason.code in UNANSWERED and each.reason.trait is not Trait.MAY_BE_REMOVED for each in failures
+            )
             if may_bridge and (earlier := self._earlier_answers(location)):
                 evidence = with_earlier_evidence(location, answer, earlier, self._known.remembered[location].failed_readings)
                 answer = replace(answer, readings=tuple(each for other in (*earlier, answer) for each in other.readings))
