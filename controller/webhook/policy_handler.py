@@ -247,8 +247,9 @@ class PolicyReviews:
         snapshot, now, allowed = self._snapshot(), self._clock(), self._limits.exceptions
         if snapshot is None or exception.until <= now:
             return
-        in_force = {other.name for other in snapshot.exceptions if now < other.until}
-        if exception.name not in in_force and len(in_force) >= allowed:
+        # Exceptions that are created at the same moment can exceed the limit together. An update of one adds nothing.
+        unexpired = {other.name for other in (*snapshot.exceptions, *snapshot.surplus_exceptions) if now < other.until}
+        if exception.name not in unexpired and len(unexpired) >= allowed:
             expected = f"at most {allowed} that have not expired (limits.exceptions); delete or widen one of them"
             raise Invalid(Code.LIMIT_EXCEEDED, "no further TrustException is allowed in the cluster", expected=expected)
 

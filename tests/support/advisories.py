@@ -46,6 +46,7 @@ INEFFECTIVE_RECORDS = (
     osv_record("ACME-1", "npm", "widget@4.1.1"),
     osv_record("ACME-1", "Maven", "com.acme:widget:4.1"),
     osv_record("ACME-1", "Maven", "com.acme:widget", versions=["[4.1,4.2)"]),
+    osv_record("ACME-1", "npm", "widget", events=[{"introduced": "4.1.1"}, {"fixed": "4.1.1"}]),
     osv_record("ACME-1", "pip", "widget"),
     osv_record(
         "ACME-1", "npm", "widget", affected=[{"package": {"ecosystem": "npm", "name": "widget"}, "version": "4.1.1"}]

@@ -224,6 +224,7 @@ groups:
         expr: max(sigward_second_opinions{result="Disagreed"}) > 0
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/audit.md
           summary: sigstore-python refuses {{ $value }} signatures or attestations of running images that Sigward accepts.
           description: One of them may be forged. The Events with the reason VerifiersDisagree name the workloads.
       - alert: SigwardOperatorAbsent

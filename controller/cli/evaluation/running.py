@@ -137,6 +137,11 @@ async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
     omissions += [*cluster.left_out, *subfolders.left_out(subjects), *left_out.invalid_exceptions(policies)]
     results = await evaluate_workloads(all_workloads, policies, subfolders, settings, arguments)
     evaluated, idle = results[: len(workloads.items)], results[len(workloads.items) :]
+    if workloads.nothing_runs:
+        for each in idle:
+            for image, why in each.reasons:
+                note(f"the idle {each.title} would not pass: {image}: {why}")
+        raise workloads.nothing_runs
     omissions += unchecked_pods(evaluated)
     # Settings that could not be read may deny the images that no policy matches.
     if uses_cluster_policies and not arguments.unmatched and any(workload.has_unmatched_image for workload in evaluated):

@@ -84,9 +84,7 @@ async def read_running(
         Invalid: There is no workload: an empty check must not look like a pass.
         Undecided: The Pods could not be listed.
     """
-    for name in namespaces:
-        if not resources.is_name(name):
-            raise Invalid(Code.INVALID_USAGE, "is invalid", field="--namespace", expected="a single name", found=name)
+    _check_names(namespaces)
     settings = cluster.settings
     table = ImageTable(settings.image_paths, settings.limits)
     listing = await _read_pods(cluster, table, namespaces, excluded, with_idle=with_idle)
@@ -99,9 +97,12 @@ async def read_running(
         if pod.subjects:
             owner = await owners.of(pod.owner)  # follows the owners upwards, such as from a ReplicaSet to its Deployment
             pods_by_owner[pod.namespace, owner.kind, owner.name].append(pod)
+    nothing_runs = None
     if not pods_by_owner and not any(omission.incomplete for omission in omissions):
         scope = f"namespace {', '.join(namespaces)}" if namespaces else f"the cluster at {cluster.client.server}"
-        raise Invalid(Code.INVALID_USAGE, f"no workload runs in {scope}", expected="at least one")
+        nothing_runs = Invalid(Code.INVALID_USAGE, f"no workload runs in {scope}", expected="at least one")
+        if not listing.idle:
+            raise nothing_runs
 
     namespace_objects: list[Document] = []
     for name in sorted({pod.namespace for pod in (*pods, *listing.idle)}):
@@ -128,7 +129,13 @@ async def read_running(
         for pod in listing.idle
         if pod.subjects
     ]
-    return Workloads(items, namespace_objects, omissions, idle)
+    return Workloads(items, namespace_objects, omissions, idle, nothing_runs)
+
+
+def _check_names(namespaces: Sequence[str]) -> None:
+    for name in namespaces:
+        if not resources.is_name(name):
+            raise Invalid(Code.INVALID_USAGE, "is invalid", field="--namespace", expected="a single name", found=name)
 
 
 async def _read_pods(

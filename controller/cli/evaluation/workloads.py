@@ -49,13 +49,14 @@ class Workloads(Struct, frozen=True):
     """Workloads and their Namespaces.
 
     `left_out` describes the objects whose images are unknown. `idle` are the templates of suspended workloads and of those
-    without replicas, if they were asked for.
+    without replicas, if they were asked for. If there are only these, the caller names them and raises `nothing_runs`.
     """
 
     items: Sequence[OwnedWorkload]
     namespaces: Sequence[Document] = ()
     left_out: Sequence[LeftOut] = ()
     idle: Sequence[OwnedWorkload] = ()
+    nothing_runs: Invalid | None = None
 
 
 def labels_of(namespaces: Iterable[Document]) -> dict[str, Mapping[str, str]]:

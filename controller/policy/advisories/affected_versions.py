@@ -91,6 +91,14 @@ def _in_order(simultaneous: Sequence[Event], following: Sequence[Event], *, is_i
     return [*ends, *starts] if is_inside else list(simultaneous)
 
 
+def is_empty(kind: str, interval: Interval) -> bool:
+    """Whether an interval ends before its first version."""
+    order_kind = SEMANTIC_ORDER if interval.is_semantic else kind
+    starts = [version for operator, version in interval.bounds if operator == ">="]
+    ends = [version for operator, version in interval.bounds if operator == "<"]
+    return any(versions.order(order_kind, start, end) in {0, 1} for start in starts for end in ends)
+
+
 def is_affected(kind: str, name: str, version: str, listed: Sequence[str], intervals: Sequence[Interval]) -> bool | None:
     """Whether a version of the package `name` is listed or in an interval; None if that is unknown."""
     if EVERY_VERSION in intervals or (version in listed and versions.is_version(kind, version)):
@@ -112,7 +120,9 @@ def _is_within(kind: str, version: str, interval: Interval) -> bool | None:
     answer: bool | None = True
     for operator, limit in interval.bounds:
         # `compare_versions` drops the `-jre` of Guava's `32.0.0-jre`, which would then precede `32.0.0-android`.
-        compare = versions.order if kind == "maven" and limit.endswith("-android") else compare_versions
+        # A last affected version includes both flavours.
+        keeps_flavour = kind == "maven" and operator != "<=" and limit.endswith("-android")
+        compare = versions.order if keeps_flavour else compare_versions
         order = compare(SEMANTIC_ORDER if interval.is_semantic else kind, version, limit)
         if order is None:
             answer = None

@@ -75,6 +75,12 @@ class FeedBuilder:
         """Return the user's own records that can match nothing, as a whole or in a part."""
         return [each for each in self._current() if each.id in self._own and (each.mistakes or not each.entries)]
 
+    def capitalised(self) -> list[str]:
+        """Return the npm names with capital letters in the user's own records, each with its record."""
+        own = (record for record in self._current() if record.id in self._own)
+        entries = (entry for record in own for key, entry in record.entries if key.startswith(b"npm/"))
+        return sorted({f"{entry.spelling} in {entry.id}" for entry in entries if entry.spelling})
+
     def unordered(self) -> list[str]:
         """Return the identifiers of the records with a range whose versions cannot be read."""
         return sorted(
@@ -90,17 +96,26 @@ class FeedBuilder:
         records = self._current()
         # Distributions have listed unrelated vulnerabilities as the aliases of one update. They must not join groups.
         groups = _alias_groups(record for record in records if not _is_of_other_ecosystem(record))
+        withdrawn = self._withdrawn_packages()
         lines: dict[bytes, list[bytes]] = defaultdict(list)
         for record in records:
             aliases = _aliases(record, groups) if record.entries else ()
             for key, entry in record.entries:
-                lines[key].append(key + b"\t" + msgspec.json.encode(replace(entry, aliases=aliases)))
+                # A reader would take a withdrawn record for a common alias, and `ignore` would cover further packages.
+                kept = tuple(
+                    name
+                    for name in aliases
+                    if name.upper() not in withdrawn or (key, entry.spelling) in withdrawn[name.upper()]
+                )
+                lines[key].append(key + b"\t" + msgspec.json.encode(replace(entry, aliases=kept)))
         _check_limit(sum(len(line) + 1 for each in lines.values() for line in each), layout.MAX_CONTENT_BYTES, "bytes")
         blocks = [zlib.compress(block, 9) for block in _blocks(lines)]
 
         counts = Counts(sum(1 for record in records if record.entries), len(lines), len(self._exploited))
         exploited = self._exploited_names(records, groups)
-        header = msgspec.json.encode(Header(self._built_at, counts, exploited, [len(block) for block in blocks]))
+        header = msgspec.json.encode(
+            Header(self._built_at, counts, exploited, [len(block) for block in blocks], keeps_listed=True)
+        )
         _check_limit(len(header), layout.MAX_HEADER_BYTES, "bytes for the exploited vulnerabilities")
         content = b"".join([layout.PREAMBLE.pack(layout.MAGIC, layout.FORMAT_VERSION, len(header)), header, *blocks])
         _check_limit(len(content) + layout.CHECKSUM_BYTES, layout.MAX_FILE_BYTES, "bytes in the file")
@@ -108,6 +123,14 @@ class FeedBuilder:
 
     def _current(self) -> list[Record]:
         return [record for record in self._records.values() if not self._is_withdrawn(record)]
+
+    def _withdrawn_packages(self) -> dict[str, set[tuple[bytes, str]]]:
+        """Return the keys and spellings of each withdrawn record that an earlier feed may have had."""
+        return {
+            record.id.upper(): {(key, entry.spelling) for key, entry in record.entries}
+            for record in self._records.values()
+            if self._is_withdrawn(record) and not _is_of_other_ecosystem(record)
+        }
 
     def _is_withdrawn(self, record: Record) -> bool:
         return record.withdrawn is not None and record.withdrawn < self._built_at + 1

@@ -91,6 +91,7 @@ class Feed:
         self.built_at = float(header.built_at)
         self.counts = header.counts
         self._exploited = header.exploited
+        self._keeps_listed = header.keeps_listed
         self._block_ranges = list(pairwise(accumulate(header.blocks, initial=start)))
         self._first_keys: list[bytes] = []
         self._filter = _NameFilter(header.counts.packages)
@@ -174,7 +175,7 @@ class Feed:
                     for alias in entry.aliases
                     if alias.upper() in own_records or hash(alias.upper()) not in self._aliased_records
                 )
-                namesake = _namesake(kind, name, version, entry, origin)
+                namesake = _namesake(kind, name, version, entry, is_embedded=origin.is_embedded and self._keeps_listed)
                 found.append(Match(f"pkg:{kind}/{name}", version, entry.id, aliases, bool(answer), namesake))
         if len(self._remembered) >= _MAX_REMEMBERED:
             self._remembered.clear()
@@ -235,12 +236,13 @@ class Feed:
         self._aliased_records = aliases.common_with(identifiers)
 
 
-def _namesake(kind: str, name: str, version: str, entry: Entry, origin: Origin) -> str:
-    """Return `Match.namesake`. A version that the record lists, or has in a narrower range, is the package itself."""
+def _namesake(kind: str, name: str, version: str, entry: Entry, *, is_embedded: bool) -> str:
+    """Return `Match.namesake`. A version that the record may list, or have in a narrower range, is the package itself."""
     is_placeholder = kind == "npm" and version == _PLACEHOLDER_VERSION
-    if not (is_placeholder or origin.is_embedded) or EVERY_VERSION not in entry.intervals:
+    if not (is_placeholder or is_embedded) or EVERY_VERSION not in entry.intervals:
         return ""
-    if is_affected(kind, name, version, entry.versions, [each for each in entry.intervals if each != EVERY_VERSION]):
+    narrower = [each for each in entry.intervals if each != EVERY_VERSION]
+    if (entry.versions or narrower) and is_affected(kind, name, version, entry.versions, narrower) is not False:
         return ""
     return "npm's empty placeholder" if is_placeholder else "a file of another package"
 

@@ -57,9 +57,11 @@ class Header(Struct, frozen=True, rename="camel", gc=False):
         counts: The size of the content.
         exploited: For each name of an exploited vulnerability, in upper case, the name in the catalogue.
         blocks: The compressed length of each block, in bytes.
+        keeps_listed: Whether npm's entries for all versions also have the versions that their records name.
     """
 
     built_at: Annotated[int, Meta(ge=0, le=MAX_TIME)]
     counts: Counts
     exploited: dict[_Identifier, _Identifier]
     blocks: Annotated[list[Annotated[int, Meta(ge=1, le=MAX_FILE_BYTES)]], Meta(max_length=MAX_BLOCKS)]
+    keeps_listed: bool = False

@@ -13,7 +13,15 @@ from controller.base.errors import Code, Invalid
 from controller.base.parsing import text_files
 from controller.base.parsing.strict_json import json_type
 from controller.policy.advisories import ecosystems
-from controller.policy.advisories.affected_versions import EVERY_VERSION, MAX_VERSION_LENGTH, Event, Interval, intervals_of
+from controller.policy.advisories.affected_versions import (
+    EVERY_VERSION,
+    MAX_VERSION_LENGTH,
+    UNORDERED,
+    Event,
+    Interval,
+    intervals_of,
+    is_empty,
+)
 from controller.policy.advisories.entries import Entry, key_of
 from controller.policy.advisories.file_format import IDENTIFIER, MAX_KEY_BYTES
 from controller.policy.advisories.mistakes import is_possible_name, is_possible_version
@@ -80,7 +88,7 @@ def read_record(raw: bytes) -> Record:
 
 
 def record_of(document: Any, on_damaged_part: OnDamage | None = None) -> Record:
-    """Read a decoded record. With `on_damaged_part`, a damaged alias, package, version or range is reported and left out.
+    """Read a decoded record. With `on_damaged_part`, a damaged time, alias, package, version or range is left out.
 
     Raises:
         Invalid: `InvalidFile`, with the member at fault.
@@ -93,7 +101,7 @@ def record_of(document: Any, on_damaged_part: OnDamage | None = None) -> Record:
     identifier = _identifier(document.get("id"), "id")
     parts = _Parts(identifier, on_damaged_part)
     modified = parts.one(_time, document.get("modified"), "modified") or 0.0
-    withdrawn = None if document.get("withdrawn") is None else _time(document["withdrawn"], "withdrawn")
+    withdrawn = None if document.get("withdrawn") is None else parts.one(_time, document["withdrawn"], "withdrawn")
     aliases = parts.each(_identifier, document.get("aliases"), "aliases", MAX_ALIASES)
     results = parts.each(parts.affected, document.get("affected"), "affected")
     entries = tuple(result for result in results if not isinstance(result, LeftOut))
@@ -107,6 +115,7 @@ class _Parts:
     def __init__(self, identifier: str, on_damaged: OnDamage | None) -> None:
         self._identifier = identifier
         self._on_damaged = on_damaged
+        self._damaged_parts = 0
         self.mistakes: list[str] = []
 
     def one(self, read: Callable[[Any, str], _T], value: Any, field: str) -> _T | None:
@@ -117,6 +126,7 @@ class _Parts:
             if self._on_damaged is None:
                 raise
             self._on_damaged(error)
+            self._damaged_parts += 1
             return None
 
     def each(self, read: Callable[[Any, str], _T], value: Any, field: str, limit: int = MAX_RECORD_BYTES) -> list[_T]:
@@ -126,7 +136,7 @@ class _Parts:
 
     def affected(self, value: Any, field: str) -> tuple[bytes, Entry] | LeftOut:
         """Return the key and the entry for an item of `affected`, or the reason why it is left out."""
-        affected = _object(value, field)
+        affected, damaged_before = _object(value, field), self._damaged_parts
         ranges = self.each(lambda item, place: (_object(item, place), place), affected.get("ranges"), f"{field}.ranges")
         has_commits = any(item.get("type") == "GIT" for item, _ in ranges)
         if affected.get("package") is None:
@@ -150,13 +160,20 @@ class _Parts:
             return LeftOut(Omission.ONLY_COMMITS if has_commits else Omission.NO_VERSIONS)
         if not is_possible_name(kind, name):
             self.mistakes.append(f"{field}.package.name is {package['name']!r}, expected the exact name of one package")
-        # Beside a range, databases list every release in it, also those with odd versions.
-        if not intervals and (odd := [version for version in listed if not is_possible_version(kind, version)]):
-            self.mistakes.append(f"{field}.versions has {odd[0]!r}, expected one exact version in each item")
+        self._check_versions(kind, listed, intervals, field)
+        if EVERY_VERSION in intervals and self._damaged_parts > damaged_before:
+            intervals.append(UNORDERED)  # the damaged part may name any version, so none is a namesake
         if EVERY_VERSION in intervals and kind != "npm":  # for npm, the rest tells the package from a namesake
             intervals, listed = [EVERY_VERSION], []
         spelling = ecosystems.spelling(kind, name)
         return key, Entry(self._identifier, tuple(dict.fromkeys(intervals)), tuple(dict.fromkeys(listed)), (), spelling)
+
+    def _check_versions(self, kind: str, listed: list[str], intervals: list[Interval], field: str) -> None:
+        # Beside a range, databases list every release in it, also those with odd versions.
+        if not intervals and (odd := [version for version in listed if not is_possible_version(kind, version)]):
+            self.mistakes.append(f"{field}.versions has {odd[0]!r}, expected one exact version in each item")
+        if not listed and any(is_empty(kind, interval) for interval in intervals):
+            self.mistakes.append(f"{field}.ranges has an empty range, expected an end after `introduced`")
 
 
 def _read_range(kind: str, item: dict[str, Any], field: str) -> list[Interval]:

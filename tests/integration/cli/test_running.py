@@ -173,3 +173,12 @@ async def test_idle_workloads_are_named_and_leave_the_exit_status(world: World) 
     assert (ran.code, ran.lines[-1].partition("; ")[2]) == (0, "5 of 5 idle workloads would not pass")
     idle = (await world.run(*world.policy(), "-o", "json")).document["idle"]
     assert {each["object"]["kind"]: each["result"] for each in idle} == dict.fromkeys(scaled + suspended, "Refused")
+
+
+async def test_idle_workloads_are_named_if_nothing_runs(world: World) -> None:
+    document = workload("Deployment", pod_spec(str(world.bad.reference)), namespace="night")
+    world.api.put("deployments", document | {"spec": document["spec"] | {"replicas": 0}})
+    ran = await world.run(*world.policy(), "-n", "night")
+    assert ran.code == 2
+    assert "the idle Deployment night/" in ran.err
+    assert "no workload runs in namespace night" in ran.err

@@ -68,3 +68,13 @@ async def test_at_the_limit_only_a_further_unexpired_exception_is_refused(tmp_pa
                 answer = await webhook.apply(review(document, operation=operation, old=stored.get(name)))
                 assert answer.allowed == (name == "active" or ends < 0), answer.message
                 assert any("has expired" in warning for warning in answer.warnings) == (ends < 0)
+
+
+async def test_an_exception_that_was_stored_beyond_the_limit_can_be_updated(tmp_path: Path) -> None:
+    stored = {name: dict(exception(name).value) for name in ("first", "second")}
+    async with Webhook(
+        tmp_path / "app", {"corp": CORP, **stored}, local(limits=Limits(lame_duck=0, exceptions=1))
+    ) as webhook:
+        for name, old in stored.items():
+            answer = await webhook.apply(review(dict(exception(name, ends=2 * HOUR).value), operation="UPDATE", old=old))
+            assert answer.allowed, answer.message

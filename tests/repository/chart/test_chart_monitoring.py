@@ -70,3 +70,9 @@ def test_a_disabled_operator_is_not_reported_as_absent() -> None:
     for enabled in (True, False):
         values = {"prometheusRule": {"enabled": True}, "certManager": {"enabled": True}, "operator": {"enabled": enabled}}
         assert ("SigwardOperatorAbsent" in chart.texts(values)["monitoring.yaml"]) is enabled
+
+
+def test_every_runbook_has_an_alert() -> None:
+    alerts = (chart.CHART / "files" / "alerts.yaml").read_text(encoding="utf-8")
+    for page in ("leaked-key", "key-rotation", "malicious-package", "break-glass", "audit"):
+        assert f"runbook: docs/guides/operations/{page}.md" in alerts

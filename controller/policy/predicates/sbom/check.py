@@ -26,7 +26,7 @@ from controller.policy.predicates.sbom import cyclonedx, generators, package_url
 from controller.policy.predicates.sbom.component_table import ComponentFilter, PackageRows
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.image_lists import lists_only_images
-from controller.policy.predicates.sbom.package_lists import PackageList
+from controller.policy.predicates.sbom.package_lists import LISTED_KINDS, PackageList
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
 _LABEL: Final = "the SBOM"
@@ -38,7 +38,7 @@ _LISTS_ONLY_IMAGES: Final = Reason(
     trait=Trait.ONLY_IMAGES,
 )
 _NOTHING_COMPARED: Final = Reason(
-    Code.ADVISORY_UNCERTAIN, "no package in the SBOM has a package URL, so none was compared with a feed"
+    Code.ADVISORY_UNCERTAIN, "no package in the SBOM has a package URL of a type that feeds cover, so none was compared"
 )
 _SPDX_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
 _WITHOUT_LICENCE: Final = ("",)
@@ -96,7 +96,7 @@ class SbomRule(Fingerprinted, frozen=True):
         digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)
         listed = PackageList.of_rows(rows, sbom).data if rows else b""
         warnings = evaluation.warnings
-        if rows and not problem and not is_empty and not self._has_package_url(sbom):
+        if rows and not problem and not is_empty and not (listed and self._has_comparable_package(sbom)):
             warnings = (_NOTHING_COMPARED, *warnings)
         return ReadResult(
             problem=problem,
@@ -135,11 +135,12 @@ class SbomRule(Fingerprinted, frozen=True):
             rows=rows,
         )
 
-    def _has_package_url(self, sbom: Mapping[str, Any]) -> bool:
-        """Whether any package has a valid package URL. Those of the image and its layers do not count."""
+    def _has_comparable_package(self, sbom: Mapping[str, Any]) -> bool:
+        """Whether any package has a package URL that feeds cover. Those of the image and its layers do not count."""
         every_component = components(sbom, self.max_components, ComponentFilter.skipping_nothing())
         packages = (each for each in every_component if each.is_package and not each.is_system_or_layer)
-        return any(package_urls.parse_purl(purl) for package in packages for purl in package.purls)
+        parsed = (package_urls.parse_purl(purl) for package in packages for purl in package.purls)
+        return any(each is not None and each.kind in LISTED_KINDS for each in parsed)
 
     def _lists_only_permitted_images(self, sbom: Mapping[str, Any]) -> bool:
         """Whether the document lists images instead of software, and the policy denies none of these images."""

@@ -7,7 +7,7 @@ If the texts are too long or have an unexpected form, all origins are unknown. T
 """
 
 import zlib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -21,6 +21,8 @@ _SYFT_SOURCE: Final = "acquired package info from "
 _TRIVY_ID: Final = "PkgID: "
 _MAX_BYTES: Final = 4 << 20
 """Of the notes of a document. They are unpacked on the event loop."""
+_MAX_NOTES: Final = 50_000
+"""Paths and names of a document. Each costs time on the event loop, however short it is."""
 _MAX_PATHS: Final = 32
 """A component with more paths does not count as embedded."""
 _MAX_PATH_LENGTH: Final = 120
@@ -61,7 +63,8 @@ def pack(sbom: Mapping[str, Any], entries: Sequence[Mapping[str, Any]], names: S
         encoded = msgspec.msgpack.encode((keeps_case, notes))
     except (AttributeError, LookupError, TypeError, UnicodeError):
         return b""
-    return zlib.compress(encoded, 1) if len(encoded) <= _MAX_BYTES else b""
+    count = len(notes) + encoded.count(b", ")  # a note may be a list of paths
+    return zlib.compress(encoded, 1) if len(encoded) <= _MAX_BYTES and count <= _MAX_NOTES else b""
 
 
 def _cyclonedx_notes(entries: Sequence[Mapping[str, Any]]) -> list[_Note]:
@@ -104,19 +107,28 @@ def unpack(data: bytes, npm_names: Mapping[int, str]) -> dict[int, Origin]:
     for note in notes:
         if note[0] in wanted:
             wanted[note[0]].append(note)
-    return {position: _origin(wanted[position], name, keeps_case=keeps_case) for position, name in npm_names.items()}
+    all_paths = set(_paths(notes)) if any(npm_names.values()) else set()
+    return {
+        position: _origin(wanted[position], name, all_paths, keeps_case=keeps_case) for position, name in npm_names.items()
+    }
 
 
-def _origin(notes: Iterable[_Note], npm_name: str, *, keeps_case: bool) -> Origin:
-    paths: list[str] = []
+def _paths(notes: Iterable[_Note]) -> Iterator[str]:
+    for _, meaning, text in notes:
+        if meaning == _PATH:
+            yield text
+        elif meaning == _PATH_LIST:
+            yield from text.split(", ", _MAX_PATHS)
+
+
+def _origin(notes: Sequence[_Note], npm_name: str, all_paths: Container[str], *, keeps_case: bool) -> Origin:
+    paths = list(_paths(notes))
     stated_name = npm_name if keeps_case else ""
     for _, meaning, text in notes:
-        if meaning in {_PATH, _PATH_LIST}:
-            paths += text.split(", ", _MAX_PATHS) if meaning == _PATH_LIST else [text]
-        else:
+        if meaning in {_NAME, _NAME_AND_VERSION}:
             stated_name = text if meaning == _NAME else text.rpartition("@")[0]
     may_be_embedded = npm_name and len(paths) <= _MAX_PATHS
-    other_paths = [path for path in paths if not _is_embedded(path, npm_name)] if may_be_embedded else paths
+    other_paths = [path for path in paths if not _is_embedded(path, npm_name, all_paths)] if may_be_embedded else paths
     path = (other_paths or paths or [""])[0]
     return Origin(
         path=path if len(path) <= _MAX_PATH_LENGTH else f"…{path[-_MAX_PATH_LENGTH:]}",
@@ -125,10 +137,11 @@ def _origin(notes: Iterable[_Note], npm_name: str, *, keeps_case: bool) -> Origi
     )
 
 
-def _is_embedded(path: str, name: str) -> bool:
+def _is_embedded(path: str, name: str, all_paths: Container[str]) -> bool:
     """Whether a path is a `package.json` inside an installed npm package other than `name`, and is not installed itself.
 
-    An installed package has this file directly in `node_modules/FOLDER` or `node_modules/@SCOPE/FOLDER`.
+    An installed package has this file directly in `node_modules/FOLDER` or `node_modules/@SCOPE/FOLDER`. That file
+    must be among `all_paths` of the SBOM, except for a fixture in the package's folder `test`.
     """
     _, found, below = f"/{path}".rpartition("/node_modules/")
     *folders, file = below.split("/")
@@ -136,6 +149,8 @@ def _is_embedded(path: str, name: str) -> bool:
     if not found or file != "package.json" or len(folders) <= depth:
         return False
     # No package's name begins like this. Package managers install into such folders, as Yarn does into `.store`.
-    if below.startswith((".", "_")) or not {"", ".", ".."}.isdisjoint(folders):
+    if below.startswith("_") or any(not folder or folder.startswith(".") for folder in folders):
         return False
-    return "/".join(folders[:depth]).lower() != name.lower()
+    enclosing = "/".join(folders[:depth])
+    is_installed = f"{path.removesuffix(below)}{enclosing}/package.json" in all_paths
+    return enclosing.lower() != name.lower() and (is_installed or folders[depth] == "test")

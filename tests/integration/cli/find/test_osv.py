@@ -94,3 +94,11 @@ async def test_namesakes_are_listed_with_their_paths(scene: SearchScene) -> None
     assert ran.code == 1
     assert "npm's empty placeholder" in ran.out
     assert f"(MAL-2) at {path}: a file of another package" in ran.out
+
+
+async def test_capitals_in_an_own_npm_name_get_a_note(scene: SearchScene) -> None:
+    scene.image("web", CLEAN)
+    _, path = osv(scene, osv_record("ACME-1", "npm", "Widget"))
+    for flag in ("--osv", "--public-osv"):
+        ran = await scene.find(flag, path)
+        assert (ran.code, "Widget in ACME-1" in ran.out) == (0, flag == "--osv")
