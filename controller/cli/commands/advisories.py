@@ -13,9 +13,9 @@ from controller.base.errors import Code, Invalid
 from controller.base.model.validity import format_time
 from controller.cli import exit_codes
 from controller.cli.inputs import options
+from controller.cli.inputs.advisory_omissions import counted, ineffective_lines, omission_lines
 from controller.cli.inputs.advisory_sources import AdvisorySources
 from controller.cli.inputs.files import file_errors
-from controller.cli.output.advisories import counted, ineffective_lines, omission_lines
 from controller.cli.output.messages import note
 from controller.cli.output.tree import write
 from controller.policy.advisories.builder import FeedBuilder

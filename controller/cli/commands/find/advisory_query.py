@@ -12,8 +12,8 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.cli.commands.find import listed
 from controller.cli.commands.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
+from controller.cli.inputs.advisory_omissions import ineffective_lines, omission_lines
 from controller.cli.inputs.advisory_sources import AdvisorySources
-from controller.cli.output.advisories import ineffective_lines, omission_lines
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed, Match
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
