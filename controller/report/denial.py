@@ -144,9 +144,7 @@ def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> 
 def _why_not_bridged(report: Report) -> str:
     if report.digest is None:  # `/validate` cannot tell why `/mutate` has left the tag
         return "no earlier evidence was stored for this tag, or Sigward was too busy to pin it"
-    if report.is_earlier_late:
-        return "Sigward was too busy to read the earlier evidence, try again in a moment"
-    return "no earlier evidence that admits this image was stored"
+    return report.earlier_problem or "no earlier evidence that admits this image was stored"
 
 
 def _next_step(report: Report) -> Step:

@@ -6,8 +6,10 @@ from controller.report.status_models import OutageCoverage
 
 MORE_ROOM: Final = (
     "set sharedCache.outages: true with a Valkey or Redis server. If it is set, raise the server's maxmemory, "
-    "sharedCache.entryBytes or cache.sharedBytes, and run kubectl sigward recheck"
+    "or the setting sharedCache.entryBytes or cache.sharedBytes (at most 31Mi), and run kubectl sigward recheck"
 )
+COMPLETE: Final = "if this stays, search the operator's log for errors of the shared cache, and run kubectl sigward recheck"
+NEEDS_FEEDS: Final = "feeds of advisories are not stored: while their registry is down too, onStale decides on a new replica"
 
 
 def summary(coverage: OutageCoverage) -> str:

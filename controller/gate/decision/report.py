@@ -375,7 +375,7 @@ class Report(Struct, frozen=True, gc=False):
         places: Where evidence is searched. Set only if the image did not pass, and `remap` or `mirrors` applies to it.
         outage_needs: Set only by the operator, for the store for outages.
         lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.
-        is_earlier_late: Whether the time has ended before the earlier evidence was read and verified.
+        earlier_problem: What has kept the earlier evidence from admitting, for people; empty if it was not stored.
     """
 
     container_image: ContainerImage
@@ -392,7 +392,7 @@ class Report(Struct, frozen=True, gc=False):
     places: EvidencePlaces | None = None
     outage_needs: OutageNeeds | None = None
     lacks_earlier: bool = False
-    is_earlier_late: bool = False
+    earlier_problem: str = ""
 
     @property
     def enforced(self) -> Verdict:

@@ -39,6 +39,7 @@ from controller.registry.replay.shared_answers import (
 )
 from controller.registry.silence import SilentHosts
 
+_NOT_STORED_OR_LOST: Final = "no earlier evidence that admits this image was stored, or the shared cache does not serve it"
 _STORED_CACHE_DIVISOR: Final = 16
 """The caches of the readers for stored answers have a sixteenth of the usual size: they serve only one request."""
 
@@ -175,7 +176,12 @@ class OutageGate(Gate):
             if not report.cached_until and is_outage(report, UNANSWERED):
                 self._suspect_registries([subjects[position]], snapshot)
                 if self._is_replica and self._lacks_earlier(report):
-                    reports = (*reports[:position], replace(report, lacks_earlier=True), *reports[position + 1 :])
+                    problem = report.earlier_problem or (_NOT_STORED_OR_LOST if self.read_content else "")
+                    reports = (
+                        *reports[:position],
+                        replace(report, lacks_earlier=True, earlier_problem=problem),
+                        *reports[position + 1 :],
+                    )
         return reports
 
     def _pass_to_writer(self, report: Report, source: ObservedSource) -> Report:

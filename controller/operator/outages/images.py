@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from controller.base.errors import Code
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -86,7 +87,9 @@ class EvaluatedImages:
 
     def _state_if_stored(self, report: Report) -> State:
         denying = [policy for policy in report.policies if policy.can_deny]
-        if any(policy.is_undecided for policy in denying):
+        if report.outage_needs and report.outage_needs.is_start_in_doubt:
+            return State.INCOMPLETE
+        if report.undecided_reason and report.undecided_reason.code is Code.BUSY and report.verdict is Verdict.DENY:
             return State.INCOMPLETE
         by_tag = report.digest is not None and report.reference is not None and report.reference.digest is None
         keeps_tag = by_tag and (bool(report.tag_kept_by) or not self._settings.mutate)

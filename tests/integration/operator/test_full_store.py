@@ -6,11 +6,14 @@ from pathlib import Path
 import pytest
 
 from controller.base.units import KIB
+from controller.policy.api.predicate_types import SPDX
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders.reviews import pod, review
+from tests.support.builders.stored_documents import scanned
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import asked, put, until
-from tests.support.scenes.shared_evidence import ADMITTED, ALL_GOOD, ATTESTED, RELEASE, TYPE, Installation, coverage
+from tests.support.scenes.feeds import advisory_feed, naming, push_feed
+from tests.support.scenes.shared_evidence import ADMITTED, ALL_GOOD, ATTESTED, RELEASE, TYPE, Installation, attest, coverage
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 
@@ -76,3 +79,19 @@ async def test_a_gap_is_announced_and_what_cannot_fit_is_not_downloaded_again(si
             assert f"no earlier evidence {words}" in (await replica.validate(review(pod(str(name))))).message
         site.fail(status=401)
         assert "earlier evidence" not in (await replica.validate(review(pod(str(large.pinned))))).message
+
+
+async def test_a_refusal_names_the_feed_that_the_stored_evidence_lacks(site: Installation) -> None:
+    push_feed(site.registry, naming("left-pad"))
+    require = [{"name": "sbom", "sbom": {"advisories": ["daily"]}}]
+    put(
+        site.api,
+        advisory_feed(site.registry, onStale="Deny"),
+        policy(authorities=[authority("release", RELEASE)], require=require),
+    )
+    attest(site.registry, site.image, scanned("koa"), SPDX)
+    await site.operate()
+    site.fail()
+    site.settings = site.settings.model_copy(update={"roots": site.settings.roots.model_copy(update={"start_wait": 0.1})})
+    async with site.replica() as replica:
+        assert "needs a feed of advisories" in (await replica.validate(review(pod(str(site.image.pinned))))).message

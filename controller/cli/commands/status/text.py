@@ -81,15 +81,21 @@ def _installation_branch(document: status_models.Status) -> Branch:
         children.append(_replicas_branch(document.replicas))
     children += map(_pod_branch, document.pods)
     if document.outages and document.outages.running:
-        children.append(_outages_branch(document.outages))
+        has_feeds = any(resource.kind == "AdvisoryFeed" for resource in document.resources)
+        children.append(_outages_branch(document.outages, has_feeds=has_feeds))
     children += (Branch(text, Mark.WARN) for text in document.warnings)
     return Branch(f"Sigward in namespace {document.namespace}", Mark.NONE, tuple(fields), tuple(children))
 
 
-def _outages_branch(coverage: status_models.OutageCoverage) -> Branch:
-    texts = {"why not": outage_coverage.causes(coverage), "next": outage_coverage.MORE_ROOM if coverage.no_room else ""}
+def _outages_branch(coverage: status_models.OutageCoverage, *, has_feeds: bool) -> Branch:
+    step = outage_coverage.COMPLETE if coverage.incomplete else ""
+    texts = {
+        "why not": outage_coverage.causes(coverage),
+        "next": outage_coverage.MORE_ROOM if coverage.no_room else step,
+        "limit": outage_coverage.NEEDS_FEEDS if has_feeds else "",
+    }
     fields = tuple(Field(name, text) for name, text in texts.items() if text)
-    return Branch(outage_coverage.summary(coverage), Mark.WARN if fields else Mark.GOOD, fields)
+    return Branch(outage_coverage.summary(coverage), Mark.WARN if texts["why not"] else Mark.GOOD, fields)
 
 
 def _replicas_branch(replicas: status_models.Replicas) -> Branch:

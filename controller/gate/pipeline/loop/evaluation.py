@@ -318,6 +318,9 @@ class _Evaluation:
         if step:
             return [step]
         if not inquiries.is_replaced(case.result, result, view):
+            known.earlier_lacks_feed |= any(
+                each.reason and each.reason.code is Code.FEED_STALE for each in result.requirements
+            )
             checks = (each for results in known.results.values() for each in results.values())
             known.is_earlier_late |= any(isinstance(each, Undecided) and each.reason.code is Code.BUSY for each in checks)
             return view.overdue
@@ -373,7 +376,13 @@ class _Evaluation:
         errors = [error for case in cases if case.policy.revoked.digests and (error := case.view.unreadable)]
         report = self._decision.report([case.result for case in cases], resolved.digest, errors[0] if errors else None)
         if self._known.is_earlier_late:
-            report = replace(report, is_earlier_late=True)
+            report = replace(
+                report, earlier_problem="Sigward was too busy to read the earlier evidence, try again in a moment"
+            )
+        elif self._known.earlier_lacks_feed:
+            report = replace(
+                report, earlier_problem="the earlier evidence needs a feed of advisories that is missing or stale"
+            )
         return replace(report, stale=True) if resolved.stale or origins else report
 
     def _need_for_absence(self, report: Report) -> ExplanationNeed | None:
