@@ -175,7 +175,7 @@ class OutageGate(Gate):
             # `cached_until` is a fast test before `is_outage`: it is 0 for every report from an outage.
             if not report.cached_until and is_outage(report, UNANSWERED):
                 self._suspect_registries([subjects[position]], snapshot)
-                if self._is_replica and self._lacks_earlier(report):
+                if self._is_replica and self.read and self._lacks_earlier(report):
                     problem = report.earlier_problem or (_NOT_STORED_OR_LOST if self.read_content else "")
                     reports = (
                         *reports[:position],

@@ -94,15 +94,15 @@ def test_for_outages_the_operator_gets_the_files_and_reaches_the_server() -> Non
     pod = chart.one("Deployment", "sigward-operator", values)["spec"]["template"]["spec"]
     for entries in (pod["volumes"], pod["containers"][0]["volumeMounts"]):
         assert "shared-cache" in [each["name"] for each in entries]
-    assert {"ports": [{"port": 6379}], "to": PEERS} in chart.one("NetworkPolicy", "sigward-operator", values)["spec"][
-        "egress"
-    ]
+    assert {"ports": [{"port": 6379, "protocol": "TCP"}], "to": PEERS} in chart.one(
+        "NetworkPolicy", "sigward-operator", values
+    )["spec"]["egress"]
 
 
 def test_limited_egress_lets_only_replicas_reach_the_server() -> None:
     values, rule = (
         {**VALUES, "networkPolicy": {"egress": [{"ports": [{"port": 443}]}]}},
-        {"ports": [{"port": 6380}], "to": PEERS},
+        {"ports": [{"port": 6380, "protocol": "TCP"}], "to": PEERS},
     )
     assert rule in chart.one("NetworkPolicy", values=values)["spec"]["egress"]
     assert rule not in chart.one("NetworkPolicy", "sigward-operator", values)["spec"]["egress"]
