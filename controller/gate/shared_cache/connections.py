@@ -139,6 +139,7 @@ class Connections:
     @asynccontextmanager
     async def _timeout(self, *, outlasts_lag: bool) -> AsyncIterator[None]:
         loop, seconds = asyncio.get_running_loop(), self._settings.timeout
+        timer: asyncio.TimerHandle
 
         def check() -> None:
             nonlocal timer
