@@ -135,7 +135,12 @@ class Evaluator(Struct, frozen=True):
             known.first_places = self._first_places(self.hints, image, resolved.digest, caller)
         if resolved.stale:  # the lookup of the tag has shown the outage, and may have used up half of the time
             known.is_down[image.reference.repository.registry] = known.is_half_time = True
-        return await _Evaluation(self, suppliers, image, known, caller, prepares_outage=prepares_outage).run()
+        try:
+            return await _Evaluation(self, suppliers, image, known, caller, prepares_outage=prepares_outage).run()
+        finally:
+            # The traceback of a failure refers back to `known`. Long payloads must not wait for a collection of this cycle.
+            known.contents.clear()
+            known.answers.clear()
 
     def _first_places(
         self, hints: PlaceHints, image: PendingImage, digest: Digest, caller: Caller
