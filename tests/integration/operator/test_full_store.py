@@ -1,11 +1,13 @@
 """If the Secrets overflow, they keep what lets images start, and the operator says how many can."""
 
+import gc
 import random
 from pathlib import Path
 
 import pytest
 
 from controller.base.units import KIB
+from controller.gate.pipeline.loop.needs import Known
 from controller.policy.api.predicate_types import SPDX
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders.reviews import pod, review
@@ -95,3 +97,18 @@ async def test_a_refusal_names_the_feed_that_the_stored_evidence_lacks(site: Ins
     site.settings = site.settings.model_copy(update={"roots": site.settings.roots.model_copy(update={"start_wait": 0.1})})
     async with site.replica() as replica:
         assert "needs a feed of advisories" in (await replica.validate(review(pod(str(site.image.pinned))))).message
+
+
+async def test_stored_payloads_are_freed_without_a_garbage_collection(site: Installation) -> None:
+    put(site.api, {**ATTESTED, "spec": {**ATTESTED["spec"], "platforms": "Each"}})
+    site.attest(good=True)
+    await site.operate()
+    site.fail()
+    async with site.replica() as replica:
+        gc.collect()
+        gc.disable()
+        try:
+            assert await asked(replica, site.image) == ADMITTED
+            assert not [each for each in gc.get_objects() if type(each) is Known and each.answers]
+        finally:
+            gc.enable()
