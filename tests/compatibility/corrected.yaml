@@ -285,7 +285,7 @@
 - reason: A record refused an npm package whose name differs in letter case.
   test: tests/attacks/test_advisory_for_another_package.py::test_letter_case_counts_only_if_the_generator_keeps_it
 - reason: An SBOM without package URLs passed a feed without a warning.
-  test: tests/attacks/test_advisory_for_another_package.py::test_an_sbom_without_package_urls_warns
+  test: tests/attacks/test_advisory_for_another_package.py::test_an_sbom_without_comparable_packages_warns
 - reason: A feed ordered Guava's 32.0.0-jre before 32.0.0-android.
   test: tests/attacks/test_advisory_for_another_package.py::test_the_flavours_of_guava_have_the_order_of_maven
 - reason: find reported the absence of a package although its record could match nothing.
