@@ -226,7 +226,7 @@ class ClusterClient:
         request = _Request(method, path, query or {}, headers, timeout, data)
         async with self._respond(request) as response:
             raw = await read_body(response, limit or self._limits.cluster_object_bytes, str(request))
-            return ApiResponse(str(request), response.status, raw)
+            return ApiResponse(str(request), response.status, raw, response.headers.get("Date", ""))
 
     @asynccontextmanager
     async def stream(

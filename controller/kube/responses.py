@@ -41,11 +41,12 @@ _LONGEST_MESSAGE: Final = 400
 
 
 class ApiResponse(Struct, frozen=True):
-    """A response with any status. `what` describes the request for error messages."""
+    """A response with any status. `what` describes the request for error messages. `date` is the header `Date`."""
 
     what: str
     status: int
     body: bytes
+    date: str = ""
 
     @property
     def ok(self) -> bool:

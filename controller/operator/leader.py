@@ -196,6 +196,7 @@ class Leader:
             rechecks = Rechecks(engine.gate.expire, self._reverification.next_round)
             election.edit_annotations = rechecks.process_annotations
         self._workloads = WorkloadPublisher(
+            client,
             self._writer,
             namespace=self._places.namespace,
             config_map_name=config_map_name(election.name),

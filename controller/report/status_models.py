@@ -133,9 +133,12 @@ class WorkloadCounts(Shape, frozen=True):
 class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloads"):
     """The output of `status --failing`.
 
-    - `complete`: false until all workloads were evaluated with the present policies.
+    - `complete`: whether a running operator has evaluated all requested workloads with the present policies and labels.
     - `omitted`: the number of workloads that are included in `counts`, but left out of `images` because of a size limit.
-    - `leftOut`: the namespaces that the operator does not evaluate, and Pods that no policy matches unlike their template.
+    - `leftOut`: idle workloads, excluded namespaces, and Pods that no policy matches unlike their template.
+    - `asOf`: the time of the list; null if an operator up to version 0.3.0 wrote it.
+    - `old`: whether entries come from before the operator's restart. `asOf` is then their time.
+    - `unknown`: why `complete` is false; otherwise empty.
     """
 
     version: Version
@@ -145,6 +148,9 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     omitted: int
     images: list[FailingImage]
     left_out: list[LeftOut]
+    as_of: str | None
+    old: bool
+    unknown: str
 
 
 class InstallationCheck(Shape, frozen=True):

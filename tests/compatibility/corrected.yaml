@@ -272,6 +272,10 @@
   test: tests/integration/cli/test_verify_file.py::test_a_hardware_key_signs_its_application_and_counter
 - reason: status --failing exited with 0 for a namespace that the operator does not evaluate.
   test: tests/integration/operator/test_failing_workloads.py::test_an_excluded_namespace_gets_no_all_clear
+- reason: status --failing exited with 0 without an operator, and for a namespace that does not exist.
+  test: tests/integration/operator/test_list_is_current.py::test_there_is_no_all_clear_without_an_operator_or_a_namespace
+- reason: status --failing exited with 0 after a changed label or a deleted exception that the operator had not evaluated.
+  test: tests/integration/operator/test_list_is_current.py::test_a_change_that_the_operator_has_not_noticed_makes_its_scope_unknown
 - reason: Composer's patch releases, such as 2.4.3-p1, were ordered before their release.
   test: tests/unit/policy/predicates/test_version_ranges.py::test_a_notation_has_the_meaning_of_its_ecosystem
 - reason: In Syft's SPDX 3, the placeholder for no concluded licence hid the declared one.

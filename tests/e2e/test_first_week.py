@@ -141,7 +141,7 @@ def test_the_first_week(week: Week) -> None:
             until(lambda: all(release.bundles()), "every caBundle", operator.log)
             release.cluster.catch_up()
             week.start_pods(NAME, "app.kubernetes.io/component=webhook")
-            week.expect("kubectl sigward status --failing", "Enforce would refuse 0 workloads")
+            week.expect("kubectl sigward status --failing", "As of … Enforce would refuse 0 workloads")
             audit(week, operator)
             audit_with_a_silent_registry(week, replica)
             enforce(week, operator)

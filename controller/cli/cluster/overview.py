@@ -4,9 +4,12 @@ Start with `read_overview`. A part that the user may not read is noted in `Overv
 """
 
 import asyncio
+import datetime as dt
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from email.utils import parsedate_to_datetime
 from typing import Any, Final
 
 import yaml
@@ -133,6 +136,10 @@ class Overview:
         pods: The Pods of the replicas and of the operator.
         replica_count: The replicas that the Deployment asks for and has; None if that is unknown.
         leader: The Pod that holds the operator's Lease.
+        leading_since: When it acquired the Lease (POSIX seconds); None if the Lease is free, expired or unreadable.
+        now: The time of the API server when the Lease was read. The user's clock may differ from the cluster's.
+        versions: The versions of the resources by kind and namespace, for the kinds that could be read.
+        namespaces: The metadata of the namespaces that `read_namespaces` found, by name; None if they were not read.
         certificate: The label of the certificate that was read: "serving certificate", "authority in caBundle", or empty.
         expires: When that certificate expires (POSIX seconds); None if no certificate was read.
         drift: Differences of the webhook configurations that admit more than the chart does.
@@ -151,6 +158,10 @@ class Overview:
     pods: list[PodState] = field(default_factory=list)
     replica_count: ReplicaCount | None = None
     leader: str = ""
+    leading_since: float | None = None
+    now: float = field(default_factory=time.time)
+    versions: dict[str, dict[str, str]] = field(default_factory=dict)
+    namespaces: dict[str, Mapping[str, Any]] | None = None
     certificate: str = ""
     expires: float | None = None
     drift: list[Difference] = field(default_factory=list)
@@ -205,6 +216,8 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         with overview.part(resource.plural):
             items = await _list_own(client, resource, limits)
             overview.resources += [_resource_state(resource, item) for item in items]
+            versions = failing_workloads.resource_versions((resource.kind, item["metadata"]) for item in items)
+            overview.versions[resource.kind] = versions.get(resource.kind, {})
 
     # If the user names a namespace but no Deployment is found there, continue with the chart's default names.
     installation = Installation(namespace) if namespace else None
@@ -225,9 +238,7 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         pods = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get(COMPONENT_LABEL) != "check"]
         overview.pods += await asyncio.gather(*(_pod_state(client, installation.namespace, pod) for pod in pods[:_MAX_PODS]))
     with overview.part("lease"):
-        lease = await _get(client, resources.LEASES.path(installation.namespace, f"{installation.name}-operator"))
-        holder = str((lease.get("spec") or {}).get("holderIdentity") or "")  # "<pod>_<uuid>"
-        overview.leader = holder.partition("_")[0]
+        await _read_lease(client, installation, overview)
     with overview.part("workloads"):
         name = failing_workloads.config_map_name(f"{installation.name}-operator")
         answer = await client.get(resources.CONFIG_MAPS.path(installation.namespace, name), limit=limits.cluster_list_bytes)
@@ -238,6 +249,29 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         client, installation.namespace, installation.name, overview.part, limits
     )
     return overview
+
+
+async def read_namespaces(client: ClusterClient, name: str, limits: Limits, overview: Overview) -> None:
+    """Note in `overview` the namespace with this name if it exists, or all namespaces if the name is empty."""
+    with overview.part("namespaces"):
+        if name:
+            answer = await client.get(resources.NAMESPACES.path(name=name))
+            items = [] if answer.status == _NOT_FOUND else [answer.json()]
+        else:
+            items = await read_all(client, resources.NAMESPACES.path(), {}, limits)
+        overview.namespaces = {item["metadata"]["name"]: item["metadata"] for item in items}
+
+
+async def _read_lease(client: ClusterClient, installation: Installation, overview: Overview) -> None:
+    answer = await client.get(resources.LEASES.path(installation.namespace, f"{installation.name}-operator"))
+    with suppress(ValueError):
+        overview.now = parsedate_to_datetime(answer.date).timestamp()
+    spec = answer.json().get("spec") or {}
+    overview.leader = str(spec.get("holderIdentity") or "").partition("_")[0]  # "<pod>_<uuid>"
+    with suppress(KeyError, TypeError, ValueError):  # an operator writes all these fields
+        acquired, renewed = (dt.datetime.fromisoformat(spec[name]).timestamp() for name in ("acquireTime", "renewTime"))
+        if overview.leader and overview.now <= renewed + spec["leaseDurationSeconds"]:
+            overview.leading_since = acquired
 
 
 async def _list_own(client: ClusterClient, resource: ApiResource, limits: Limits) -> list[dict[str, Any]]:

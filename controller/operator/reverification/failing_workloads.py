@@ -1,18 +1,27 @@
-"""The list of failing workloads, which the operator stores in a ConfigMap for `sigward status` (ADR 0022). No I/O."""
+"""The list of failing workloads, which the operator stores in a ConfigMap for `sigward status` (ADR 0022). No I/O.
+
+The list names the *versions* of the resources and namespaces with which it was made. The command calculates them again from
+the cluster, and so notices a change before the operator does (ADR 0081). Their calculation is part of the stored format.
+"""
 
 import base64
 import gzip
+import hashlib
 import zlib
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from itertools import zip_longest
 from typing import Any, Final, get_args
 
 import msgspec
 
 from controller.base.errors import Code, Undecided
+from controller.base.structs import replace
+from controller.policy.compile.compiled import Namespace
 from controller.report.status_models import FailingImage, OutageCoverage, WorkloadCounts, WorkloadState
 
+REWRITE: Final = 60.0
+"""Seconds after which an unchanged list is written again. That shows that its operator is alive, and undoes a deletion."""
 _KEY: Final = "workloads.json.gz"
 _STORED_BYTES: Final = 700 * 1024
 """The most that the list may have compressed. A ConfigMap holds 1 MiB."""
@@ -22,8 +31,24 @@ _WORST_FIRST: Final = get_args(WorkloadState)
 """CannotStart, CannotRestart, WouldBeRefused, Undecided."""
 
 
+class Basis(msgspec.Struct, frozen=True):
+    """The state of the cluster that a list describes.
+
+    Attributes:
+        resources: The result of `resource_versions`.
+        namespaces: The `namespace_version` of every namespace.
+        annotation_limit: The operator's `limits.namespaceAnnotation`, on which these versions depend.
+        pending: The namespaces whose results may be outdated.
+    """
+
+    resources: dict[str, dict[str, str]]
+    namespaces: dict[str, str]
+    annotation_limit: int
+    pending: tuple[str, ...]
+
+
 class WorkloadList(msgspec.Struct, frozen=True):
-    """The stored list.
+    """The stored list. Versions up to 0.3.0 neither write nor read the attributes after `outages`.
 
     Attributes:
         complete: Whether all workloads were evaluated with the policies in force.
@@ -31,6 +56,12 @@ class WorkloadList(msgspec.Struct, frozen=True):
         images: The failing images.
         notices: Sentences about Pods that no policy matches, although one matches their template.
         outages: How many running images can start again in an outage; None if that is unknown.
+        written_at: When the list was written (POSIX seconds).
+        basis: None if the results of no namespace are known to be current and complete.
+        counts_all: Whether every workload has a result, which may be outdated.
+        is_old: Whether the entries of pending namespaces, or all without a `basis`, come from an earlier leader.
+        old_at: When that leader wrote them (POSIX seconds).
+        is_cut_off: Whether some images did not fit.
     """
 
     complete: bool
@@ -38,6 +69,37 @@ class WorkloadList(msgspec.Struct, frozen=True):
     images: list[FailingImage]
     notices: tuple[str, ...] = ()
     outages: OutageCoverage | None = None
+    written_at: float | None = None
+    basis: Basis | None = None
+    counts_all: bool = False
+    is_old: bool = False
+    old_at: float | None = None
+    is_cut_off: bool = False
+
+    @property
+    def has_all_failures(self) -> bool:
+        """Whether no workload was left out, and no image was cut off."""
+        # In a list of version 0.3.0, only the counts show that it was cut off.
+        return (self.complete or self.counts_all) and not self.is_cut_off and count_by_namespace(self.images) == self.counts
+
+
+def resource_versions(objects: Iterable[tuple[str, Mapping[str, Any]]]) -> dict[str, dict[str, str]]:
+    """Hash objects, given as kind and metadata, by kind and namespace. A change of a status changes no hash."""
+    grouped: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
+    for kind, metadata in objects:
+        grouped[kind][metadata.get("namespace") or ""].append(f"{metadata.get('uid')} {metadata.get('generation')}")
+    return {kind: {name: _hash(sorted(parts)) for name, parts in groups.items()} for kind, groups in grouped.items()}
+
+
+def namespace_version(namespace: Namespace) -> str:
+    """Hash everything that a policy can read of a namespace."""
+    return _hash(
+        [sorted(namespace.labels.items()), sorted(namespace.annotations.items()), sorted(namespace.long_annotations)]
+    )
+
+
+def _hash(value: object) -> str:
+    return hashlib.sha256(msgspec.json.encode(value)).hexdigest()[:16]
 
 
 def config_map_name(lease: str) -> str:
@@ -64,26 +126,27 @@ def count(images: Iterable[FailingImage]) -> WorkloadCounts:
     )
 
 
-def encode(
-    images: Sequence[FailingImage],
-    limit: int,
-    *,
-    complete: bool,
-    notices: Sequence[str] = (),
-    outages: OutageCoverage | None = None,
-) -> dict[str, str]:
-    """Return the `binaryData` with at most `limit` images. Namespaces take turns, so that none can fill the list."""
+def count_by_namespace(images: Iterable[FailingImage]) -> dict[str, WorkloadCounts]:
+    """Count the workloads of every namespace with a failing image."""
+    return {name: count(failing) for name, failing in _by_namespace(images).items()}
+
+
+def _by_namespace(images: Iterable[FailingImage]) -> dict[str, list[FailingImage]]:
     by_namespace: dict[str, list[FailingImage]] = defaultdict(list)
     for image in sorted(images, key=lambda entry: (entry.namespace, severity(entry), entry.workload, entry.image)):
         by_namespace[image.namespace].append(image)
-    counts = {name: count(failing) for name, failing in by_namespace.items()}
+    return by_namespace
+
+
+def encode(workloads: WorkloadList, limit: int) -> dict[str, str]:
+    """Return the `binaryData` with at most `limit` images. Namespaces take turns, so that none can fill the list."""
     interleaved: list[FailingImage] = []  # the first image of every namespace, then the second of every namespace, and so on
-    for turn in zip_longest(*by_namespace.values()):
+    for turn in zip_longest(*_by_namespace(workloads.images).values()):
         interleaved += [image for image in turn if image is not None]
     listed_images = interleaved[:limit]
     while True:  # halve the list until it fits
-        raw = msgspec.json.encode(WorkloadList(complete, counts, listed_images, tuple(notices), outages))
-        stored = gzip.compress(raw, mtime=0)
+        raw = msgspec.json.encode(replace(workloads, images=listed_images, is_cut_off=len(listed_images) < len(interleaved)))
+        stored = gzip.compress(raw, compresslevel=6, mtime=0)
         fits = len(stored) <= _STORED_BYTES and len(raw) <= _DECODED_BYTES
         if fits or not listed_images:
             return {_KEY: base64.b64encode(stored).decode()}

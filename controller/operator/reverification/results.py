@@ -57,6 +57,7 @@ class Tally:
 
     def __init__(self, snapshot: Snapshot | None = None) -> None:
         self._fingerprint = snapshot.fingerprint if snapshot else ""
+        self._namespaces = snapshot.namespaces if snapshot else {}
         self._evaluated = {policy.id: policy for policy in snapshot.policies} if snapshot else {}
         self._failures: dict[PodKey, tuple[Regarding, tuple[FailingImage, ...]]] = {}  # with the workload
         self._templates: dict[PodKey, dict[WorkloadImage, WorkloadImageResult]] = {}
@@ -147,6 +148,7 @@ class Tally:
             at=now,
             failures=self._worst_failures(),
             fingerprint=self._fingerprint,
+            namespaces=self._namespaces,
             evaluated=self._evaluated,
             is_complete=self.is_complete,
             renamed_workloads=len({image.workload for image in renamed}),

@@ -1,28 +1,39 @@
 """Lists the failing workloads in a ConfigMap. Warns of admitted workloads that mode Enforce would refuse.
 
-The results come from re-verification, which checks the images of all running Pods again. One such check is a *round*. Its
-results carry the *fingerprint* of the policies with which it began.
+The results come from re-verification. A new leader keeps the entries of the stored list, marked as old, until its first
+round has finished their namespace.
 """
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import SigwardError
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.kube import resources
+from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
-from controller.kube.policies import PolicyWatch
+from controller.kube.policies import SIGWARD_RESOURCES, PolicyWatch
+from controller.kube.responses import FORBIDDEN, NOT_FOUND
 from controller.kube.writer import Writer
 from controller.operator.reverification import failing_workloads
+from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList
 from controller.operator.status.calculate import RunningCounts
+from controller.policy.compile.compiled import Namespace, Snapshot
 from controller.report.status_models import FailingImage, OutageCoverage
 
 _RETRY: Final = 15.0
 """Seconds after which a failed write is repeated."""
-_REWRITE: Final = 600.0
-"""Seconds without a change after which the list is written again, in case it was deleted."""
+_PAUSE_FACTOR: Final = 20
+"""The pause after a write, as a multiple of the processor time for the list. So a long list is written less often."""
+_LONGEST_PAUSE: Final = 2.0
+_KINDS: Final = frozenset(resource.kind for resource in SIGWARD_RESOURCES)
+_CLUSTER: Final = ""
+"""The namespace of cluster-scoped resources."""
 _LOG: Final = logging.getLogger("sigward.reverification")
 
 
@@ -30,11 +41,12 @@ class WorkloadPublisher:
     """Keeps the list up to date. It runs in the leader.
 
     Args:
+        client: Reads the stored list.
         writer: Sends the writes to the API server.
         namespace: The namespace of the ConfigMap.
         config_map_name: The name of the ConfigMap.
         policies: The policies in force.
-        get_results: Returns the results; None before the first round has finished.
+        get_results: Returns the results; None until the Pods are listed.
         limits: `listed_images`.
         warn: Called for every image that `Enforce` would newly refuse, except in the first round of a leader.
 
@@ -45,6 +57,7 @@ class WorkloadPublisher:
 
     def __init__(
         self,
+        client: ClusterClient,
         writer: Writer,
         *,
         namespace: str,
@@ -54,6 +67,7 @@ class WorkloadPublisher:
         limits: Limits,
         warn: Callable[[Regarding, FailingImage], None],
     ) -> None:
+        self._client = client
         self._writer = writer
         self._namespace = namespace
         self._config_map_name = config_map_name
@@ -61,7 +75,14 @@ class WorkloadPublisher:
         self._get_results = get_results
         self._limits = limits
         self._warn = warn
-        self._written: dict[str, str] = {}  # the data of the ConfigMap as last written
+        self._reading = asyncio.Lock()
+        self._has_read = False
+        self._old: WorkloadList | None = None  # the list of the previous leader
+        self._unfinished: frozenset[str] | None = None  # the namespaces that were pending in all results so far
+        self._snapshots: dict[str, Snapshot] = {}  # by fingerprint: the snapshot in force, and that of the results
+        self._namespace_versions: dict[str, tuple[Namespace, str]] = {}
+        self._written: tuple[object, ...] = ()  # everything that the last written list was made from
+        self._write_due = 0.0  # monotonic seconds
         # The failures of the last results, by workload and image name. None before the first results.
         self._known_failures: set[tuple[Regarding, str]] | None = None
         self.changed = asyncio.Event()
@@ -72,20 +93,38 @@ class WorkloadPublisher:
         while True:
             self.changed.clear()
             running = self._get_results()
-            pause = _REWRITE
             if running is not None:
                 self._warn_of_new(running)
             try:
-                # Until the first round has finished, this writes an empty list, which `_write` marks as incomplete.
-                await self._write(running or RunningCounts())
+                await self._read_old()
+                await self._write()
             except SigwardError as error:
                 _LOG.warning("the list of failing workloads could not be written: %s", error.reason)
-                pause = _RETRY
-            try:
-                async with asyncio.timeout(pause):
+                self._written, self._write_due = (), time.monotonic() + _RETRY
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(self._write_due - time.monotonic()):
                     await self.changed.wait()
-            except TimeoutError:
-                self._written = {}  # forget what was written, so that the next pass writes the list even if it is the same
+
+    async def last_failures(self) -> Sequence[FailingImage] | None:
+        """Return the failing images that the previous leader knew; None if its list is missing, unreadable or lacks some."""
+        with contextlib.suppress(SigwardError):  # `run` logs the error
+            await self._read_old()
+        return self._old.images if self._old and self._old.has_all_failures else None
+
+    async def _read_old(self) -> None:
+        """Read the stored list once. Only an error that may pass is raised, so that the list is not overwritten unread."""
+        async with self._reading:
+            if self._has_read:
+                return
+            path = resources.CONFIG_MAPS.path(self._namespace, self._config_map_name)
+            answer = await self._client.get(path, limit=self._limits.cluster_list_bytes)
+            if answer.status == FORBIDDEN:
+                _LOG.warning("the last list of failing workloads is not kept: %s", answer.message())
+            elif answer.status != NOT_FOUND:
+                config_map = answer.json()
+                with contextlib.suppress(SigwardError):  # a damaged list is replaced
+                    self._old = await asyncio.to_thread(failing_workloads.decode, config_map)
+            self._has_read = True
 
     def _warn_of_new(self, running: RunningCounts) -> None:
         """Warn of the images that Enforce would newly refuse, and remember the present failures for the next call."""
@@ -103,20 +142,95 @@ class WorkloadPublisher:
                 known_now.add(key)
         self._known_failures = known_now
 
-    async def _write(self, running: RunningCounts) -> None:
-        current, images = self._policies.current, list(running.failures.values())
-        # The list is complete if no Pod was left out, and the policies have not changed since the round began.
-        complete = running.is_complete and current is not None and current.fingerprint == running.fingerprint
-        data = await asyncio.to_thread(
-            failing_workloads.encode,
-            images,
-            self._limits.listed_images,
-            complete=complete,
-            notices=running.notices,
-            outages=self.outages,
+    async def _write(self) -> None:
+        """Write the list if it has changed or is due. Most results, such as that of a passing Job, change nothing."""
+        running, current = self._get_results(), self._policies.current
+        inputs = (
+            running and (dict(running.failures), running.notices, running.is_complete, running.is_first_round),
+            running and (running.fingerprint, running.namespaces, running.pending),
+            current and (current.fingerprint, current.namespaces, self._policies.documents),
+            self.outages,
         )
-        if data != self._written:
-            metadata = {"name": self._config_map_name, "namespace": self._namespace}
-            config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data}
-            await self._writer.apply(resources.CONFIG_MAPS, config_map, self._namespace)
-            self._written = data
+        if inputs == self._written and time.monotonic() < self._write_due:
+            return
+        started = time.thread_time()
+        workloads = self._with_old_entries(self._new_list(running, current), running)
+        pause = (time.thread_time() - started) * _PAUSE_FACTOR
+        data = await asyncio.to_thread(failing_workloads.encode, workloads, self._limits.listed_images)
+        metadata = {"name": self._config_map_name, "namespace": self._namespace}
+        config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data}
+        await self._writer.apply(resources.CONFIG_MAPS, config_map, self._namespace)
+        self._written, self._write_due = inputs, time.monotonic() + REWRITE
+        await asyncio.sleep(min(pause, _LONGEST_PAUSE))
+
+    def _new_list(self, running: RunningCounts | None, current: Snapshot | None) -> WorkloadList:
+        now = time.time()  # the clock of the Lease, with whose times the command compares it
+        if running is None or current is None:
+            return WorkloadList(complete=False, counts={}, images=[], outages=self.outages, written_at=now)
+        images, basis = list(running.failures.values()), self._basis(running, current)
+        return WorkloadList(
+            complete=basis is not None and not basis.pending and not running.is_first_round,
+            counts=failing_workloads.count_by_namespace(images),
+            images=images,
+            notices=tuple(running.notices),
+            outages=self.outages,
+            written_at=now,
+            basis=basis,
+            counts_all=running.is_complete and not running.is_first_round,
+        )
+
+    def _with_old_entries(self, new: WorkloadList, running: RunningCounts | None) -> WorkloadList:
+        """Use the previous leader's entries for the namespaces that the first round has not finished."""
+        old = self._old
+        if old is None or (running is not None and not running.is_first_round):
+            return new
+        if running is not None:
+            self._unfinished = running.pending if self._unfinished is None else self._unfinished & running.pending
+        kept = frozenset(old.counts) if self._unfinished is None else self._unfinished
+        counts = {name: number for name, number in new.counts.items() if name not in kept}
+        images = [image for image in new.images if image.namespace not in kept]
+        return replace(
+            new,
+            counts=counts | {name: number for name, number in old.counts.items() if name in kept},
+            images=images + [image for image in old.images if image.namespace in kept],
+            notices=new.notices or old.notices,
+            counts_all=old.has_all_failures and (running is None or running.is_complete),
+            is_old=True,
+            old_at=old.old_at if old.is_old else old.written_at,
+        )
+
+    def _basis(self, running: RunningCounts, current: Snapshot) -> Basis | None:
+        """Describe the snapshot in force. A change that re-verification has not queued yet makes its namespace pending."""
+        self._snapshots = {key: snapshot for key, snapshot in self._snapshots.items() if key == running.fingerprint}
+        self._snapshots[current.fingerprint] = current
+        queued = self._snapshots.get(running.fingerprint)
+        changed = {_CLUSTER} if queued is None else _changed_scopes(queued, current)
+        if _CLUSTER in changed or not running.is_complete:
+            return None
+        changed.update(name for name, namespace in current.namespaces.items() if running.namespaces.get(name) != namespace)
+        objects = [(each.kind, each.value["metadata"]) for each in self._policies.documents if each.kind in _KINDS]
+        return Basis(
+            resources=failing_workloads.resource_versions(objects),
+            namespaces=self._versions_of(current.namespaces),
+            annotation_limit=self._limits.namespace_annotation,
+            pending=tuple(sorted(running.pending | changed)),
+        )
+
+    def _versions_of(self, namespaces: Mapping[str, Namespace]) -> dict[str, str]:
+        """Return the versions of the namespaces. Only changed namespaces are hashed."""
+        known, self._namespace_versions = self._namespace_versions, {}
+        for name, namespace in namespaces.items():
+            entry = known.get(name)
+            if entry is None or entry[0] is not namespace:
+                entry = namespace, failing_workloads.namespace_version(namespace)
+            self._namespace_versions[name] = entry
+        return {name: version for name, (_, version) in self._namespace_versions.items()}
+
+
+def _changed_scopes(before: Snapshot, after: Snapshot) -> set[str]:
+    """Return the namespaces whose policies differ, with `_CLUSTER` for cluster policies and exceptions."""
+    if before is after:
+        return set()
+    old, new = ({policy.id: policy for policy in snapshot.policies} for snapshot in (before, after))
+    changed = {policy.scope.namespace for key, policy in (old | new).items() if old.get(key) != new.get(key)}
+    return changed if changed and before.exceptions == after.exceptions else {_CLUSTER}

@@ -52,7 +52,8 @@ async def test_an_installation_that_may_not_be_read_is_unknown(api: ApiServer, f
 async def test_an_unfinished_evaluation_is_unknown_if_it_is_enabled(api: ApiServer, sign: str) -> None:
     if sign == "list":
         metadata = {"name": "sigward-operator-workloads", "namespace": NAMESPACE}
-        api.put("configmaps", {"metadata": metadata, "binaryData": failing_workloads.encode([], 1, complete=False)})
+        unfinished = failing_workloads.WorkloadList(complete=False, counts={}, images=[])
+        api.put("configmaps", {"metadata": metadata, "binaryData": failing_workloads.encode(unfinished, 1)})
     else:
         api.put("clustertrustpolicies", seen(CORP))
     done = await sigward("status")

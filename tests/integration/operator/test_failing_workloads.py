@@ -24,6 +24,7 @@ from tests.support.signers.keys import signing_key
 async def api(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[ApiServer]:
     async with ApiServer() as running:
         running.put("namespaces", {"metadata": {"name": "shop", "labels": {"team": "sales"}}})
+        running.put("namespaces", {"metadata": {"name": "pay"}})
         running.put("deployments", {"metadata": {"name": "sigward", "namespace": NAMESPACE}})
         running.put("validatingwebhookconfigurations", webhook_configuration("validate.sigward.dev"))
         monkeypatch.setenv("KUBECONFIG", str(running.kubeconfig(tmp_path)))
@@ -50,7 +51,10 @@ async def test_an_excluded_namespace_gets_no_all_clear(
     excluding = settings.reverification.model_copy(update={"exclude_namespaces": ("shop",)})
     async with operating(api, tmp_path, settings.model_copy(update={"reverification": excluding})):
         everything = await listed()
-        assert (everything["exitCode"], [entry["what"] for entry in everything["leftOut"]]) == (0, ["Namespaces"])
+        assert (everything["exitCode"], [entry["what"] for entry in everything["leftOut"]]) == (
+            0,
+            ["Namespaces", "Workloads"],
+        )
         ran = await sigward("status", "--failing", "shop")
         assert (ran.code, "verify --running -n shop" in ran.out, "0 workloads" in ran.out) == (3, True, False)
         assert (await sigward("status", "--failing", "pay")).code == 0
@@ -72,7 +76,7 @@ async def test_audit_names_the_workloads_that_enforce_would_refuse(
         assert "policy corp, signed: expected a signature" in done.lines[1]
         assert (done.code, done.lines[-1]) == (1, "Enforce would refuse 1 workload")
         other = await sigward("status", "--failing", "pay")
-        assert (other.code, other.lines) == (0, ["Enforce would refuse 0 workloads"])
+        assert (other.code, other.lines[1:]) == (0, ["Enforce would refuse 0 workloads"])
         assert (await sigward("status")).lines[-2].startswith("Enforce would refuse 1 workload ")
         assert operator.telemetry.registry.get_sample_value("sigward_failing_workloads") == 1
         await until(lambda: api.all("events"))

@@ -121,7 +121,7 @@ def operate_own(lease: str, tls_secret: str, ca_secret: str, *, issues: bool = T
     own = (
         RoleRule(leases, ("leases",), ("create",)),
         RoleRule(leases, ("leases",), ("get", "update"), (lease,)),
-        RoleRule("", ("configmaps",), ("create", "patch"), (f"{lease}-workloads",)),
+        RoleRule("", ("configmaps",), ("get", "create", "patch"), (f"{lease}-workloads",)),
     )
     if not issues:
         return (*own, RoleRule("", ("secrets",), _WATCHED, (tls_secret,)))

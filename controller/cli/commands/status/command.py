@@ -10,7 +10,7 @@ import asyncio
 import shlex
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Code, Invalid, Undecided
 from controller.base.settings import Limits
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.commands.status import workloads as status_workloads
@@ -43,7 +43,8 @@ It also lists the parts that you may not read.
 
 exit status: 0 Sigward is installed, its webhook is intact, and no problem was found; 1 a problem was found;
 2 wrong usage; 3 the cluster did not answer, the webhook could not be seen, or workloads are still being evaluated
-with --failing: 0 Enforce would refuse no workload, 1 it would refuse some, 3 this is not known yet
+with --failing: 0 Enforce would refuse no workload, 1 it would refuse some, 2 the namespace does not exist,
+3 this is not known yet, or no operator is running
 """
 
 
@@ -69,7 +70,7 @@ def run(arguments: argparse.Namespace) -> int:
     """Show the status and return the exit status.
 
     Raises:
-        Invalid: The kubeconfig cannot be used.
+        Invalid: The kubeconfig cannot be used, or the namespace after `--failing` does not exist.
         Undecided: The API server did not answer.
     """
     overview = asyncio.run(_read_overview(arguments, load(arguments.config).limits))
@@ -78,6 +79,9 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.failing is not None:
         if workloads is None:
             raise _missing_list_error(overview, arguments)
+        if arguments.failing and overview.namespaces == {}:
+            message = "--failing: the namespace does not exist"
+            raise Invalid(Code.NOT_FOUND, message, expected="a name from `kubectl get namespaces`", found=arguments.failing)
         print_result(workloads, status_workloads.table(workloads), arguments)
         return workloads.exit_code
 
@@ -91,11 +95,14 @@ def run(arguments: argparse.Namespace) -> int:
 
 async def _read_overview(arguments: argparse.Namespace, limits: Limits) -> "Overview":
     client = await live_cluster.connect(limits, arguments)
-    from controller.cli.cluster.overview import read_overview  # noqa: PLC0415 - an extra, which `connect` has checked
+    from controller.cli.cluster.overview import read_namespaces, read_overview  # noqa: PLC0415 - an extra
 
     async with client:
         with waiting_notice(client.server):
-            return await read_overview(client, arguments.namespace, limits)
+            overview = await read_overview(client, arguments.namespace, limits)
+            if arguments.failing is not None:
+                await read_namespaces(client, arguments.failing, limits, overview)
+            return overview
 
 
 def _missing_list_error(overview: "Overview", arguments: argparse.Namespace) -> Undecided:

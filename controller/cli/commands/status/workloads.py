@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import astuple
 
+from controller.base.model.validity import format_time
 from controller.cli import exit_codes
-from controller.cli.commands.status.doubts import UNFINISHED
+from controller.cli.commands.status import freshness
 from controller.cli.inputs import left_out
 from controller.cli.output.left_out import lines as left_out_lines
 from controller.operator.reverification.failing_workloads import count
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from controller.cli.cluster.overview import Overview
 
 _HEADINGS: Final = ("NAMESPACE", "WORKLOAD", "STATE", "OWNER", "IMAGE", "REASON")
+_IDLE: Final = "workloads that are suspended or scaled to 0 are left out"
 
 
 def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | None:
@@ -35,12 +37,16 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     counts = _add_up([counts for name, counts in published.counts.items() if not namespace or name == namespace])
     images = [image for image in published.images if not namespace or image.namespace == namespace]
     images.sort(key=astuple)
-    # If a policy changes while the operator is down, `published.complete` stays true. So also require `evaluated`, which
-    # says that the operator has processed the current version of a resource, such as a policy.
-    is_complete = published.complete and all(resource.evaluated for resource in overview.resources)
+    unknown = freshness.why_unknown(overview, published, namespace)
+    is_complete, is_old = not unknown, freshness.is_old(overview, published, namespace)
+    written_at = published.old_at if is_old and published.is_old else published.written_at
 
     omissions = [left_out.entry("Enforcement", notice) for notice in published.notices]
     omissions += _excluded(overview.excluded_namespaces, namespace)
+    omissions.append(left_out.entry("Workloads", _IDLE, "run `sigward verify --running`"))
+    if forbidden := freshness.forbidden_parts(overview):
+        message = f"the list may be two minutes behind, because you may not read: {', '.join(forbidden)}"
+        omissions.append(left_out.entry("Policies", message))
 
     # The failures in an incomplete list may come from an outdated policy, so they give UNDECIDED and not REFUSED.
     exit_code: ExitCode = exit_codes.PASS
@@ -51,7 +57,8 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     # The operator counts all workloads, but its list of their images has a maximum size.
     counts_in_list = count(images)
     omitted = (counts.failing + counts.undecided) - (counts_in_list.failing + counts_in_list.undecided)
-    return FailingWorkloads(VERSION, exit_code, is_complete, counts, omitted, images, omissions)
+    as_of = None if written_at is None else format_time(written_at)
+    return FailingWorkloads(VERSION, exit_code, is_complete, counts, omitted, images, omissions, as_of, is_old, unknown)
 
 
 def _excluded(excluded: Sequence[str], namespace: str) -> list[LeftOut]:
@@ -76,7 +83,7 @@ def _add_up(namespace_counts: list[WorkloadCounts]) -> WorkloadCounts:
 def summary(workloads: FailingWorkloads) -> str:
     """Return the totals as a line."""
     if not workloads.complete:
-        return UNFINISHED
+        return clean(workloads.unknown)
     counts = workloads.counts
     details = {"cannot start": counts.cannot_start, "undecided": counts.undecided, "not listed": workloads.omitted}
     total = f"Enforce would refuse {counts.failing} workload{'' if counts.failing == 1 else 's'}"
@@ -84,11 +91,13 @@ def summary(workloads: FailingWorkloads) -> str:
 
 
 def table(workloads: FailingWorkloads) -> str:
-    """Return a line per failing image, and the totals."""
+    """Return a line per failing image, the time of the list, and the totals."""
     if unexamined := [omission for omission in workloads.left_out if omission.incomplete]:
         return "\n".join(left_out_lines(unexamined))
+    notes = [omission.message for omission in workloads.left_out if omission.what in {"Workloads", "Policies"}]
+    closing = "; ".join([f"As of {workloads.as_of or 'an unknown time'}", *notes]) + f"\n{summary(workloads)}"
     if not workloads.images:
-        return summary(workloads)
+        return closing
     rows: list[tuple[str, ...]] = [_HEADINGS]
     for entry in workloads.images:
         cells = (
@@ -102,7 +111,7 @@ def table(workloads: FailingWorkloads) -> str:
         rows.append(tuple(map(clean, cells)))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
-    return "\n".join([*lines, "", summary(workloads)])
+    return "\n".join([*lines, "", closing])
 
 
 def _short_name(image: str) -> str:

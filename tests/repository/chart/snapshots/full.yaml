@@ -959,7 +959,7 @@ rules:
   # The list of failing workloads. Server-side apply names the object that it creates.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [create, patch]
+    verbs: [get, create, patch]
     resourceNames: [gate-operator-workloads]
   - apiGroups: [""]
     resources: [secrets]

@@ -537,7 +537,7 @@ rules:
   # The list of failing workloads. Server-side apply names the object that it creates.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [create, patch]
+    verbs: [get, create, patch]
     resourceNames: [sigward-operator-workloads]
   - apiGroups: [""]
     resources: [secrets]

@@ -1,0 +1,80 @@
+"""Whether the operator's list of failing workloads describes the cluster as it is (ADR 0081).
+
+The list is compared with the Lease, the resources and the namespaces. For a part that the user has no right to read, the
+command relies on the operator, which marks changes in its list and writes it every minute.
+"""
+
+from typing import TYPE_CHECKING, Final
+
+from controller.base.errors import Code
+from controller.base.settings import Limits
+from controller.cli.commands.status.doubts import UNFINISHED
+from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList, namespace_version
+from controller.policy.compile.compiled import Namespace
+
+if TYPE_CHECKING:
+    from controller.cli.cluster.overview import Overview
+
+_COMPARED: Final = (
+    "lease",
+    "namespaces",
+    "clustertrustpolicies",
+    "trustpolicies",
+    "trustroots",
+    "trustexceptions",
+    "advisoryfeeds",
+)
+"""The parts of the overview with which the list is compared."""
+
+
+def forbidden_parts(overview: "Overview") -> list[str]:
+    """Return the parts with which the list was not compared, because the user may not read them."""
+    return [name for name, reason in overview.unreadable if name in _COMPARED and reason.code is Code.UNAUTHORIZED]
+
+
+def is_old(overview: "Overview", published: WorkloadList, namespace: str) -> bool:
+    """Return whether entries of this namespace, or of any, come from an earlier leader."""
+    if published.written_at and overview.leading_since and published.written_at < overview.leading_since:
+        return True
+    return published.is_old and (not namespace or published.basis is None or namespace in published.basis.pending)
+
+
+def why_unknown(overview: "Overview", published: WorkloadList, namespace: str) -> str:
+    """Return why the list may be wrong for this namespace, or for any; empty if it is current."""
+    for name, reason in overview.unreadable:
+        if name in _COMPARED and reason.code not in {Code.UNAUTHORIZED, Code.NOT_FOUND}:
+            return f"the list could not be compared with the {name}: {reason}"
+    is_lease_forbidden = "lease" in forbidden_parts(overview)
+    if overview.leading_since is None and not is_lease_forbidden:
+        return "no operator is running: its Lease is free or has expired"
+    if is_old(overview, published, namespace):
+        return f"the list is old: after its restart, {UNFINISHED}"
+    if is_lease_forbidden if published.written_at is None else overview.now - published.written_at > 2 * REWRITE:
+        return "no operator is known to have written the list in the last two minutes"
+    if namespace and published.basis and namespace not in published.basis.namespaces:
+        return f"the operator does not know a namespace {namespace}"
+    return "" if _is_evaluated(overview, published, namespace) else UNFINISHED
+
+
+def _is_evaluated(overview: "Overview", published: WorkloadList, namespace: str) -> bool:
+    basis = published.basis
+    if basis and not _has_present_versions(overview, basis, namespace):
+        return False
+    if basis and namespace:
+        return namespace not in basis.pending
+    # A list of version 0.3.0 has no versions. Only the statuses show which resources its operator has seen.
+    resources = [each for each in overview.resources if not namespace or each.namespace in {"", namespace}]
+    return published.complete and all(resource.evaluated for resource in resources)
+
+
+def _has_present_versions(overview: "Overview", basis: Basis, namespace: str) -> bool:
+    for kind, present in overview.versions.items():
+        listed = basis.resources.get(kind, {})
+        scopes = {"", namespace} if namespace else {*present, *listed}
+        if any(present.get(scope) != listed.get(scope) for scope in scopes):
+            return False
+    limits = Limits().model_copy(update={"namespace_annotation": basis.annotation_limit})
+    return all(
+        basis.namespaces.get(name) == namespace_version(Namespace.of(metadata, limits))
+        for name, metadata in (overview.namespaces or {}).items()
+    )
