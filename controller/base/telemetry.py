@@ -138,6 +138,12 @@ class Telemetry:
             ("state",),
             registry=registry,
         )
+        self.broken_policies = Gauge(
+            "sigward_broken_policies",
+            "The `broken` policies by their kind: `ClusterTrustPolicy` or `TrustPolicy`.",
+            ("kind",),
+            registry=registry,
+        )
         self.snapshot_number = Gauge("sigward_policy_snapshot_number", "Number of the current snapshot.", registry=registry)
         self.snapshot_hash = Gauge(
             "sigward_policy_snapshot_hash",

@@ -287,9 +287,12 @@ class Engine:
         self._roots.set_refreshed(snapshot.built_in_roots, tuf_roots)
         self._kms_keys.set_refreshed(snapshot.kms_keys)
         self._keep_feeds(snapshot)
-        broken = len([policy for policy in snapshot.policies if first_fault(policy)])
+        faulty = [policy for policy in snapshot.policies if first_fault(policy)]
+        broken, broken_in_cluster = len(faulty), sum(policy.is_cluster for policy in faulty)
         ready = len(snapshot.policies) - broken
         self._telemetry.set_policies(snapshot.number, snapshot.policy_fingerprint, ready, broken)
+        self._telemetry.broken_policies.labels("ClusterTrustPolicy").set(broken_in_cluster)
+        self._telemetry.broken_policies.labels("TrustPolicy").set(broken - broken_in_cluster)
         fields = {"number": snapshot.number, "fingerprint": snapshot.fingerprint, "ready": ready, "broken": broken}
         _LOG.info("policies loaded", extra={"fields": fields})
 
@@ -297,7 +300,10 @@ class Engine:
         if snapshot.feeds and self._feeds is None:
             from controller.gate.feeds.keeper import RefreshedFeeds  # noqa: PLC0415 - needed once there is an AdvisoryFeed
 
-            self._feeds = RefreshedFeeds(self._settings, self.source, self._telemetry, self._clock)
+            source = RegistryClient(
+                self._transport, self.credentials, self._telemetry.count_registry_request, saves_pulls=True
+            )
+            self._feeds = RefreshedFeeds(self._settings, source, self._telemetry, self._clock)
         if self._feeds is not None:
             self._feeds.set_refreshed(snapshot, self._recompilation_input.documents)
 

@@ -59,8 +59,14 @@ class RegistryClient:
         transport: RegistryTransport,
         credentials: Credentials | None = None,
         count: CountRequest = lambda _operation, _outcome: None,
+        *,
+        saves_pulls: bool = False,
     ) -> None:
-        """Send requests through `transport`, by default without credentials."""
+        """Send requests through `transport`, by default without credentials.
+
+        `saves_pulls` is for polling: a HEAD precedes the GET of a manifest, and replaces it if the manifest is unchanged.
+        """
+        self._saves_pulls = saves_pulls
         self._transport = transport
         self._credentials = credentials or Anonymous()
         self._count = count
@@ -239,7 +245,9 @@ class RegistryClient:
                     # may run a credential helper, whose failure the note then describes.
                     note = self._credentials.note(repository_at_host)
                     logins, note = self._transport.with_cloud_login(endpoint, logins, note)
-                    requests = RepositoryRequests(self._transport, endpoint, repository_at_host, login=None, note=note)
+                    requests = RepositoryRequests(
+                        self._transport, endpoint, repository_at_host, login=None, note=note, saves_pulls=self._saves_pulls
+                    )
                     # A single login is used directly, unless a pull secret was unreadable (`read_failure`). That secret
                     # might hold a better login, so `_try_logins` raises `read_failure` instead of reporting absent content.
                     if len(logins.candidates) == 1 and not logins.read_failure:
@@ -357,7 +365,9 @@ class RegistryClient:
         repository_at_host = endpoint.copy_of(repository)
 
         async def get(path: str, sent_as: SentAs) -> Answer:
-            requests = RepositoryRequests(self._transport, endpoint, repository_at_host, sent_as.login)
+            requests = RepositoryRequests(
+                self._transport, endpoint, repository_at_host, sent_as.login, saves_pulls=self._saves_pulls
+            )
             what = f"manifest {image.short} of {repository_at_host}"
             return await requests.request(path, what, accept=media_types.ACCEPT_MANIFEST, sent_as=sent_as)
 

@@ -45,6 +45,7 @@ class RepositoryRequests(Struct, frozen=True):
         repository: The repository, by its name at this host.
         login: The login.
         note: Added to the error for a rejected login, for example that a credential helper has failed; may be empty.
+        saves_pulls: Whether every manifest is requested by HEAD first, also at a host that announces no quota.
     """
 
     transport: RegistryTransport
@@ -52,6 +53,7 @@ class RepositoryRequests(Struct, frozen=True):
     repository: Repository
     login: Login
     note: str = ""
+    saves_pulls: bool = False
 
     def with_login(self, login: Login) -> "RepositoryRequests":
         """Return the requests to the same repository with a different login."""
@@ -72,7 +74,7 @@ class RepositoryRequests(Struct, frozen=True):
                 return read_manifest(raw, self.transport.limits, content_type=media_type, expected=name)
             self.transport.referrers.forget(referrer_key)
         is_image_tag = isinstance(name, str) and proof is None
-        if is_image_tag:
+        if is_image_tag and not self.saves_pulls:
             # Send a GET directly. To save pull quota, `request` might send a HEAD first and return a cached manifest.
             url, limit = self.url_of(f"manifests/{name}"), self.transport.limits.manifest_bytes
             answer = await self._send(Call(self.endpoint, url, what, limit, _MANIFEST_LIMIT_NAME, accept))
@@ -201,12 +203,12 @@ class RepositoryRequests(Struct, frozen=True):
     async def _pull_manifest(self, call: Call, name: str, sent_as: SentAs | None) -> Answer:
         """Request a manifest. At a registry with a pull quota, try a HEAD and a cached copy first (`http/quotas.py`)."""
         quotas, repository = self.transport.quotas, Repository(self.endpoint.name, self.repository.path)
-        if repository.registry in quotas.registries and quotas.can_head_save_pull(repository, name):
+        if (self.saves_pulls or repository.registry in quotas.registries) and quotas.can_head_save_pull(repository, name):
             head_answer = await self._send(replace(call, head=True), sent_as)
             if answer_without_pull := quotas.complete_head_answer(repository, head_answer):
                 return answer_without_pull
         answer = await self._send(call, sent_as)
-        if answer.good and repository.registry in quotas.registries:
+        if answer.good and (self.saves_pulls or repository.registry in quotas.registries):
             quotas.cache_manifest(repository, answer.body)
         return answer
 

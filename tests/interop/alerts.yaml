@@ -49,6 +49,7 @@ tests:
       - {eval_time: 100m, alertname: SigwardShortOfProcessor}
       - {eval_time: 100m, alertname: SigwardNoPolicies}
       - {eval_time: 100m, alertname: SigwardPolicyBroken}
+      - {eval_time: 100m, alertname: SigwardTrustPolicyBroken}
       - {eval_time: 100m, alertname: SigwardReplicasDisagree}
       - {eval_time: 100m, alertname: SigwardPoliciesOld}
       - {eval_time: 100m, alertname: SigwardListingLong}
@@ -208,11 +209,22 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardNoPolicies", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{}', value: 1}]}
 
+  - name: the policy of a tenant is invalid
+    interval: 30s
+    input_series:
+      - {series: 'sigward_policies{instance="a", state="broken"}', values: '1x60'}
+      - {series: 'sigward_broken_policies{instance="a", kind="ClusterTrustPolicy"}', values: '0x60'}
+      - {series: 'sigward_broken_policies{instance="a", kind="TrustPolicy"}', values: '1x60'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardTrustPolicyBroken", alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{}', value: 1}]}
+    alert_rule_test: [{eval_time: 20m, alertname: SigwardPolicyBroken}]
+
   - name: a policy is invalid
     interval: 30s
     input_series:
       - {series: 'sigward_policies{instance="a", state="ready"}', values: '2x60'}
       - {series: 'sigward_policies{instance="a", state="broken"}', values: '1x60'}
+      - {series: 'sigward_broken_policies{instance="a", kind="ClusterTrustPolicy"}', values: '1x60'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardPolicyBroken", alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{}', value: 1}]}
     alert_rule_test: [{eval_time: 20m, alertname: SigwardNoPolicies}]

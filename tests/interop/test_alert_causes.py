@@ -183,6 +183,13 @@ async def the_secret_with_the_key_is_deleted(site: Site) -> None:
     site.api.delete("secrets", "keys", "shop")
 
 
+@cause_of("SigwardTrustPolicyBroken")
+async def a_tenant_names_a_missing_secret(site: Site) -> None:
+    await site.working_replica()
+    keys = [{"secretKeyRef": {"name": "keys", "key": "pub"}}]
+    put(site.api, policy("own", kind="TrustPolicy", namespace="shop", authorities=[{"name": "release", "keys": keys}]))
+
+
 @cause_of("SigwardReplicasDisagree")
 async def a_replica_receives_no_changes(site: Site) -> None:
     lagging = await site.stack.enter_async_context(ApiServer())

@@ -112,12 +112,19 @@ groups:
           summary: No policy is in force.
           description: No policy matches any image. This is normal only right after the installation.
       - alert: SigwardPolicyBroken
-        expr: max(sigward_policies{state="broken"}) > 0
+        expr: max(sigward_broken_policies{kind="ClusterTrustPolicy"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: A policy is invalid, or one of its keys or trusted roots cannot be used.
-          description: kubectl get clustertrustpolicies,trustpolicies -A shows the policy that is not Ready. Its conditions contain the reason.
+          summary: A ClusterTrustPolicy is invalid, or one of its keys or trusted roots cannot be used.
+          description: kubectl get clustertrustpolicies shows the policy that is not Ready. Its conditions contain the reason.
+      - alert: SigwardTrustPolicyBroken
+        expr: max(sigward_broken_policies{kind="TrustPolicy"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The TrustPolicy of a namespace is invalid, or one of its keys or trusted roots cannot be used.
+          description: kubectl get trustpolicies -A shows the policy that is not Ready. Its conditions contain the reason.
       - alert: SigwardReplicasDisagree
         # If namespaces often change, replicas differ at every scrape. The hash of a replica that receives no changes stays the same.
         expr: >-

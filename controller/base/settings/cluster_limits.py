@@ -62,7 +62,7 @@ class ClusterLimits(SettingsPart):
 
     # Feeds of advisories
     feed_refresh: Seconds = Field(
-        default=300.0, gt=0, description="Time between two refreshes of an AdvisoryFeed. A failed one is repeated sooner."
+        default=30.0, gt=0, description="Time between two refreshes of an AdvisoryFeed. A failed one is repeated sooner."
     )
 
     # The operator

@@ -257,7 +257,7 @@ class _Keeper:
         """Put the feed of an image in use, or return the failure."""
         try:
             artifact = await fetch.resolve_artifact(image, self._source)
-            signatures = KeptAnswers(self._source)
+            signatures = KeptAnswers(self._source, self._kept.signatures if self._kept else None)
             await fetch.verify_signature(artifact, signer, signatures, self._settings, self._clock)
             await fetch.read_other_signatures(artifact, signer, signatures, self._settings, self._clock)
             signatures.disconnect()

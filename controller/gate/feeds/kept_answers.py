@@ -11,16 +11,20 @@ T = TypeVar("T")
 
 
 class KeptAnswers:
-    """A `Source` that forwards each new request until `disconnect`, and after it only repeats the answers."""
+    """A `Source` that forwards each new request until `disconnect`, and after it only repeats the answers.
 
-    def __init__(self, source: Source) -> None:
+    A blob of the `earlier` refresh is not downloaded again, because its digest fixes its content.
+    """
+
+    def __init__(self, source: Source, earlier: "KeptAnswers | None" = None) -> None:
+        self._earlier: dict[Hashable, Any] = earlier._answers if earlier else {}  # noqa: SLF001 - the same class
         self._source = source
         self._answers: dict[Hashable, Any] = {}
         self._is_connected = True
 
     def disconnect(self) -> None:
         """Send no more requests. A request without a kept answer raises `Undecided` with the code `NotRecorded`."""
-        self._is_connected = False
+        self._is_connected, self._earlier = False, {}
 
     async def answer(self, request: Hashable, send: Callable[[], Awaitable[T]]) -> T:
         """Return the answer to a request."""
@@ -54,6 +58,8 @@ class KeptAnswers:
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
         request = ("blob", repository, descriptor.digest, descriptor.size)
+        if request in self._earlier:
+            self._answers[request] = self._earlier[request]
         return await self.answer(request, lambda: self._source.blob(repository, descriptor, limit=limit))
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:

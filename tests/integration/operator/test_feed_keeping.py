@@ -27,6 +27,7 @@ from controller.policy.compile.compiled import Snapshot
 from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
+from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders import policies
 from tests.support.builders.evidence import statement
@@ -118,6 +119,19 @@ def sample(replica: Webhook, name: str, **labels: str) -> float | None:
 async def applied(replica: Webhook) -> None:
     """Wait until the replica has compiled the result of its last refresh."""
     await replica.app._engine.recompile_if_roots_changed(replica.app.policies)
+
+
+@pytest.mark.parametrize("style", list(Style))
+async def test_an_unchanged_feed_costs_no_pull_and_a_deleted_signature_is_noticed(site: Site, style: Style) -> None:
+    feed = push_feed(site.registry, naming("a"), key=None)
+    Signer(site.registry).sign(feed, SECURITY, style=style)
+    replica = await site.replica()
+    await until(lambda: in_use(replica) == feed.digest)
+    site.registry.requests.clear()
+    await site.some_refreshes()
+    assert {request.method for request in site.registry.requests.of(Kind.MANIFEST, Kind.BLOB)} == {"HEAD"}
+    site.registry.inject(faults.status(404), path=f"/manifests/(?!latest|{feed.digest})")
+    await until(lambda: b"sigward_advisory_feed_refresh_failing{" in replica.app.telemetry.render())
 
 
 def _too_large(registry: FaultyRegistry) -> Image:
