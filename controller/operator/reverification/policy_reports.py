@@ -234,6 +234,9 @@ def _limit_size(results: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
 
 
 def _result_entry(result: ReportResult) -> dict[str, Any]:
+    # Without `resultID`, Policy Reporter takes results that differ only in their image for one.
+    identity = [result.workload.document(), result.policy, result.rule, result.result, result.message, result.image]
+    result_id = hashlib.sha256(json.dumps(identity, sort_keys=True).encode()).hexdigest()[:20]
     return {
         "source": _NAME,
         "policy": result.policy,
@@ -244,5 +247,5 @@ def _result_entry(result: ReportResult) -> dict[str, Any]:
         "scored": result.result != "warn",
         "message": result.message[:_LONGEST_MESSAGE],
         "resources": [result.workload.document()],
-        "properties": {"image": result.image},
+        "properties": {"image": result.image, "resultID": result_id},
     }

@@ -168,6 +168,16 @@ async def test_a_namespace_cannot_displace_another_from_the_list(
     assert ([each["namespace"] for each in found["images"]], found["omitted"]) == (["a", "z"], 2)
 
 
+async def test_each_image_of_a_workload_has_its_own_result_id(
+    api: ApiServer, tmp_path: Path, settings: Settings, bad: Image, images: ImageBuilder
+) -> None:
+    api.put("pods", running_pod("web-a", str(bad.reference), str(images.image("shop/worse", "1").reference)))
+    api.put(CTP, ENFORCE)
+    async with operating(api, tmp_path, settings):
+        await until(lambda: api.all("reports"))
+    assert len({each["properties"]["resultID"] for each in api.all("reports")[0]["results"]}) == 2
+
+
 async def test_a_missing_or_damaged_list_is_never_zero(api: ApiServer) -> None:
     assert (await sigward("status", "--failing")).code == 3
     metadata = {"name": "sigward-operator-workloads", "namespace": NAMESPACE}

@@ -278,7 +278,7 @@ class TestReports:
             assert shop["summary"] == {"fail": 1, "error": 0, "warn": 0, "pass": 1, "skip": 0}
             first, second = shop["results"]
             assert (first["result"], first["policy"], first["rule"]) == ("fail", "corp", "signed")
-            assert first["properties"] == {"image": str(bad.reference)}
+            assert first["properties"]["image"] == str(bad.reference)
             assert first["resources"][0]["name"] == "web-1"
             assert "expected a signature by release" in first["message"]
             assert second["result"] == "pass"
