@@ -9,12 +9,15 @@ from pathlib import Path
 import yaml
 
 from bench.cluster import avoid_own_pauses
+from bench.scale.changes import CHANGES
 from bench.scale.installation import Options, generated
 from bench.scale.rows import ROWS, measure
 from bench.table import HEAD
-from tests.support.builders.clusters import LARGE, ORDINARY, Size
+from tests.support.builders.clusters import LARGE, LARGEST, ORDINARY, Size
 
 _LOGS = Path(__file__).parents[2] / ".build" / "scale"
+_CLUSTERS = {"ordinary": (ORDINARY, list(ROWS)), "large": (LARGE, ["valkey"]), "largest": (LARGEST, list(CHANGES))}
+"""The sizes, each with its default rows."""
 
 
 async def _print_rows(size: Size, options: Options, rows: list[str], folder: Path) -> bool:
@@ -31,9 +34,9 @@ def main() -> int:
     epilog = "rows:\n" + "\n".join(f"  {name:10}{meaning}" for name, meaning in ROWS.items())
     parser = argparse.ArgumentParser(description=__doc__, epilog=epilog, formatter_class=argparse.RawTextHelpFormatter)
     add = parser.add_argument
-    add("--cluster", choices=("ordinary", "large"), default="ordinary", help="3,000 or 30,000 Pods (default: ordinary)")
+    add("--cluster", choices=_CLUSTERS, default="ordinary", help="3,000, 30,000 or 150,000 Pods (default: ordinary)")
     add("--images", type=int, metavar="N", help="use a model of the cluster with N images")
-    add("--rows", nargs="+", choices=ROWS, metavar="ROW", help="default: all, and for the large cluster valkey")
+    add("--rows", nargs="+", choices=ROWS, metavar="ROW", help="default: all; large: valkey; largest: job to key")
     add("--source", type=Path, default=Options.source, metavar="DIR", help="folder with the package `controller`")
     add("--python", type=Path, default=Options.python, metavar="FILE", help="interpreter for Sigward's processes")
     add("--real-api", action="store_true", help="use etcd and kube-apiserver of `make tools`")
@@ -43,7 +46,9 @@ def main() -> int:
         parser.error(f"--source: expected a folder that contains controller/, found {given.source}")
     if not isinstance(given.settings, dict):
         parser.error("--settings: expected a mapping, such as '{cache: {sharedBytes: 8000000}}'")
-    size, rows = (ORDINARY, list(ROWS)) if given.cluster == "ordinary" else (LARGE, ["valkey"])
+    size, rows = _CLUSTERS[given.cluster]
+    if size is LARGEST:
+        given.settings["limits"] = {"scannedPods": 200_000, **given.settings.get("limits", {})}
     if given.images is not None:
         if given.images < 2:
             parser.error("--images: expected at least 2")

@@ -46,6 +46,7 @@ _POLICY: Final = "/apis/sigward.dev/v1alpha1/clustertrustpolicies/documents"
 _PREDICTION: Final = re.compile(r"([\d,]+) of ([\d,]+) running images can start again in an outage")
 _BUSY: Final = re.compile(r"try again in a moment|too busy|short of processor time|too many admission requests")
 """The messages for the code `Busy`. An API server gets only the message."""
+_LATE: Final = "no answer in time"
 _AT_ONCE: Final = 96
 _DOCUMENTED_AT_ONCE: Final = 24
 """Pods that are created at the same time. In an outage, each waits seconds for the replica's retries at the registry."""
@@ -152,6 +153,10 @@ class Installation:
         (folder / TRUSTED_ROOT).write_text(json.dumps(bed.cluster.sigstore.document()), encoding="utf-8")
         (folder / "reader").mkdir()
         own_config(folder / "reader", bed.registry.host, READER)
+
+    @property
+    def api(self) -> Api:
+        return self._api
 
     def let_pass(self, seconds: float) -> None:
         self._shift += seconds
@@ -262,7 +267,7 @@ class Installation:
                 yield client
 
     async def _admit(self, client: Client, pairs: Sequence[tuple[str, Image]]) -> Admissions:
-        """Send a Pod for each pair through both webhooks, with the tag as in its template. Repeat it after `Busy`."""
+        """Send a Pod for each pair through both webhooks, by tag as in its template. Repeat it after `Busy` or a timeout."""
         self._reset_counts()
         meter, waiting, refused, retries = self._meter(client.server.pid), iter(pairs), {}, 0
 
@@ -273,7 +278,7 @@ class Installation:
                 if answer.allowed:
                     answer = await client.ask("/validate", answer.pinned or names, namespace, time.monotonic() + timeout)
             except TimeoutError:
-                return Answer("", allowed=False, status=Status("no answer in time"))
+                return Answer("", allowed=False, status=Status(_LATE))
             return answer
 
         async def work() -> None:
@@ -281,7 +286,7 @@ class Installation:
             for namespace, image in waiting:
                 answer = await create_pod(namespace, [str(image.reference)])
                 for _ in range(_ATTEMPTS - 1):
-                    if answer.allowed or not _BUSY.search(answer.status.message):
+                    if answer.allowed or not (answer.status.message == _LATE or _BUSY.search(answer.status.message)):
                         break
                     retries += 1
                     await asyncio.sleep(1)

@@ -8,6 +8,7 @@ from typing import Final
 
 from bench.cluster import metric
 from bench.processes import Server
+from bench.scale.changes import CHANGES, Changes
 from bench.scale.installation import TRUSTED_ROOT, Admissions, Cost, Installation, Testbed
 from bench.table import Row
 from tests.interop.cache_server import cache_server, program
@@ -22,6 +23,7 @@ ROWS: Final = {
     "valkey": "an outage with Valkey, all enforced",
     "replica": "a replica after cache.evidenceTtl",
     "commands": "status, find, report and suggest",
+    **CHANGES,
 }
 PROCESSOR_TIME: Final = "second round against the first: processor time"
 
@@ -62,6 +64,11 @@ async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncI
             for words in _COMMANDS:
                 status, _, cost = await sigward.command(*words)
                 yield Row(f"`{words[0]}`", f"exit status {status}; {_shown(cost)}", "", None)
+    if CHANGES.keys() & chosen:  # these come last, because the new feed stays in its registry
+        async with bed.installed(folder) as sigward, sigward.operator() as (operator, first):
+            yield await _round("before the changes: first round", operator, first)
+            async for row in Changes(bed, sigward, operator).measure(chosen):
+                yield row
 
 
 async def _with_secrets(bed: Testbed, folder: Path, chosen: set[str]) -> AsyncIterator[Row]:

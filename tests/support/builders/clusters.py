@@ -6,7 +6,7 @@
 
 Each image is an index of two platforms with a keyless bundle. An image with documents also has an SBOM on each platform, and
 seven nightly scans. Each Deployment has three Pods. The first image is the sidecar of all Pods, and each other image runs
-in one namespace. Each namespace has its own login for the registry.
+in one namespace, unless there are more namespaces than images. Each namespace has its own login for the registry.
 """
 
 import math
@@ -48,6 +48,7 @@ Document = dict[str, Any]
 READER: Final = Account("reader", "password-of-reader")
 """The login of a person who runs commands."""
 PULL_SECRET: Final = "registry"
+RARE_PACKAGE: Final = "left-pad"
 
 _SBOM_BYTES: Final = (300_000, 300_000, 600_000, 600_000, 1_200_000, 3_000_000)
 _SCAN_BYTES: Final = 100_000
@@ -75,6 +76,8 @@ class Size(msgspec.Struct, frozen=True):
 
 ORDINARY: Final = Size(pods=3000, namespaces=150, images=500, documented=500)
 LARGE: Final = Size(pods=30_000, namespaces=1500, images=5000, documented=500)
+LARGEST: Final = Size(pods=150_000, namespaces=1500, images=101, documented=10)
+"""The most Pods that Kubernetes supports. Each namespace runs one image and the sidecar."""
 
 
 class GeneratedCluster:
@@ -87,6 +90,8 @@ class GeneratedCluster:
         sigstore: The instance that certifies and logs all signatures.
         sidecar: The image that all Pods have.
         deployments: The namespace and the main image of each Deployment.
+        with_rare_package: The 1 % of the images whose SBOMs list `RARE_PACKAGE`.
+        with_rare_key: Another 1 %. The certificates of their signatures are all for `rare_key`.
     """
 
     def __init__(self, size: Size, registry: EmbeddedRegistry, feed_registry: EmbeddedRegistry) -> None:
@@ -101,9 +106,15 @@ class GeneratedCluster:
         self.documented: list[Image] = []
         self.documents: set[Digest] = set()
         now = int(time.time())
-        for number in range(size.images):
-            has_documents = (number + 1) * size.documented % size.images < size.documented  # evenly spread
-            self._push_image(number, now - (_NIGHTS + 1) * _DAY, has_documents=has_documents)
+        numbers, rare = range(size.images), max(size.images // 100, 1)
+        documented = [number for number in numbers if (number + 1) * size.documented % size.images < size.documented]
+        self.rare_key = SigningKey.generate()
+        self._package_numbers = _spread([number for number in documented if number], rare)
+        self._key_numbers = _spread([number for number in numbers[1:] if number not in self._package_numbers], rare)
+        for number in numbers:
+            self._push_image(number, now - (_NIGHTS + 1) * _DAY, has_documents=number in documented)
+        self.with_rare_package = {self.images[number] for number in self._package_numbers}
+        self.with_rare_key = {self.images[number] for number in self._key_numbers}
         for night in range(_NIGHTS, 0, -1):
             self.scan_all(now - night * _DAY)
 
@@ -111,7 +122,8 @@ class GeneratedCluster:
         self.deployments: list[tuple[str, Image]] = []
         for number in range(size.pods // _REPLICAS):
             position = number % len(applications)
-            self.deployments.append((self._logins[position % size.namespaces].name, applications[position]))
+            login = self._logins[number % max(len(applications), size.namespaces) % size.namespaces]
+            self.deployments.append((login.name, applications[position]))
 
     def running(self) -> list[tuple[str, Image]]:
         """Return each image once for each namespace in which it runs."""
@@ -153,18 +165,24 @@ class GeneratedCluster:
 
     def _push_image(self, number: int, at: int, *, has_documents: bool) -> None:
         image = ImageBuilder(self._registry).index(f"{'documented' if has_documents else 'signed'}/app-{number}", "1.0")
-        self._attest(image, COSIGN_SIGN, {}, at)
+        self._attest(image, COSIGN_SIGN, {}, at, self.rare_key if number in self._key_numbers else None)
         self.images.append(image)
         if has_documents:
             size = _SBOM_BYTES[len(self.documented) % len(_SBOM_BYTES)]
             for platform in image.platforms:
-                self.documents.add(self._attest(platform, CYCLONEDX, long_documents.sbom(platform.digest.hex, size), at))
+                sbom = long_documents.sbom(platform.digest.hex, size)
+                if number in self._package_numbers:
+                    package = {"name": RARE_PACKAGE, "version": "1.3.0", "purl": f"pkg:npm/{RARE_PACKAGE}@1.3.0"}
+                    sbom["components"].append({"type": "library", **package})
+                self.documents.add(self._attest(platform, CYCLONEDX, sbom, at))
             self.documented.append(image)
 
-    def _attest(self, image: Image, predicate_type: str, predicate: Document, at: int) -> Digest:
+    def _attest(
+        self, image: Image, predicate_type: str, predicate: Document, at: int, key: SigningKey | None = None
+    ) -> Digest:
         """Attach a bundle as cosign 3 does in GitHub Actions, with its own certificate. Return the digest of its blob."""
         sigstore, encode = self.sigstore, msgspec.json.encode
-        holder = sigstore.ca.certify(SigningKey.generate(), Identity(SUBJECT, claims=github_claims(SUBJECT)), time=at)
+        holder = sigstore.ca.certify(key or SigningKey.generate(), Identity(SUBJECT, claims=github_claims(SUBJECT)), time=at)
         statement = {"_type": STATEMENT_V1, "subject": [payloads.subject(image.digest)], "predicateType": predicate_type}
         envelope = payloads.envelope(encode({**statement, "predicate": predicate}), holder.key)
         del sigstore.rekor1.leaves[_LOG_SIZE:]  # the log hashes all its leaves again for each entry
@@ -178,6 +196,11 @@ class GeneratedCluster:
         signer = Signer(self._registry, clock=lambda: exact_moment(at))
         [layer] = msgspec.json.decode(signer.refer(image, SIGSTORE_BUNDLE, bundle, hints).content)["layers"]
         return Digest.parse(layer["digest"])
+
+
+def _spread(numbers: list[int], count: int) -> list[int]:
+    """Return up to `count` evenly spread numbers, including the last."""
+    return numbers[:: -max(len(numbers) // count, 1)][:count]
 
 
 def plural_of(document: Mapping[str, Any]) -> str:
