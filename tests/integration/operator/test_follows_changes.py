@@ -10,6 +10,7 @@ import difflib
 import json
 import os
 import random
+import re
 import time
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -35,11 +36,14 @@ LONG: Final = bool(os.environ.get("SIGWARD_LONG"))
 GAUGES: Final = tuple(
     f"sigward_{name}" for name in ("running_images", "failing_workloads", "blocked_workloads", "renamed_workloads")
 )
-TIMES: Final = frozenset({"lastTransitionTime", "timestamp", "lastVerified"})
-"""The members that say when something was published."""
+TIMES: Final = frozenset({"lastTransitionTime", "timestamp", "lastVerified", "resultID"})
+"""The members that depend on when something was published. A `resultID` hashes a message."""
+NOW_IN_MESSAGE: Final = re.compile(r"\S+Z(?= \(now)")
 
 
 def without_times(value: Any) -> Any:
+    if isinstance(value, str):
+        return NOW_IN_MESSAGE.sub("", value)
     if isinstance(value, dict):
         return {name: without_times(member) for name, member in value.items() if name not in TIMES}
     return [without_times(item) for item in value] if isinstance(value, list) else value
@@ -49,7 +53,7 @@ def published(api: ApiServer, operator: OperatorProcess) -> dict[str, Any]:
     """Return the list of failing workloads, the statuses, the reports and the gauges."""
     stored = api.get("configmaps", "sigward-operator-workloads", NAMESPACE)
     workloads = msgspec.to_builtins(decode(stored)) if stored else {}
-    found = {name: workloads.get(name) for name in ("complete", "counts", "images", "notices", "basis")}
+    found = {name: without_times(workloads.get(name)) for name in ("complete", "counts", "images", "notices", "basis")}
     for plural in (*RESOURCES, "reports"):
         for each in api.all(plural):
             name = f"{plural} {each['metadata'].get('namespace', '')}/{each['metadata']['name']}"
