@@ -310,6 +310,11 @@ class Telemetry:
             ("outcome",),
             registry=registry,
         )
+        self.reverification_pending = Gauge(
+            "sigward_reverification_pending",
+            "Evaluations of running Pods that wait or run. Equal Pods count once. At least 1 until all is published.",
+            registry=registry,
+        )
         self.verified_at = Gauge(
             "sigward_reverification_timestamp_seconds", "When the last round of re-verification ended.", registry=registry
         )
@@ -353,9 +358,10 @@ class Telemetry:
             self.blocked_workloads,
         ):
             gauge_without_labels.set(0)
-        # The leader gave these two gauges a function. `set` would have no effect on them, so the function is replaced.
+        # The leader gave these gauges a function. `set` would have no effect on them, so the function is replaced.
         self.policy_age.set_function(lambda: 0.0)
         self.evidence_pending.set_function(lambda: 0.0)
+        self.reverification_pending.set_function(lambda: 0.0)
 
     def count_event(self, outcome: str) -> None:
         """Count an Event: `written`, `repeated` (its count increased), `dropped` or `failed`."""

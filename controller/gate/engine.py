@@ -172,6 +172,10 @@ class Engine:
         if registry in {DEFAULT_REGISTRY, *self._policy_registries, *self._settings.registries}:
             self._telemetry.set_rate_limit(registry, login, part, value)
 
+    def count_requests(self) -> int:
+        """Return the number of HTTP requests that were sent to registries and their token services."""
+        return self._transport.request_count
+
     def source_with(self, credentials: Credentials) -> Source:
         """Return the registries, accessed with `credentials`."""
         return RegistryClient(self._transport, credentials, self._telemetry.count_registry_request)

@@ -27,6 +27,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from controller.base.concurrency.backlog import Backlog
 from controller.base.concurrency.rate_limit import FairRateLimit, TokenBucket
 from controller.base.errors import Code, SigwardError
 from controller.base.model.validity import format_time
@@ -34,7 +35,6 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.kube import resources
-from controller.kube.backlog import Backlog
 from controller.kube.writer import NamespaceTerminating, Writer
 
 _LONGEST_NOTE: Final = 1024

@@ -1,5 +1,7 @@
 """Reading a list page by page."""
 
+import asyncio
+from http import HTTPStatus
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -21,6 +23,7 @@ async def read_page(
     *,
     longest: int,
     accept: str = "application/json",
+    attempts: int = 1,
 ) -> tuple[ApiResponse, int]:
     """Return the next page with at most `size` objects, and the size to ask for next.
 
@@ -35,20 +38,28 @@ async def read_page(
         limits: `cluster_page` is the maximum of the returned size.
         longest: Maximum length in bytes of a page with several objects.
         accept: The media type of the list.
+        attempts: How often the page is requested if there is no response, or an error of the server.
 
     Raises:
         Undecided: There is no response, or a single object is longer than `cluster_list_bytes`.
     """
+    failures = 0
     while True:
-        max_bytes = longest if size > 1 else limits.cluster_list_bytes
+        max_bytes, may_repeat = longest if size > 1 else limits.cluster_list_bytes, failures + 1 < attempts
         try:
             answer = await client.get(path, {**query, "limit": str(size)}, accept=accept, limit=max_bytes)
         except Undecided as error:
-            if size == 1 or error.reason.code is not Code.LIMIT_EXCEEDED:
+            if size > 1 and error.reason.code is Code.LIMIT_EXCEEDED:
+                size //= 2
+                continue
+            if not may_repeat:
                 raise
-            size //= 2
         else:
-            return answer, min(size * 2, limits.cluster_page)  # after a success, a halved size grows again
+            has_failed = answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR or answer.status == HTTPStatus.TOO_MANY_REQUESTS
+            if not (has_failed and may_repeat):
+                return answer, min(size * 2, limits.cluster_page)  # after a success, a halved size grows again
+        await asyncio.sleep(min(2**failures, limits.watch_retry_longest))
+        failures += 1
 
 
 async def read_all(client: ClusterClient, path: str, query: Mapping[str, str], limits: Limits) -> list[dict[str, Any]]:

@@ -1,20 +1,16 @@
-"""Running Pods with their images and owners: a list of all, a single Pod by name, and a watch for changes after the list.
+"""Running Pods with their images and owners.
 
 Re-verification uses them to check the images of running Pods again, against the present policies.
 """
 
-import asyncio
-import logging
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.base.concurrency.background import cancel
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.base.telemetry import Telemetry
 from controller.gate.admission import mirror_pods
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.subject import Subject
@@ -23,8 +19,7 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
 from controller.kube.owners import controller_of
 from controller.kube.paging import read_page
-from controller.kube.reflector import METADATA_MEDIA_TYPE, Gone, RetryPause, WatchEvent, open_watch, read_event
-from controller.kube.responses import GONE, NOT_FOUND, read_object
+from controller.kube.responses import GONE, read_object
 from controller.kube.running_images import RunningImage, read_image_id
 
 _POD_GROUP_AND_KIND: Final = ("", "Pod")
@@ -34,13 +29,9 @@ _MAX_PAGES: Final = 100_000
 """The maximum number of pages of a list. It ends a list whose pages never end."""
 _STATUSES: Final = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 _REVISION_LABELS: Final = {"StatefulSet": "controller-revision-hash", "DaemonSet": "pod-template-generation"}
-_LOG: Final = logging.getLogger("sigward.reverification")
 
 PodKey = tuple[str, str]
 """Namespace and name."""
-
-PodChanged = Callable[[PodKey, int | None, bool], None]
-"""Receives a Pod, the generation of its spec (see `Pod`), and whether the Pod was deleted or has finished."""
 
 
 class Pod(Struct, frozen=True):
@@ -112,7 +103,7 @@ async def running_pods(
             return
         if pod := pod_of(item, table):
             yield pod
-        elif _has_containers(item):
+        elif has_containers(item):
             on_incomplete()
         count += 1
 
@@ -124,6 +115,8 @@ async def list_objects(
     limits: Limits,
     on_list_version: Callable[[str], None],
     namespace: str = "",
+    *,
+    attempts: int = 1,
 ) -> AsyncIterator[Any]:
     """Yield the objects of one or all namespaces, page by page. See `running_pods` for arguments and errors."""
     token = ""  # continues the list; empty for the first page
@@ -131,7 +124,7 @@ async def list_objects(
     size = limits.cluster_page
     for _ in range(_MAX_PAGES):
         query = {**selector, "continue": token} if token else selector
-        answer, size = await read_page(client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes)
+        answer, size = await read_page(client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes, attempts=attempts)
         # 410 Gone means that the token has expired. The response offers a replacement, which continues in the present state
         # of the cluster. If the replacement itself gets 410, `answer.json()` below raises the error.
         if answer.status == GONE and token != replacement_token:
@@ -140,7 +133,7 @@ async def list_objects(
             if replacement_token:
                 token = replacement_token
                 continue
-        value = answer.json()
+        value = answer.shallow_json()
         metadata = value.get("metadata")
         if not token and isinstance(metadata, dict):  # the first page
             on_list_version(str(metadata.get("resourceVersion") or ""))
@@ -150,21 +143,6 @@ async def list_objects(
         if not token:
             return
     raise Undecided(Code.CLUSTER_ERROR, f"the list of {resource.kind}s has no end")
-
-
-async def read_pod(client: ClusterClient, table: ImageTable, key: PodKey) -> Pod | None:
-    """Return a Pod; None if it was deleted, has finished, or its images cannot be read.
-
-    Raises:
-        Undecided: The API server did not respond.
-    """
-    answer = await client.get(resources.PODS.path(*key))
-    if answer.status == NOT_FOUND:
-        return None
-    value = answer.json()
-    status = value.get("status")
-    finished = isinstance(status, dict) and status.get("phase") in _FINISHED
-    return None if finished else pod_of(value, table)
 
 
 def pod_of(value: Any, table: ImageTable) -> Pod | None:
@@ -207,7 +185,8 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
     )
 
 
-def _has_containers(value: Any) -> bool:
+def has_containers(value: Any) -> bool:
+    """Whether a Pod names any container."""
     spec = value.get("spec") if isinstance(value, dict) else None
     return isinstance(spec, dict) and bool(spec.get("containers"))
 
@@ -244,94 +223,3 @@ def _objects(value: Any, *lists: str) -> Iterator[dict[str, Any]]:
 def _text(value: Mapping[str, Any], name: str) -> str:
     member = value.get(name)
     return member if isinstance(member, str) else ""
-
-
-class PodWatch:
-    """Watches Pods from the version of a list on. Only metadata are requested, and nothing is stored.
-
-    Unlike a `Reflector`, this class never lists. The caller lists all Pods for a full re-verification, passes the version of
-    that list to `start`, and reads a changed Pod itself.
-
-    Args:
-        client: Sends the requests.
-        limits: Limits of the watch.
-        telemetry: Counts failures.
-        changed: Called for every change.
-        missed: Called if changes were missed, so that a new list is necessary.
-        resource: The watched resource.
-    """
-
-    # A subclass watches workloads such as Deployments. It overrides these two attributes and `_report`.
-    _query: Mapping[str, str] = NOT_FINISHED
-    _accept = METADATA_MEDIA_TYPE.format("")  # "" selects the media type of single objects, "List" that of a list
-
-    def __init__(
-        self,
-        client: ClusterClient,
-        limits: Limits,
-        telemetry: Telemetry,
-        changed: PodChanged,
-        missed: Callable[[], None],
-        resource: resources.ApiResource = resources.PODS,
-    ) -> None:
-        self.resource = resource
-        self._client = client
-        self._limits = limits
-        self._telemetry = telemetry
-        self._changed = changed
-        self._missed = missed
-        self._version = ""
-        self._pause = RetryPause(limits.watch_retry_longest)
-        self._task: asyncio.Task[None] | None = None
-
-    def start(self, version: str) -> None:
-        """Watch from `version` on. A watch that still runs is kept, because it reports all these changes, too."""
-        if self._task is None or self._task.done():
-            self._version = version
-            self._pause.reset()
-            self._task = asyncio.create_task(self._run(), name=f"watch {self.resource.plural}")
-
-    async def stop(self) -> None:
-        """Stop watching."""
-        task, self._task = self._task, None
-        await cancel(task)
-
-    async def _run(self) -> None:
-        while True:
-            try:
-                await self._watch()
-            except Gone:  # the API server has forgotten the changes since `_version`
-                self._telemetry.count_disconnection(self.resource.plural)
-                self._missed()
-                return
-            except SigwardError as error:
-                self._telemetry.count_disconnection(self.resource.plural)
-                # A retry does not help if the resource or the permission is missing. All other errors are retried.
-                if error.reason.code in {Code.NOT_FOUND, Code.UNAUTHORIZED}:
-                    _LOG.warning(
-                        "cannot watch %ss; new ones are verified by the next full re-verification: %s",
-                        self.resource.kind,
-                        error.reason,
-                    )
-                    return
-            except Exception:  # noqa: BLE001 - after an internal error, the next full re-verification starts the watch again
-                _LOG.exception("watching %ss failed", self.resource.kind)
-                return
-            await asyncio.sleep(self._pause.next())
-
-    async def _watch(self) -> None:
-        path, what = self.resource.path(), f"watch {self.resource.plural}"
-        async with open_watch(self._client, path, self._query, self._version, self._limits, self._accept, what) as lines:
-            async for line in lines:
-                event = read_event(read_object(line, what), what)
-                self._version = event.version
-                if event.type != "BOOKMARK":
-                    self._report(event)
-                self._pause.reset()
-
-    def _report(self, event: WatchEvent) -> None:
-        metadata = event.value["metadata"]
-        name, namespace, generation = (metadata.get(field) for field in ("name", "namespace", "generation"))
-        if isinstance(name, str) and isinstance(namespace, str):
-            is_gone = event.type == "DELETED"  # also sent for a finished Pod, which stops matching `NOT_FINISHED`
-            self._changed((namespace, name), generation if isinstance(generation, int) else None, is_gone)

@@ -2,7 +2,7 @@
 
 `process.py` creates a `Leader` when it wins the Lease. The tasks get methods of `Leader` as callbacks. The `_warn_of_...`
 methods report problems, and the other callbacks wake dependent tasks. For example, a changed policy calls `_use_policies`,
-which wakes the status writer and starts a round of *re-verification*: all running images are verified again.
+which wakes the status writer and *re-verification*: the running images that it can affect are verified again.
 """
 
 import asyncio
@@ -16,15 +16,13 @@ from typing import Final
 from controller.base.concurrency.background import run_with_restarts
 from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.errors import Invalid, Reason
-from controller.base.settings import SecondOpinion, Settings
+from controller.base.settings import Settings
 from controller.base.settings.operator import CertificateSource
 from controller.base.telemetry import Telemetry
-from controller.gate.admission.pods import ImageTable
 from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.kube.client import ClusterClient
 from controller.kube.events import EventRecorder, NewEvent, Regarding, host_name
-from controller.kube.owners import Owners
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.resources import VALIDATING_WEBHOOKS, ApiResource
@@ -37,10 +35,10 @@ from controller.operator.options import OperatorOptions
 from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification.failing_workloads import config_map_name
 from controller.operator.reverification.history_writer import HistoryWriter
+from controller.operator.reverification.new_failures import Warnings
 from controller.operator.reverification.policy_reports import Reports
 from controller.operator.reverification.recheck import Rechecks
 from controller.operator.reverification.runner import Reverification
-from controller.operator.reverification.second_opinions import RunningOpinions
 from controller.operator.reverification.signer_changes import Change
 from controller.operator.reverification.workload_publisher import WorkloadPublisher
 from controller.operator.status.calculate import State
@@ -140,14 +138,12 @@ class Leader:
     def _set_up_warnings(self) -> None:
         """Create the senders of Events and of notifications."""
         settings, limits, telemetry = self._settings, self._settings.limits, self._telemetry
-        owners = Owners(self._client, ImageTable(settings.image_paths, limits))
         self._recorder = EventRecorder(
             self._writer,
             "sigward-operator",
             host_name(),
             limits,
             telemetry,
-            owner_of=owners.of,
             backlog=limits.listed_images,
         )
         self._notifier: Notifier | None = None
@@ -172,21 +168,18 @@ class Leader:
         client, engine, settings, limits = self._client, self._engine, self._settings, self._settings.limits
         self._pull_secrets = PullSecretSources(client, engine.credentials, engine.source, engine.source_with, limits)
         self._history = HistoryWriter(client, self._writer, self._policies, settings, self._warn_of_change, self._clock)
-        wants_second_opinion = settings.second_opinion is not SecondOpinion.DISABLED
         self._reverification = Reverification(
             client,
             self._policies,
-            engine.gate,
-            engine.source,
+            engine,
             self._pull_secrets,
             reports=Reports(client, self._writer, limits) if settings.reverification.reports else None,
             settings=settings,
             telemetry=self._telemetry,
             results_changed=self._wake_publishers,
-            warn=self._warn_of_workload,
+            warnings=Warnings(self._warn_of_workload, self._warn_of_enforcement, self._warn_of_disagreement),
             refresh_feeds=self._refresh_feeds,
             history=self._history if settings.reverification.history else None,
-            opinions=RunningOpinions(self._telemetry, self._warn_of_disagreement) if wants_second_opinion else None,
             evidence=self._evidence,
             clock=self._clock,
         )
@@ -195,6 +188,7 @@ class Leader:
             # annotations to `process_annotations`, which starts the round and replaces the annotation by its result.
             rechecks = Rechecks(engine.gate.expire, self._reverification.next_round)
             election.edit_annotations = rechecks.process_annotations
+            self._telemetry.reverification_pending.set_function(self._reverification.count_pending)
         self._workloads = WorkloadPublisher(
             client,
             self._writer,
@@ -203,7 +197,6 @@ class Leader:
             policies=self._policies,
             get_results=lambda: self._reverification.running,
             limits=limits,
-            warn=self._warn_of_enforcement,
         )
 
     def _set_up_statuses(self) -> None:
@@ -275,7 +268,7 @@ class Leader:
                     await asyncio.sleep(_POLICY_CHECK)
         await self._apply_new_roots()
         with not_awaiting(self._engine.gate.unawaited):
-            await self._reverification.run()
+            await self._reverification.run(await self._workloads.last_failures())
 
     async def _check_roots(self) -> None:
         """Follow the refreshes of trusted roots, KMS keys and feeds."""
@@ -307,7 +300,8 @@ class Leader:
         self._policies_changed()
 
     def _namespaces_changed(self, names: AbstractSet[str]) -> None:
-        """Update the status of exceptions and policies that name one of these namespaces."""
+        """Follow a change of any namespace. `names` were created or deleted, which may change the status of an object."""
+        self._reverification.rules_changed()
         snapshot = self._policies.current
         if snapshot is None or not names:
             return
@@ -322,7 +316,7 @@ class Leader:
 
     def _policies_changed(self) -> None:
         self._wake_publishers()
-        self._reverification.policies_changed()
+        self._reverification.rules_changed()
         self._signing_requests.policies_changed()
 
     def _collect_state(self, snapshot: Snapshot, now: float) -> State:

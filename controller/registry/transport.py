@@ -103,6 +103,7 @@ class RegistryTransport:
         on_answer: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._on_answer = on_answer
+        self.request_count = 0
         self.limits = settings.limits
         self.endpoints = Endpoints(settings.registries, settings.remap)
         self._private_allowed = private_allowed
@@ -267,6 +268,7 @@ class RegistryTransport:
             session = self._session(allow_private=self._may_be_private(call, url))
             # After a redirect, `host` is not the registry. Use its own CA from the settings, or else the registry's CA.
             tls = self.endpoints.tls(host) or call.endpoint.tls or True  # True selects the system's CAs
+        self.request_count += 1
         return session.request(
             call.method,
             route.url if route else url,

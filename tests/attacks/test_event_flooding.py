@@ -12,7 +12,7 @@ from controller.base.telemetry import Telemetry
 from controller.gate.admission.pods import ImageTable
 from controller.kube.client import ClusterClient
 from controller.kube.events import EventRecorder, NewEvent, Regarding
-from controller.kube.running_pods import read_pod
+from controller.kube.running_pods import pod_of
 from controller.kube.writer import Writer
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
@@ -141,13 +141,9 @@ async def test_a_forged_owner_reference_creates_no_event_about_that_owner(
     assert (event["regarding"]["kind"], event["regarding"]["name"]) == ("ClusterTrustPolicy", "corp")
 
 
-async def test_a_running_pod_with_a_node_as_its_owner_gets_the_event_itself(api: ApiServer, tmp_path: Path) -> None:
-    async with await ClusterClient.connect(LIMITS, api.kubeconfig(tmp_path)) as client:
-        pod = running_pod("web-1", "registry.example.com/shop/web:1", namespace="evil")
-        api.put("pods", pod)
-        table = ImageTable((), LIMITS)
-        assert (await read_pod(client, table, ("evil", "web-1"))).owner.kind == "ReplicaSet"  # type: ignore[union-attr]
-        pod["metadata"]["ownerReferences"][0] |= {"apiVersion": "v1", "kind": "Node"}
-        api.put("pods", pod)
-        owner = (await read_pod(client, table, ("evil", "web-1"))).owner  # type: ignore[union-attr]
+def test_a_running_pod_with_a_node_as_its_owner_gets_the_event_itself() -> None:
+    pod, table = running_pod("web-1", "registry.example.com/shop/web:1", namespace="evil"), ImageTable((), LIMITS)
+    assert pod_of(pod, table).owner.kind == "ReplicaSet"  # type: ignore[union-attr]
+    pod["metadata"]["ownerReferences"][0] |= {"apiVersion": "v1", "kind": "Node"}
+    owner = pod_of(pod, table).owner  # type: ignore[union-attr]
     assert (owner.kind, owner.name, owner.namespace) == ("Pod", "web-1", "evil")

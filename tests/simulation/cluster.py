@@ -300,8 +300,7 @@ class _Running:
             with not_awaiting(engine.gate.unawaited):
                 reports = await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
             if self._writer:
-                for report in reports:
-                    self._writer.answers.note_report(report, (workload.namespace, workload.name))
+                self._writer.note_running("the only Pod", reports)
                 self._writer.end_round()
             return reports, pinned
         engine.load.begin_request()

@@ -2,15 +2,19 @@
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
-from typing import Final
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from typing import Final, TypeVar
 
 from controller.base.concurrency.rate_limit import Backoff
 
 _FIRST_PAUSE: Final = 0.5
 """Seconds before the first restart. The pause doubles with each restart, up to `_LONGEST_PAUSE`."""
 _LONGEST_PAUSE: Final = 30.0
+_TIME_SLICE: Final = 0.02
 _LOG: Final = logging.getLogger("sigward")
+
+T = TypeVar("T")
 
 
 async def run_with_restarts(name: str, work: Callable[[], Awaitable[None]]) -> None:
@@ -40,3 +44,13 @@ async def cancel(task: asyncio.Task[None] | None) -> None:
     if task is not None:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
+
+
+async def yielding(items: Iterable[T]) -> AsyncIterator[T]:
+    """Yield the items of a long loop, and let other tasks run every 20 ms."""
+    resumed = time.monotonic()
+    for item in items:
+        if time.monotonic() - resumed > _TIME_SLICE:
+            await asyncio.sleep(0)
+            resumed = time.monotonic()
+        yield item

@@ -84,11 +84,11 @@ class ClusterLimits(SettingsPart):
     history_signers: int = Field(default=8, description="Signers in the history of a repository.")
     history_images: int = Field(default=16, description="Images in the history of a repository.")
     scanned_pods: int = Field(default=50_000, description="Running Pods verified again. Further ones are left out.")
-    scanned_images: int = Field(default=16, description="Simultaneous verifications of running images.")
-    scan_pause: Seconds = Field(default=0.05, description="Time between two groups of such images.")
+    scanned_images: int = Field(default=16, description="Simultaneous verifications of running images, for each registry and priority.")
+    scan_pause: Seconds = Field(default=0.05, description="Time between two verifications of the regular round, unless it is late.")
     followed_pods: int = Field(
         default=1024,
-        description="New or deleted Pods that wait for verification. With more, all running Pods are verified again.",
+        description="Has no effect: `scannedPods` also limits the Pods that wait for verification.",
     )
     follow_timeout: Seconds = Field(
         default=5.0, description="Time to verify the images of a new Pod. Undecided images are verified again later."

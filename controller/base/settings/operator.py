@@ -51,11 +51,11 @@ class ReverificationSettings(SettingsPart):
 
     enabled: bool = Field(default=True, description="Verify the images of running Pods again.")
     interval: Seconds = Field(
-        default=3600.0, description="Time between two rounds over all Pods. 0 runs a round only after a change."
+        default=3600.0, description="Time between the starts of two rounds over all Pods. 0 verifies Pods only after a change."
     )
     delay: Seconds = Field(
         default=10.0,
-        description="Time from a change of policies, roots or exceptions to the next round, which includes further changes.",
+        description="Time from a change of policies, roots, exceptions or labels to the verification of what it affects.",
     )
     follow: Seconds = Field(
         default=3.0,

@@ -5,7 +5,7 @@ removes facts about another image and facts by revoked signers.
 """
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct, field
 
@@ -213,17 +213,25 @@ class Findings(Struct, frozen=True):
         """Lookups with a rejected answer, for instance because of a limit. Their evidence is not simply missing."""
         return tuple(gap for gap in self.gaps if gap.is_final)
 
-    def verified_facts(self) -> Iterator[Verified]:
-        """Return every verified fact about this digest, even if it does not count. The platforms' facts are left out."""
-        for result in self._results():
+    def verified_facts(self, authorities: Container[str] | None = None) -> Iterator[Verified]:
+        """Return every verified fact about this digest, even if it does not count. The platforms' facts are left out.
+
+        `authorities` limits the facts to the verifiers with these fingerprints.
+        """
+        for result in self._results(authorities):
             if isinstance(result, tuple):
                 yield from result
 
-    def _results(self) -> list[VerificationResult]:
+    def _results(self, authorities: Container[str] | None = None) -> list[VerificationResult]:
         pieces = list(self.pieces)
         for evidence in self.evidence.values():
             pieces += evidence.pieces
-        return [result for piece in pieces for result in piece.results.values()]
+        return [
+            result
+            for piece in pieces
+            for name, result in piece.results.items()
+            if authorities is None or name in authorities
+        ]
 
 
 class PlatformFindings(Struct, frozen=True):

@@ -356,6 +356,20 @@ class OutageNeeds(Struct, frozen=True, gc=False):
     is_start_in_doubt: bool = False
 
 
+class Basis(Struct, frozen=True, gc=False):
+    """What a report rests on.
+
+    Attributes:
+        expires: When the result may change although the policies and the evidence do not (POSIX seconds).
+        revocable: The digests, signers, keys and certificates that took part, as `revoked` would name them.
+        packages: `Verified.listed` of each SBOM that was compared with a feed.
+    """
+
+    expires: float
+    revocable: tuple[object, ...]
+    packages: tuple[bytes, ...]
+
+
 class Report(Struct, frozen=True, gc=False):
     """The verdict on an image with its explanation.
 
@@ -376,6 +390,7 @@ class Report(Struct, frozen=True, gc=False):
         outage_needs: Set only by the operator, for the store for outages.
         lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.
         earlier_problem: What has kept the earlier evidence from admitting, for people; empty if it was not stored.
+        basis: Set only by the operator, for re-verification.
     """
 
     container_image: ContainerImage
@@ -393,6 +408,7 @@ class Report(Struct, frozen=True, gc=False):
     outage_needs: OutageNeeds | None = None
     lacks_earlier: bool = False
     earlier_problem: str = ""
+    basis: Basis | None = None
 
     @property
     def enforced(self) -> Verdict:

@@ -295,10 +295,16 @@ class Gate:
             for affected in {repository, origin.repository}:
                 self._store.expire(affected)
 
-    def with_evidence_ttl(self, seconds: float) -> Self:
+    def add_basis_to_reports(self) -> None:
+        """Let all further reports have their `basis`."""
+        self._evaluator = replace(self._evaluator, adds_basis=True)
+        self._reports.clear()
+
+    def with_evidence_ttl(self, seconds: float, snapshot: Snapshot) -> Self:
         """Return a gate that shares everything but the reports with this one, and has another `cache.evidenceTtl`."""
         cache = self._settings.cache.model_copy(update={"evidence_ttl": seconds})
         evaluator = replace(self._evaluator, settings=self._settings.model_copy(update={"cache": cache}))
+        self._index_of(snapshot)  # otherwise each copy would build its own
         gate = copy.copy(self)
         gate._evaluator, gate._reports = evaluator, LRUCache(cache.entries)  # noqa: SLF001 - a copy of this object
         return gate

@@ -15,7 +15,6 @@ from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.base.units import MIB
 from controller.gate.decision.report import Report
-from controller.kube.running_pods import PodKey
 from controller.kube.shared_evidence import EVIDENCE_SECRETS, Answers, secret_of
 from controller.operator.outages.content_uploads import ContentUploads
 from controller.operator.outages.images import EvaluatedImages, State, with_needed
@@ -178,9 +177,9 @@ class HeldAnswers:
             self.forget(blob)
         self._changed()
 
-    def note_report(self, report: Report, pod: PodKey | None = None) -> None:
-        """Learn which answers an image needs. It is counted only with the Pod or template that has it."""
-        if self.images.note(report, self._clock(), self._held, pod):
+    def note_report(self, report: Report, *, is_counted: bool = False) -> None:
+        """Learn which answers an image needs. It `is_counted` if a Pod or template has it under this name."""
+        if self.images.note(report, self._clock(), self._held, is_counted=is_counted):
             self._changed()
         if needs := report.outage_needs:
             for key in (*needs.to_start, *needs.further):

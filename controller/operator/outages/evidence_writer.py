@@ -13,7 +13,7 @@ import asyncio
 import contextlib
 import logging
 import math
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Hashable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import SigwardError
@@ -21,6 +21,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.base.units import KIB
+from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.kube import resources
 from controller.kube.shared_evidence import EVIDENCE_SECRETS, Answers, EvidenceSecrets, secret_of
@@ -30,7 +31,6 @@ from controller.operator.outages.content_uploads import ContentUploads
 from controller.operator.outages.placement import pointer_bytes
 
 if TYPE_CHECKING:
-    from controller.kube.running_pods import PodKey
     from controller.report.status_models import OutageCoverage
 
 _RETRY: Final = 30.0
@@ -54,7 +54,6 @@ class EvidenceWriter:
         coverage: How many running images can start with what is written; None before the end of the first round.
         on_coverage: Called with the earlier and the new `coverage` when it has changed.
         refill: Called with Pods to evaluate again, because the store has room for answers that it has dropped or lost.
-        refilling: These Pods. The receiver removes each after its evaluation.
     """
 
     def __init__(
@@ -84,14 +83,14 @@ class EvidenceWriter:
         )
         self.coverage: OutageCoverage | None = None
         self.on_coverage: Callable[[OutageCoverage | None, OutageCoverage], None] = lambda _earlier, _new: None
-        self.refill: Callable[[Collection[PodKey]], None] = lambda _: None
-        self.refilling: set[PodKey] = set()
+        self.refill: Callable[[Collection[Hashable]], None] = lambda _: None
+        self._refilling: set[Hashable] = set()
         gate.read, gate.writer, gate.on_report = secrets.answer, self.answers, self.answers.note_report
         telemetry.evidence_pending.set_function(self._count_pending)
 
     def _count_pending(self) -> int:
         has_work = self._is_changed or self._woken.is_set() or (self._uploads is not None and self._uploads.is_busy)
-        return max(EVIDENCE_SECRETS - len(self._written), len(self._unwritten), has_work or bool(self.refilling))
+        return max(EVIDENCE_SECRETS - len(self._written), len(self._unwritten), has_work or bool(self._refilling))
 
     def _note_change(self) -> None:
         self._is_changed = True
@@ -102,9 +101,22 @@ class EvidenceWriter:
             self._renewals_due = asyncio.get_running_loop().time() + self._max_stale / RENEWALS
             self._woken.set()
 
+    def note_running(self, pod: Hashable, reports: Sequence[Report], all_reports: Sequence[Report] = ()) -> None:
+        """Take the reports on the images of a Pod. `all_reports` also has those about other names of these images."""
+        for report in all_reports:
+            self.answers.note_report(report)
+        for report in reports:
+            self.answers.note_report(report, is_counted=True)
+        self.answers.images.set_pod(pod, (*reports, *all_reports))
+        self._refilling.discard(pod)
+
+    def forget(self, pod: Hashable) -> None:
+        """Note that a Pod has ended. Its images count as running until a round ends."""
+        self.note_running(pod, ())
+
     async def begin_round(self, *, is_requested: bool) -> None:
         """Find what the round must download for the server. If a user has requested it, try what did not fit, too."""
-        self.answers.images.begin_round()
+        self.answers.images.is_in_round = True
         if self._uploads and self._inherited.is_set():
             if is_requested:
                 self._uploads.forget_losses()
@@ -113,7 +125,6 @@ class EvidenceWriter:
     def end_round(self) -> None:
         """Let the images that have stopped give up their room, and write the renewed times."""
         self.answers.images.end_round(self._clock())
-        self.refilling.clear()
         self.write_renewals()
 
     def write_renewals(self) -> None:
@@ -150,7 +161,7 @@ class EvidenceWriter:
             self.answers.inherit({key: each for answers in self._written.values() for key, each in answers.items()})
             self._inherited.set()
         self._woken.clear()
-        finished_round = self.answers.images.finished_round
+        finished_round = self.answers.images.has_finished_round
         written_bytes = await self._write_changed() if self._is_changed or self._renewals_due <= now() else 0
         if finished_round:  # otherwise the counts would rest on the Secrets of a part of the first round
             self._publish_coverage()
@@ -193,12 +204,12 @@ class EvidenceWriter:
         if refills := answers.images.take_refills(lambda key: answers.find(key) is not None and answers.wants(key)):
             for pod, repository in refills:
                 self._gate.expire(repository)
-                self.refilling.add(pod)
-            self.refill(self.refilling)
+                self._refilling.add(pod)
+            self.refill({pod for pod, _ in refills})
 
     def _publish_coverage(self) -> None:
         answers = self.answers
-        if not answers.images.finished_round:
+        if not answers.images.has_finished_round:
             return
         earlier = self.coverage
         self.coverage = answers.images.coverage(

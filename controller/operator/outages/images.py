@@ -1,11 +1,11 @@
 """The images that the operator has evaluated, the answers that each needs, and how many could start in an outage. No I/O.
 
-An image is *running* until a whole round has passed without it, and then *past*. It is listed once for each name, namespace,
+An image is *running* until a round ends at which no Pod has it, and then *past*. It is listed once for each name, namespace,
 set of logins and set of policies, because each of these changes what it needs.
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from enum import IntEnum
 from typing import Final
 
@@ -16,7 +16,6 @@ from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision.report import OutageNeeds, Report, Verdict
-from controller.kube.running_pods import PodKey
 from controller.operator.outages.placement import Group, Held
 from controller.report.status_models import OutageCoverage
 
@@ -39,7 +38,7 @@ class _Image(Struct, gc=False):
     namespace: str
     needs: OutageNeeds
     state_if_stored: State
-    round: int
+    is_running: bool
     seen_at: float
     counted_as: tuple[Repository, Digest] | str | None = None
 
@@ -48,42 +47,50 @@ class EvaluatedImages:
     """Collects the reports of the operator.
 
     Attributes:
-        finished_round: The number of the last finished round; 0 before the first.
+        has_finished_round: Whether any round has ended.
+        is_in_round: Whether a round has begun since the last one ended.
     """
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._images: dict[Hashable, _Image] = {}
-        self._round = 0
-        self._pods: dict[Hashable, tuple[PodKey, Repository]] = {}  # a Pod for each image of this round
+        self._pods: dict[Hashable, tuple[tuple[Hashable, Repository], ...]] = {}  # the images of each Pod
         self._refilled: set[Hashable] = set()
-        self.finished_round = 0
+        self.has_finished_round = self.is_in_round = False
 
-    def note(self, report: Report, now: float, held: Collection[bytes], pod: PodKey | None) -> bool:
+    def note(self, report: Report, now: float, held: Collection[bytes], *, is_counted: bool) -> bool:
         """Take the needs of a report, and return whether anything has changed."""
         if not report.policies:
             return False
         named, needs = report.container_image, report.outage_needs or OutageNeeds()
-        key = (named.namespace, named.image, needs.scope, *((each.policy, each.can_deny) for each in report.policies))
+        key = _key(report)
         earlier = self._images.get(key)
         if earlier and needs.has_failures:  # an outage must not make the store drop what bridges it
             further = {*needs.to_start, *needs.further, *(each for each in earlier.needs.further if each in held)}
             to_start = earlier.needs.to_start if needs.is_start_in_doubt else needs.to_start
             needs = replace(needs, to_start=to_start, further=tuple(sorted(further.difference(to_start))))
         image = _Image(
-            named.namespace, needs, self._state_if_stored(report), self._round, now, earlier.counted_as if earlier else None
+            named.namespace,
+            needs,
+            self._state_if_stored(report),
+            is_running=True,
+            seen_at=now,
+            counted_as=earlier.counted_as if earlier else None,
         )
-        if pod and report.reference:
-            self._pods[key] = pod, report.reference.repository
+        if is_counted and report.reference:
             image.counted_as = (
                 (report.reference.repository, report.digest) if report.digest else image.counted_as or named.image
             )
         self._images[key] = image
         if len(self._images) > _IMAGES_PER_POD * self._settings.limits.scanned_pods + self._settings.cache.entries:
-            oldest = next(iter(self._images))
-            del self._images[oldest]
-            self._pods.pop(oldest, None)
-        return not (earlier and self._is_running(earlier)) or replace(earlier, round=image.round, seen_at=now) != image
+            del self._images[next(iter(self._images))]
+        return earlier is None or replace(earlier, seen_at=now) != image
+
+    def set_pod(self, pod: Hashable, reports: Iterable[Report]) -> None:
+        """Replace the images that a Pod keeps running. `pod` may stand for several equal Pods or templates."""
+        self._pods.pop(pod, None)
+        if images := {(_key(each), each.reference.repository) for each in reports if each.policies and each.reference}:
+            self._pods[pod] = tuple(images)
 
     def _state_if_stored(self, report: Report) -> State:
         denying = [policy for policy in report.policies if policy.can_deny]
@@ -95,43 +102,34 @@ class EvaluatedImages:
         keeps_tag = by_tag and (bool(report.tag_kept_by) or not self._settings.mutate)
         return State.REFUSED if report.verdict is Verdict.DENY or (denying and keeps_tag) else State.COVERED
 
-    def begin_round(self) -> None:
-        """Start to look for the images that still run."""
-        self._round += 1
-        self._pods, self._refilled = {}, set()
-
     def end_round(self, now: float) -> None:
-        """Let the images that the round has not met become past ones, and forget the oldest of these."""
-        self.finished_round, cache = self._round, self._settings.cache
-        past = [(key, image) for key, image in self._images.items() if not self._is_running(image)]
+        """Let the images that no Pod has become past ones, and forget the oldest of these."""
+        self.has_finished_round, self.is_in_round, self._refilled = True, False, set()
+        running, cache = {key for images in self._pods.values() for key, _ in images}, self._settings.cache
+        past = [(key, image) for key, image in self._images.items() if key not in running]
         for position, (key, image) in enumerate(sorted(past, key=lambda pair: -pair[1].seen_at)):
-            image.counted_as = None
+            image.is_running, image.counted_as = False, None
             if position >= cache.entries or image.seen_at <= now - cache.max_stale:
                 del self._images[key]
 
-    @property
-    def is_in_round(self) -> bool:
-        """Whether a round has begun, and not ended."""
-        return self._round != self.finished_round
-
-    def take_refills(self, is_wanted: Callable[[bytes], bool]) -> list[tuple[PodKey, Repository]]:
+    def take_refills(self, is_wanted: Callable[[bytes], bool]) -> list[tuple[Hashable, Repository]]:
         """Return a Pod for each image with wanted answers, at most once between two rounds, and none during a round."""
         refills = []
-        for key, pod in () if self.is_in_round else self._pods.items():
-            needs = self._images[key].needs
-            if key not in self._refilled and not needs.has_failures and any(map(is_wanted, needs.to_start + needs.further)):
-                self._refilled.add(key)
-                refills.append(pod)
+        for pod, images in () if self.is_in_round else self._pods.items():
+            for key, repository in images:
+                image = self._images.get(key)
+                if image is None or image.counted_as is None or key in self._refilled or image.needs.has_failures:
+                    continue
+                if any(map(is_wanted, image.needs.to_start + image.needs.further)):
+                    self._refilled.add(key)
+                    refills.append((pod, repository))
         return refills
-
-    def _is_running(self, image: _Image) -> bool:
-        return image.round >= self.finished_round
 
     def groups(self, held: Mapping[bytes, Held]) -> list[Group]:
         """Return what each image needs to start, what it needs in all, and the remaining answers of earlier leaders."""
         groups = []
         for image in self._images.values():
-            needs, is_running = image.needs, self._is_running(image)
+            needs, is_running = image.needs, image.is_running
             if needs.to_start:
                 groups.append(Group(image.namespace, needs.to_start, can_deny=True, is_running=is_running))
             if needs.further:
@@ -153,6 +151,11 @@ class EvaluatedImages:
             incomplete=counts[State.INCOMPLETE],
             refused=counts[State.REFUSED],
         )
+
+
+def _key(report: Report) -> Hashable:
+    named, needs = report.container_image, report.outage_needs or OutageNeeds()
+    return named.namespace, named.image, needs.scope, *((each.policy, each.can_deny) for each in report.policies)
 
 
 def _inherited_groups(held: Mapping[bytes, Held], grouped: Collection[bytes]) -> Iterator[Group]:

@@ -21,7 +21,6 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
 from controller.kube.histories import SIGNER_HISTORIES, read_histories
 from controller.kube.policies import PolicyWatch
-from controller.kube.running_pods import Pod
 from controller.kube.writer import Writer
 from controller.operator.reverification.signer_changes import Change, Histories, Sighting
 from controller.policy.api.history import NAME, HistorySpec, SeenImage, SeenSigner
@@ -64,25 +63,25 @@ class HistoryWriter:
         self._flushed: _Sightings = {}  # waiting for `run`
         self._due = asyncio.Event()
 
-    def add(self, pod: Pod, reports: Sequence[Report]) -> None:
+    def add(self, workload: Regarding, reports: Sequence[Report]) -> None:
         """Remember the signers of a Pod's images until `flush`.
 
-        The Pod template of a workload is skipped, because it does not run. To bound the memory, further sightings are
-        dropped while `limits.scannedPods` sightings wait.
+        To bound the memory, further sightings are dropped while `limits.scannedPods` sightings wait.
         """
         snapshot = self._policies.current
-        if pod.is_template or snapshot is None:
+        if snapshot is None:
             return
         for report in reports:
-            sighting = self._create_sighting(pod.namespace, report, snapshot)
+            sighting = self._create_sighting(workload.namespace, report, snapshot)
             if sighting and len(self._unflushed) + len(self._flushed) < self._settings.limits.scanned_pods:
-                self._unflushed[_key(sighting)] = sighting, pod.owner
+                self._unflushed[_key(sighting)] = sighting, workload
 
     def flush(self) -> None:
         """Pass the collected sightings to `run`, which compares them with the histories and stores them."""
-        self._flushed |= self._unflushed
-        self._unflushed = {}
-        self._due.set()
+        if self._unflushed:
+            self._flushed |= self._unflushed
+            self._unflushed = {}
+            self._due.set()
 
     async def run(self) -> None:
         """Work until cancelled."""

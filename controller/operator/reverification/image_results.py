@@ -1,19 +1,23 @@
 """Condenses the reports of re-verification, in which the operator checks running images again. No I/O.
 
-`summarize_report` returns the result that the operator keeps per image, with its entries for a PolicyReport.
+`condensed` returns the part of a report that the operator keeps.
+`summarize_report` returns the result for an image of a workload, with its entries for a PolicyReport.
 `failing_images` returns the entries of the list that `sigward status --failing` shows.
 """
 
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import Final
 
 from msgspec import Struct
 
 from controller.base.errors import Code
+from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
 from controller.operator.reverification.policy_reports import ReportResult
+from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
 from controller.report.enforcement import describe, enforced_refusal
@@ -48,9 +52,24 @@ class WorkloadImageResult(Struct, frozen=True):
     results: tuple[ReportResult, ...]
     failure: Report | None
 
-    def severity(self) -> tuple[bool, int]:
-        """Return a sort key, the worst result last."""
-        return self.failure is not None, tuple(Verdict).index(self.verdict)
+
+def condensed(report: Report) -> Report:
+    """Return a report without the details that nothing publishes. Most reports pass, and then need very little memory."""
+    policies = []
+    for result in report.policies:
+        is_plain = result.outcome is Outcome.PASS and result.effect is result.enforced is Effect.IGNORE and not result.reason
+        has_remark = any(requirement.reason for requirement in result.requirements)
+        if is_plain and not has_remark and report.enforced is Verdict.ALLOW:
+            policies.append(_plain_pass(result.policy, result.mode, has_requirements=bool(result.requirements)))
+        else:
+            policies.append(result)
+    return replace(report, policies=tuple(policies), outage_needs=None)
+
+
+@lru_cache(1024)
+def _plain_pass(policy: PolicyId, mode: Mode, *, has_requirements: bool) -> PolicyResult:
+    requirements = (RequirementResult("", "", Outcome.PASS, Effect.IGNORE),) if has_requirements else ()
+    return PolicyResult(policy, mode, Effect.IGNORE, Outcome.PASS, requirements)
 
 
 def summarize_report(workload: Regarding, report: Report) -> WorkloadImageResult:

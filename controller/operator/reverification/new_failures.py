@@ -1,41 +1,95 @@
-"""Warns once when a running image begins to fail, by comparing the failures with the previous failures."""
+"""Warns once when a workload begins to fail, by comparing the results of its namespace with the previous ones. No I/O."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Collection, Hashable, Iterable
+
+from msgspec import Struct
 
 from controller.gate.decision.report import Report
 from controller.kube.events import Regarding
-from controller.operator.reverification.results import WorkloadImage
+from controller.operator.reverification.results import Tally
+from controller.operator.reverification.table import Table
+from controller.operator.reverification.totals import without_digest
+from controller.report.status_models import FailingImage
+
+_Image = tuple[str, str]
+"""A workload as the list of failing workloads names it, and the name of an image without a digest."""
+
+
+class Warnings(Struct, frozen=True):
+    """The receivers of new problems of a workload.
+
+    Attributes:
+        refused: For an image that would be refused today.
+        would_be_refused: For an image that only mode Enforce would refuse.
+        disagreement: For evidence that sigstore-python rejects.
+    """
+
+    refused: Callable[[Regarding, Report], None]
+    would_be_refused: Callable[[Regarding, FailingImage], None]
+    disagreement: Callable[[Regarding, str], None]
 
 
 class NewFailures:
-    """Calls `warn` with the workload and the report of every new failure."""
+    """Remembers the problems that were reported. One that ends and returns is reported again."""
 
-    def __init__(self, warn: Callable[[Regarding, Report], None]) -> None:
-        self._warn = warn
-        self._known_failures: dict[WorkloadImage, Report] | None = None  # None before the first `update`
+    def __init__(self, warnings: Warnings) -> None:
+        self._warnings = warnings
+        self._known: dict[str, dict[Hashable, _Image]] = {}  # by namespace
+        # What an earlier leader has reported, by namespace. The value says whether the image was refused already.
+        self._inherited: dict[str, dict[_Image, bool]] = defaultdict(dict)
 
-    def update(self, failures: dict[WorkloadImage, Report], undecided: Collection[WorkloadImage]) -> None:
-        """Warn of the new failures, and remember all present failures."""
-        known_failures = self._known_failures
-        if known_failures is None:
-            # A new leader cannot know which failures its predecessor has reported, so its first results cause no warning.
-            self._known_failures = failures
+    def inherit(self, last_list: Iterable[FailingImage] | None, table: Table) -> None:
+        """Take over from an earlier leader. Without its complete list, it may have reported any workload in the table."""
+        if last_list is not None:
+            for each in (each for each in last_list if each.state != "Undecided"):
+                self._inherited[each.namespace][each.workload, without_digest(each.image)] = each.state != "WouldBeRefused"
             return
-        for (workload, image), report in failures.items():
-            if not _is_known(workload, image, report, known_failures):
-                self._warn(workload, report)
+        for namespace, part in table.namespaces.items():
+            for row in part.rows.values():
+                for name in row.group.shape.image_names:
+                    self._inherited[namespace][_image(part.workload_of(row.owner), name)] = True
+
+    def update(self, namespace: str, tally: Tally, outdated: Collection[Regarding], *, is_pending: bool) -> None:
+        """Warn of the new problems in a namespace.
+
+        The Pods of the `outdated` workloads await an evaluation. The warning about their template waits for it, because it
+        matters more that an image runs. `is_pending` says whether any result of the namespace is outdated or missing.
+        """
+        earlier, inherited = self._known.pop(namespace, {}), self._inherited.pop(namespace, {})
         # An undecided image keeps its earlier failure, so that the failure is not reported again after a registry outage.
-        undecided_failures = {key: report for key, report in known_failures.items() if key in undecided}
-        self._known_failures = undecided_failures | failures
+        undecided = {_image(workload, name) for workload, name in tally.undecided()}
+        known = {key: image for key, image in earlier.items() if image in undecided}
+
+        def is_new(workload: Regarding, problem: Hashable, name: str) -> bool:
+            # Pods outlive their deleted ReplicaSet for a moment, and then count for it. So it is remembered, too.
+            was_known = (workload, problem) in earlier or (workload, problem) in known
+            known.update({(owner, problem): _image(workload, name) for owner in (workload, *tally.owners_in(workload))})
+            return not was_known
+
+        for workload, report in tally.failing():
+            name = report.container_image.image
+            # A new Pod fails as `app:1`, and again as `app:1@sha256:...` when the kubelet has reported the digest.
+            problem = "refused", report.digest or name
+            if not report.container_image.in_pod and workload in outdated and (workload, problem) not in earlier:
+                continue
+            if is_new(workload, problem, name) and not inherited.get(_image(workload, name)):
+                self._warnings.refused(workload, report)
+        for (workload, name), image in tally.failures.items():
+            is_news = image.state != "Undecided" and is_new(workload, ("listed", name), name)
+            if is_news and image.state == "WouldBeRefused" and _image(workload, name) not in inherited:
+                self._warnings.would_be_refused(workload, image)
+        for workload, opinion in tally.disagreements:
+            if is_new(workload, opinion, opinion.image):
+                self._warnings.disagreement(workload, opinion.as_disagreement())
+        self._keep(namespace, known, {image: value for image, value in inherited.items() if is_pending or image in undecided})
+
+    def _keep(self, namespace: str, known: dict[Hashable, _Image], inherited: dict[_Image, bool]) -> None:
+        if known:
+            self._known[namespace] = known
+        if inherited:
+            self._inherited[namespace] = inherited
 
 
-def _is_known(workload: Regarding, image: str, report: Report, known_failures: Mapping[WorkloadImage, Report]) -> bool:
-    """Return whether a failure is known, under this image name or under its tag.
-
-    A new Pod fails as `app:1`, and again as `app:1@sha256:...` when the kubelet has reported the digest.
-    """
-    if (workload, image) in known_failures:
-        return True
-    name_without_digest, _, _ = image.partition("@")
-    earlier_report = known_failures.get((workload, name_without_digest))
-    return earlier_report is not None and earlier_report.digest == report.digest
+def _image(workload: Regarding, name: str) -> _Image:
+    return f"{workload.kind}/{workload.name}", without_digest(name)

@@ -1,7 +1,9 @@
 """Evaluates the images of a running Pod or a template, as an admission request would."""
 
+import math
 from collections.abc import Callable, Sequence
-from functools import partial
+
+from msgspec import Struct
 
 from controller.base.model.source import Source
 from controller.base.settings import Settings
@@ -11,17 +13,28 @@ from controller.gate.decision.report import Report
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.gate import Gate
 from controller.gate.pipeline.sources.digests import DigestResolver
-from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod
 from controller.operator.reverification.running_digests import RunningDigests
+from controller.policy.compile.compiled import Snapshot
+
+
+class Evaluation(Struct, frozen=True):
+    """A report for each image of a Pod. `all_reports` also has those about the other names of these images."""
+
+    reports: tuple[Report, ...] = ()
+    all_reports: tuple[Report, ...] = ()
+
+    @property
+    def expires(self) -> float:
+        """When a result may change by itself (POSIX seconds)."""
+        return min((report.basis.expires for report in self.all_reports if report.basis), default=math.inf)
 
 
 class PodEvaluator:
-    """Evaluates Pods with the policies in force.
+    """Evaluates Pods.
 
     Args:
-        policies: The policies in force.
         gate: Evaluates images.
         source: Registry access with the controller's credentials.
         pull_secret_sources: Registry access with the pull secrets of a Pod.
@@ -31,39 +44,43 @@ class PodEvaluator:
 
     def __init__(
         self,
-        policies: PolicyWatch,
         gate: Gate,
         source: Source,
         pull_secret_sources: PullSecretSources,
         settings: Settings,
         clock: Callable[[], float],
     ) -> None:
-        self._policies = policies
+        gate.add_basis_to_reports()
         self._gate = gate
         self._source = source
         self._pull_secret_sources = pull_secret_sources
         self._settings = settings
         self._digests = DigestResolver(settings, clock, lambda _cache, _result: None)  # its cache hits are not counted
 
-    async def evaluate(self, pod: Pod, deadline: float, gate: Gate | None = None) -> tuple[Report, ...]:
-        """Return a report for every image in `pod.subjects`; no reports before the policies are loaded.
-
-        `gate` replaces the usual gate.
-        """
-        gate = gate or self._gate
-        snapshot, subjects = self._policies.current, pod.subjects
-        if snapshot is None or not subjects:
-            return ()
+    async def evaluate(self, pod: Pod, snapshot: Snapshot, deadline: float, extra_age: float = 0.0) -> Evaluation:
+        """Evaluate the images in `pod.subjects`. The evidence may be `extra_age` seconds older than `cache.evidenceTtl`."""
+        gate, subjects = self._gate, pod.subjects
+        if not subjects:
+            return Evaluation()
+        if extra_age > 0:
+            gate = gate.with_evidence_ttl(self._settings.cache.evidence_ttl + extra_age, snapshot)
         source = self._source
         if gate.has_policy_for(subjects, snapshot):  # otherwise no registry is contacted, and no pull secret is needed
             source = await self._pull_secret_sources.of(subjects[0].workload, deadline)
-        evaluate = partial(gate.evaluate, snapshot=snapshot, source=source, deadline=deadline)
-        all_reports = await evaluate((*subjects, *self._tags_to_share(pod)))
+        all_reports: list[Report] = []
+
+        async def evaluate(images: Sequence[Subject]) -> Sequence[Report]:
+            new_reports = await gate.evaluate(images, snapshot, source, deadline)
+            all_reports.extend(new_reports)
+            return new_reports
+
+        await evaluate((*subjects, *self._tags_to_share(pod)))
         reports = all_reports[: len(subjects)]  # the tags are evaluated only to store their lookups
         # The kubelet may report another digest than the spec names, such as that of one platform of a signed index.
         # `corrected` compares the two, and returns the reports about the images that really run.
         running_digests = RunningDigests(self._digests, Caller(source, pod.namespace, deadline), evaluate)
-        return await running_digests.corrected(pod, reports)
+        corrected = await running_digests.corrected(pod, reports)
+        return Evaluation(corrected, tuple(all_reports))
 
     def _tags_to_share(self, pod: Pod) -> Sequence[Subject]:
         """Return the pinned images of a Pod without their digests: `app:1` for `app:1@sha256:...`.

@@ -7,11 +7,12 @@ import json
 import logging
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final
 
 from msgspec import Struct
 
+from controller.base.concurrency.background import yielding
 from controller.base.errors import SigwardError
 from controller.base.settings import Limits
 from controller.base.units import MIB
@@ -50,8 +51,8 @@ class ReportResult(Struct, frozen=True):
     workload: Regarding
 
 
-ResultsOf = Callable[[Collection[str] | None], Mapping[str, Sequence[ReportResult]]]
-"""Returns the results by namespace. Every given namespace is a key, even without results. None asks for all results."""
+ResultsOf = Callable[[str], Collection[ReportResult] | None]
+"""Returns the results of a namespace; None if its report must stay as it is."""
 
 
 class Reports:
@@ -84,7 +85,7 @@ class Reports:
         self._changed |= set(namespaces or ())
         self._woken.set()
 
-    async def run(self, results_of: ResultsOf) -> None:
+    async def run(self, with_results: Callable[[], Collection[str]], results_of: ResultsOf) -> None:
         """Write reports until cancelled. Re-verification does not wait for them, and continues if they cannot be written."""
         while True:
             await self._wait_for_work()
@@ -94,7 +95,7 @@ class Reports:
             namespaces = None if self._all_changed else self._changed
             self._all_changed, self._changed = False, set()
             try:
-                await self._write_all(results_of, namespaces)
+                await self._write_all(with_results, results_of, namespaces)
             except SigwardError as error:
                 _LOG.warning("reports could not be written: %s", error.reason)
                 await asyncio.sleep(_RETRY)
@@ -113,8 +114,10 @@ class Reports:
             async with asyncio.timeout(timeout):
                 await self._woken.wait()
 
-    async def _write_all(self, results_of: ResultsOf, namespaces: Collection[str] | None) -> None:
-        """Write the reports of these namespaces, or all.
+    async def _write_all(
+        self, with_results: Callable[[], Collection[str]], results_of: ResultsOf, namespaces: Collection[str] | None
+    ) -> None:
+        """Write the reports of these namespaces, or of all that have a report or are among those `with_results`.
 
         Raises:
             Undecided: The installed APIs or the existing reports could not be read.
@@ -130,13 +133,12 @@ class Reports:
             namespaces = None
         if resource is None:
             return
-        results = results_of(namespaces)
-        due = set(results)
-        if namespaces is None:
-            due.update(self._written_hashes)  # the report of a namespace without results is deleted
-        for namespace in sorted(due):
+        async for namespace in yielding(
+            sorted({*with_results(), *self._written_hashes} if namespaces is None else namespaces)
+        ):
             try:
-                await self._write(resource, namespace, results.get(namespace, ()))
+                if (results := results_of(namespace)) is not None:
+                    await self._write(resource, namespace, results)
             except NamespaceTerminating:  # the namespace is being deleted, and needs no report
                 continue
             except SigwardError as error:
@@ -152,7 +154,7 @@ class Reports:
         served = {version.get("groupVersion") for group in groups for version in group.get("versions") or ()}
         return [api for api in (resources.OPEN_REPORTS, resources.POLICY_REPORTS) if api.api_version in served]
 
-    async def _write(self, resource: ApiResource, namespace: str, results: Sequence[ReportResult]) -> None:
+    async def _write(self, resource: ApiResource, namespace: str, results: Collection[ReportResult]) -> None:
         """Write the report of a namespace if more than its timestamps would change. Without results, delete it."""
         if not results:
             if namespace in self._written_hashes:

@@ -76,11 +76,6 @@ class Recheck:
         self._not_fresh: dict[str, str] = {}  # the reason by image
         self.result: RecheckResult | None = None
 
-    def begin(self) -> None:
-        """Forget the reports of a round that has failed."""
-        self._images.clear()
-        self._not_fresh.clear()
-
     def add(self, reports: Iterable[Report]) -> None:
         """Count the reports of a Pod or template."""
         for report in reports:

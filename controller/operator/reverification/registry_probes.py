@@ -1,6 +1,6 @@
 """Notices when the registry of running images becomes unavailable, and when it answers again.
 
-`runner.py` passes the results of every Pod to `add`. For every registry, `run` then repeats two probes:
+`runner.py` passes the results of every group of equal Pods to `add`. For every registry, `run` then repeats two probes:
 
 - A Pod is "waiting" if its lookups got no answer. A single waiting Pod is evaluated again. If the registry answers, all
   waiting Pods are verified again.
@@ -13,48 +13,29 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from contextlib import suppress
 from typing import Final
 
-from msgspec import Struct, field, json
+from msgspec import Struct, field
 
 from controller.base.errors import API_SERVER, UNANSWERED, UNAVAILABLE, SigwardError, Undecided
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report
 from controller.gate.pipeline.outage import is_outage
 from controller.kube.pull_secrets import PullSecretSources
-from controller.kube.running_pods import Pod, PodKey
+from controller.kube.running_pods import Pod
+from controller.operator.reverification.pod_evaluator import Evaluation
+from controller.operator.reverification.table import Group
 from controller.policy.compile.compiled import PolicyId
 
 _LOG: Final = logging.getLogger("sigward.reverification")
 
 
-class _WaitingPod:
-    """A Pod, reduced to a single image. Its object is kept as JSON, because thousands may wait, and few are probed."""
-
-    def __init__(self, pod: Pod, subject: Subject) -> None:
-        # A `Subject` is one image of the Pod. It refers to the parsed Kubernetes object, which needs much memory.
-        self._pod = replace(pod, subjects=(), images=())
-        self._subject = replace(subject, workload=replace(subject.workload, object=None))
-        self._object = b"null"
-        with suppress(RecursionError):  # a user can nest an object too deeply to encode; it is then probed without it
-            self._object = json.encode(subject.workload.object)
-
-    def restored(self) -> Pod:
-        """Return the Pod with its object and the single image."""
-        workload = self._subject.workload
-        with suppress(RecursionError):
-            workload = replace(workload, object=json.decode(self._object))
-        return replace(self._pod, subjects=(replace(self._subject, workload=workload),))
-
-
 class _Sample(Struct, frozen=True):
     """An image that was verified with an answer of the registry. The Pod supplies the pull secrets for the probe."""
 
-    pod: Pod
+    group: Group
     repository: Repository
     digest: Digest
 
@@ -64,16 +45,16 @@ class _Registry(Struct):
 
     Attributes:
         pods: The policies that match its images, by Pod.
-        waiting: The Pods with a lookup that got no answer. The first is probed next.
+        waiting: The Pods with a lookup that got no answer, each with the position of that image. The first is probed next.
         failed: The waiting Pods for which the registry itself failed. A Pod also waits if Sigward's queue of lookups was
             full, which does not prove an outage.
         sample: The image for the second probe.
         sample_failed: Whether the last request about the sample had no answer.
     """
 
-    pods: dict[PodKey, set[PolicyId]] = field(default_factory=dict)
-    waiting: dict[PodKey, _WaitingPod] = field(default_factory=dict)
-    failed: set[PodKey] = field(default_factory=set)
+    pods: dict[Group, set[PolicyId]] = field(default_factory=dict)
+    waiting: dict[Group, int] = field(default_factory=dict)
+    failed: set[Group] = field(default_factory=set)
     sample: _Sample | None = None
     sample_failed: bool = False
 
@@ -86,29 +67,26 @@ class RegistryProbes:
         sources: Registry access with the pull secrets of a Pod.
         evaluate: Evaluates the images of a Pod before a deadline.
         changed: Called if a registry has stopped or begun to answer, with the Pods to verify again.
-        request_round: Verifies all Pods. Called instead of `changed` if more than `limits.clusterPage` Pods have waited.
     """
 
     def __init__(
         self,
         settings: Settings,
         sources: PullSecretSources,
-        evaluate: Callable[[Pod, float], Awaitable[Sequence[Report]]],
-        changed: Callable[[Collection[PodKey]], None],
-        request_round: Callable[[], None],
+        evaluate: Callable[[Pod, float], Awaitable[Evaluation]],
+        changed: Callable[[Collection[Group]], None],
     ) -> None:
         self._settings = settings
         self._sources = sources
         self._evaluate = evaluate
         self._changed = changed
-        self._request_round = request_round
         self._registries: dict[str, _Registry] = {}
-        self._hosts: dict[PodKey, set[str]] = {}  # the registries of each Pod's images
+        self._hosts: dict[Group, set[str]] = {}  # the registries of each Pod's images
 
-    def add(self, pod: Pod, reports: Sequence[Report]) -> None:
+    def add(self, group: Group, reports: Sequence[Report]) -> None:
         """Note the results of a Pod, in place of its earlier results."""
-        self.remove(pod.key)
-        for subject, report in zip(pod.subjects, reports, strict=False):  # there are no reports without policies
+        self.remove(group)
+        for position, report in enumerate(reports):
             lacks_answer = _lacks_answer(report)
             # `checks` has a line for every signature or attestation that was fetched from the registry.
             has_evidence = any(requirement.checks for policy in report.policies for requirement in policy.requirements)
@@ -119,17 +97,17 @@ class RegistryProbes:
             # digest is known, the origin is the registry that matters.
             reference = self._settings.origin(report.reference) if report.digest else report.reference
             repository = reference.repository
-            self._hosts.setdefault(pod.key, set()).add(repository.registry)
+            self._hosts.setdefault(group, set()).add(repository.registry)
             registry = self._registries.setdefault(repository.registry, _Registry())
-            registry.pods.setdefault(pod.key, set()).update(result.policy for result in report.policies)
+            registry.pods.setdefault(group, set()).update(result.policy for result in report.policies)
             if is_outage(report):  # the registry itself failed; a full queue does not count
-                registry.failed.add(pod.key)
+                registry.failed.add(group)
             if lacks_answer:
-                registry.waiting[pod.key] = _WaitingPod(pod, subject)
+                registry.waiting[group] = position
             elif report.digest:
-                registry.sample = _Sample(pod, repository, report.digest)
+                registry.sample = _Sample(group, repository, report.digest)
 
-    def remove(self, key: PodKey) -> None:
+    def remove(self, key: Group) -> None:
         """Forget a Pod."""
         for host in self._hosts.pop(key, ()):
             registry = self._registries[host]
@@ -138,11 +116,6 @@ class RegistryProbes:
             registry.failed.discard(key)
             if not registry.pods:
                 del self._registries[host]
-
-    def keep_only(self, keys: Collection[PodKey]) -> None:
-        """Forget the Pods that are not in `keys`."""
-        for key in self._hosts.keys() - keys:
-            self.remove(key)
 
     def unavailable(self) -> dict[PolicyId, list[str]]:
         """Return the unavailable registries by policy."""
@@ -167,12 +140,13 @@ class RegistryProbes:
     async def _probe(self, host: str, registry: _Registry) -> None:
         deadline = asyncio.get_running_loop().time() + self._settings.limits.request_timeout
         if registry.waiting:
-            key = next(iter(registry.waiting))
-            pod = registry.waiting.pop(key)
-            registry.waiting[key] = pod  # moved to the end: the Pods take turns, because a single repository may be broken
-            reports = await self._evaluate(pod.restored(), deadline)
-            if not any(_lacks_answer(report) for report in reports):
-                self._verify_waiting(registry)
+            group = next(iter(registry.waiting))
+            # It moves to the end: the Pods take turns, because a single repository may be broken.
+            position = registry.waiting[group] = registry.waiting.pop(group)
+            pod = group.shape.pod(with_object=True)
+            evaluation = await self._evaluate(replace(pod, subjects=(pod.subjects[position],), images=()), deadline)
+            if not any(map(_lacks_answer, evaluation.reports)):
+                self._changed(list(registry.waiting))
         if registry.sample:
             sample_failed = not await self._is_answering(registry.sample)
             if sample_failed != registry.sample_failed:
@@ -180,25 +154,13 @@ class RegistryProbes:
                 _LOG.warning("registry %s %s", host, "is unavailable" if sample_failed else "answers again")
                 self._changed(())  # only the statuses change: no Pod has to be verified again
 
-    def _verify_waiting(self, registry: _Registry) -> None:
-        """Request a new verification of the Pods that waited for a registry.
-
-        Each Pod passed to `changed` costs a request to the API server. A round verifies all running Pods, and lists them in
-        pages. So a round is cheaper if more Pods wait than fit on a page.
-        """
-        if len(registry.waiting) > self._settings.limits.cluster_page:
-            registry.waiting.clear()  # the round calls `add`, so a Pod that still gets no answer will wait again
-            self._request_round()
-        else:
-            self._changed(list(registry.waiting))
-
     async def _is_answering(self, sample: _Sample) -> bool:
         """Return whether the registry answers a request for the referrers of an image, even if with an error.
 
         Unlike a request for the manifest, this request is not charged to a registry's pull limit.
         """
         seconds = self._settings.limits.request_timeout
-        source = await self._sources.of(sample.pod.subjects[0].workload, asyncio.get_running_loop().time() + seconds)
+        source = await self._sources.of(sample.group.shape.workload(), asyncio.get_running_loop().time() + seconds)
         try:
             async with asyncio.timeout(seconds):
                 await source.referrers(sample.repository, sample.digest)

@@ -1,445 +1,450 @@
-"""Verifies the images of running Pods and their templates again. A Pod that fails is reported, and never stopped.
+"""Verifies the images of running Pods and their templates again (ADR 0080). A Pod that fails is reported, and never stopped.
 
-A full round verifies all Pods: after every change of policies, trust roots, exceptions and feeds, and at regular intervals.
-Between rounds, a watch reports new, changed and deleted Pods, and several of them are verified together after a few seconds.
-Images are verified as for an admission request, with the same cache and limits, in small groups with pauses between them.
+    listing.py        lists and watches fill the table
+    table.py          has every Pod and template with its last result; equal ones (`shapes.py`) are one *group*
+    changes.py        says which groups a change of policies, exceptions or namespaces can affect
+    work_queue.py     has the groups that must be evaluated
+    pod_evaluator.py  evaluates a group, as an admission request would
+    summaries.py      reads the changed namespaces of the table, for all that is published
+    rounds.py         knows which evaluations are still owed, and when the next ones are due
 
-A round for which only the files of feeds have changed uses the evidence of the last full round, however old that is. So it
-downloads only the SBOMs of images that do not pass, and the next regular round stays due at its time.
-
-The *tally* holds the results of all Pods. A Pod is *undecided* if the result of an image is unknown, as after a timeout.
-The *probes* repeat requests to registries in the background, to notice when an outage begins and ends.
+This file connects them. Whatever happens, it only puts groups into the queue. A group is *outdated* while it lacks a result
+for the present rules, and its namespace is then *pending*. A new Pod alone makes no namespace pending.
 """
 
 import asyncio
 import contextlib
 import logging
+import math
 import time
-from collections import Counter
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
-from enum import Enum, auto
-from typing import TYPE_CHECKING, Final
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Final
 
-from controller.base.errors import SigwardError
-from controller.base.model.source import Source
+from controller.base.concurrency.background import run_with_restarts, yielding
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
-from controller.gate.admission.pods import ImageTable
-from controller.gate.decision.report import Report, Verdict
-from controller.gate.pipeline.gate import Gate
+from controller.gate.engine import Engine
 from controller.kube.client import ClusterClient
-from controller.kube.events import Regarding
-from controller.kube.owners import Owners
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
-from controller.kube.running_pods import Pod, PodKey, PodWatch
-from controller.kube.waiting_workloads import PodsAndTemplates
+from controller.kube.running_pods import Pod
 from controller.operator.outages.evidence_writer import EvidenceWriter
-from controller.operator.reverification import failing_workloads
+from controller.operator.reverification.changes import Change, Rules
 from controller.operator.reverification.history_writer import HistoryWriter
-from controller.operator.reverification.new_failures import NewFailures
-from controller.operator.reverification.pod_evaluator import PodEvaluator
-from controller.operator.reverification.policy_reports import ReportResult, Reports
+from controller.operator.reverification.image_results import condensed
+from controller.operator.reverification.listing import ALL, Listing
+from controller.operator.reverification.new_failures import Warnings
+from controller.operator.reverification.pod_evaluator import Evaluation, PodEvaluator
+from controller.operator.reverification.policy_reports import Reports
 from controller.operator.reverification.recheck import Recheck
 from controller.operator.reverification.registry_probes import RegistryProbes
-from controller.operator.reverification.results import Tally
-from controller.operator.reverification.retries import PodRetries
-from controller.operator.reverification.second_opinions import RunningOpinions
+from controller.operator.reverification.rounds import Cause, Expiries, Owed, Pace, Round
+from controller.operator.reverification.second_opinions import opinions_in
+from controller.operator.reverification.shapes import ReadsByNamespace
+from controller.operator.reverification.summaries import Summaries
+from controller.operator.reverification.table import Group, Result, Table
+from controller.operator.reverification.work_queue import Priority, Work, WorkQueue
+from controller.operator.status.calculate import RunningCounts, active_exceptions
+from controller.policy.compile.compiled import PolicyId, Snapshot
+from controller.report.status_models import FailingImage
 
-if TYPE_CHECKING:
-    from controller.operator.status.calculate import RunningCounts
-    from controller.policy.compile.compiled import PolicyId, Snapshot
-
-_RETRY: Final = 30.0
-"""Seconds to wait after a failed round."""
-_POLICY_WAIT: Final = 1.0
-"""Seconds between two checks for the first policies."""
-_OUTAGE_PAUSE: Final = 5.0
-"""Seconds between two reports of unavailable registries during a round."""
-_FOREVER: Final = 365 * 86400.0
-_CLOCK_DIFFERENCE: Final = 1.0
-"""Seconds to wait after the expiry of an exception, because clocks differ a little."""
+_TICK: Final = 0.5
+"""Seconds between two looks at the clock."""
+_PUBLISH_PAUSE: Final = 1.0
+_PUBLISH_SHARE: Final = 0.2
+"""The results are published at most once a second, and with at most this share of the processor time."""
+_MAX_RETRIES: Final = 3
+"""Retries of a new Pod that is undecided. An image needs up to three lookups in a row: digest, evidence, contents."""
 _LOG: Final = logging.getLogger("sigward.reverification")
-
-
-class _PodChange(Enum):
-    UPDATED = auto()
-    DELETED = auto()
-
-
-def _expiries(snapshot: "Snapshot") -> Iterator[float]:
-    """Yield the times (POSIX seconds) at which an exception or an entry of `ignore` ends, or a feed becomes stale."""
-    yield from (exception.until for exception in snapshot.exceptions)
-    for feed in snapshot.feeds.values():
-        yield from (feed.stale_from, *feed.ignored.values())
 
 
 class Reverification:
     """Keeps the results of running images up to date. It runs in the leader.
 
     Args:
-        client: Lists and reads Pods.
+        client: Lists and watches Pods and workloads.
         policies: The policies in force.
-        gate: Evaluates images.
-        source: Registry access with the controller's credentials.
+        engine: Evaluates images.
         sources: Registry access with the pull secrets of a Pod.
         reports: Writes reports after every change of the results; None for no reports.
         settings: `reverification` and limits.
         telemetry: Exports the results.
-        results_changed: Called after the results changed.
-        warn: Called with a workload that begins to fail, and the report of the image.
+        results_changed: Called after `running` or `outages` has changed.
+        warnings: Receive the workloads that begin to fail.
         refresh_feeds: Refreshes the feeds of advisories, before a round that a user has requested.
         history: Records the signers of the running images in each namespace; None if that is turned off.
-        opinions: Reports where sigstore-python disagrees with Sigward (the "second opinion"); None if that is turned off.
         evidence: Stores the evidence of running images for outages; None if that is turned off.
         clock: POSIX seconds.
 
     Attributes:
-        running: Counts for the statuses; None before the first full round has finished.
-        outages: The unavailable registries by policy. They are known before a round has finished.
+        running: The published results; None before the Pods are listed.
+        outages: The unavailable registries by policy.
     """
 
     def __init__(
         self,
         client: ClusterClient,
         policies: PolicyWatch,
-        gate: Gate,
-        source: Source,
+        engine: Engine,
         sources: PullSecretSources,
         reports: Reports | None,
         *,
         settings: Settings,
         telemetry: Telemetry,
         results_changed: Callable[[], None],
-        warn: Callable[[Regarding, Report], None],
+        warnings: Warnings,
         refresh_feeds: Callable[[], Awaitable[None]],
-        history: HistoryWriter | None = None,
-        opinions: RunningOpinions | None = None,
-        evidence: EvidenceWriter | None = None,
-        clock: Callable[[], float] = time.time,
+        history: HistoryWriter | None,
+        evidence: EvidenceWriter | None,
+        clock: Callable[[], float],
     ) -> None:
         self._policies = policies
-        self._gate = gate
         self._reports = reports
         self._settings = settings
         self._telemetry = telemetry
         self._results_changed = results_changed
         self._refresh_feeds = refresh_feeds
         self._history = history
-        self._opinions = opinions
         self._evidence = evidence
-        if evidence is not None:
-            evidence.refill = self._queue_pods
         self._clock = clock
-        image_table = ImageTable(settings.image_paths, settings.limits)
-        self._pod_watch = PodWatch(client, settings.limits, telemetry, self._pod_changed, self._request_round)
-        # Lists and reads Pods, and also the templates of workloads, which are represented as a `Pod` too.
-        self._workloads = PodsAndTemplates(
-            client, image_table, settings.limits, telemetry, self._pod_changed, self._request_round
+        self._has_work, self._has_news, self._has_request = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+        self._table = Table(settings, self._namespace_changed, self._row_moved)
+        self._listing = Listing(
+            client,
+            self._table,
+            settings,
+            telemetry,
+            watched=self._row_changed,
+            listed=self._listed,
+            changed=self._has_news.set,
         )
-        self._owners = Owners(client, image_table)
-        self._evaluator = PodEvaluator(policies, gate, source, sources, settings, clock)
-        self._probes = RegistryProbes(
-            settings, sources, self._evaluator.evaluate, self._registry_changed, self._request_round
-        )
-        self._tally = Tally()
-        self._new_failures = NewFailures(warn)
-        self._changed_pods: dict[PodKey, _PodChange] = {}  # to be handled before the next round
-        self._retries = PodRetries(settings.limits)
-        self._slow_namespaces: set[str] = set()  # had a timeout in this round, so their further Pods get a short timeout
-        self._round_due = True  # set by a request, by the schedule or after an error; cleared when a round begins
-        self._is_due_for_feeds = False  # whether changed files of feeds are the only reason for the round that is due
-        self._woken = asyncio.Event()  # wakes `_wait_for_work` for a requested round or a changed Pod
-        self._awaiting_round: list[Recheck] = []  # requests for the next round
-        self._served_by_round: list[Recheck] = []  # requests for the present round; kept if it fails
-        self._round_finished = float("-inf")  # monotonic seconds
-        self._round_started = float("-inf")  # POSIX seconds
-        self._round_fingerprint = ""  # of the policies with which the last round began
-        self._round_policy_fingerprint = ""  # the same without the files of feeds
-        self._outages_published_at = float("-inf")  # monotonic seconds
+        self._queue = WorkQueue(settings.limits.scanned_images, time.monotonic)
+        self._evaluator = PodEvaluator(engine.gate, engine.source, sources, settings, clock)
+        self._summaries = Summaries(self._table, reports, warnings, settings, telemetry)
+        self._probes = RegistryProbes(settings, sources, self._evaluate, self._queue_again)
+        self._pace = Pace(engine.count_requests, settings.limits.scan_pause)
+        self._expiries = Expiries()
+        if evidence is not None:
+            evidence.refill = lambda groups: self._queue_again([each for each in groups if isinstance(each, Group)])
+
+        self._rules = Rules(Snapshot(0, (), "", {}), ())  # the work for these rules is queued
+        self._rounds: list[Round] = []
+        self._last_round: Round | None = None  # the last that has begun for all groups
+        self._evidence_from = clock()  # the beginning of the last that has ended
+        self._requests: list[Recheck] = []  # for the next round
+        self._outdated: dict[str, Owed] = {}  # by pending namespace, until its results are published
+        self._unsettled: set[PolicyId] = set()  # the changed policies whose counts are not final
+        self._unpublished: set[str] = set()  # the namespaces that have changed in the table
+        self._slow_namespaces: set[str] = set()  # had a timeout since the last round began
+        self._is_publishing = False
         self.running: RunningCounts | None = None
         self.outages: Mapping[PolicyId, Sequence[str]] = {}
 
-    def policies_changed(self) -> None:
-        """Verify all Pods soon if the last round used different policies."""
-        current = self._policies.current
-        if current is not None and current.fingerprint != self._round_fingerprint:
-            has_other_reason = self._round_due and not self._is_due_for_feeds
-            self._request_round()
-            self._is_due_for_feeds = not has_other_reason and current.policy_fingerprint == self._round_policy_fingerprint
+    async def run(self, last_list: Sequence[FailingImage] | None) -> None:
+        """Verify Pods until cancelled. `last_list` has the failing images of an earlier leader, if it knew them all."""
+        loops = [self._listing.run, self._start_rounds, self._work, self._publish_news, self._probes.run]
+        if self._reports is not None:
+            loops.append(partial(self._reports.run, self._summaries.reported_namespaces, self._summaries.report_results))
+        try:
+            self._rules = self._present_rules()
+            self._table.reads = ReadsByNamespace(self._rules.snapshot.policies)
+            await self._begin_round(Cause.START)
+            self._summaries.begin(last_list)
+            self._unpublished |= self._summaries.unfinished
+            await asyncio.gather(*(run_with_restarts("reverification", loop) for loop in loops), return_exceptions=True)
+        finally:
+            await asyncio.gather(self._listing.stop(), self._evaluator.close())
+
+    def count_pending(self) -> int:
+        """Return the number of queued and running evaluations; at least 1 until all is done and published."""
+        is_due = self._has_new_rules() or self._clock() > self._expiries.next or self._is_round_due() or self._requests
+        is_unpublished = self._has_news.is_set() or self._is_publishing or self._rounds or self._listing.stale
+        return max(len(self._queue), bool(is_due or is_unpublished))
+
+    # What puts groups into the queue.
+
+    def rules_changed(self) -> None:
+        """Follow a change of the policies or namespaces."""
+        self._has_work.set()
 
     def next_round(self, request: Recheck) -> None:
-        """Verify all Pods soon. The request gets the reports of a round that begins after this call."""
-        self._awaiting_round.append(request)
-        self._request_round()
+        """Verify all Pods. The request gets the reports of a round that begins after this call."""
+        self._requests.append(request)
+        self._has_request.set()
 
-    async def run(self) -> None:
-        """Verify Pods until cancelled."""
-        try:
-            async with asyncio.TaskGroup() as group:
-                group.create_task(self._run())
-                group.create_task(self._probes.run())
-                if self._reports is not None:
-                    group.create_task(self._reports.run(self._results))
-        finally:
-            await asyncio.gather(self._pod_watch.stop(), self._workloads.stop(), self._evaluator.close())
+    def _put(self, groups: Iterable[Group], priority: Priority, after: float = 0.0, *, keeps_evidence: bool = False) -> None:
+        # The Pods and the templates with the same images follow each other, so that they share their lookups.
+        for group in sorted(groups, key=lambda each: (each.shape.namespace, each.shape.image_names)):
+            self._queue.put(group, priority, after=after, keeps_evidence=keeps_evidence)
+        self._has_work.set()
 
-    def _results(self, namespaces: Collection[str] | None) -> Mapping[str, Sequence[ReportResult]]:
-        return self._tally.results(namespaces)  # looked up at each call: every round replaces the tally
+    def _mark_outdated(self, groups: Iterable[Group]) -> None:
+        for group in groups:
+            self._outdated.setdefault(group.shape.namespace, Owed()).add([group])
+        self._has_news.set()
 
-    async def _run(self) -> None:
+    def _row_changed(self, group: Group) -> None:
+        group.retries = _MAX_RETRIES
+        self._put([group], Priority.NAMESPACE, self._settings.reverification.follow)
+
+    def _listed(self, scope: str, groups: Collection[Group], was_stale: bool) -> None:  # noqa: FBT001 - a callback
+        groups = [group for group in groups if group.names]
+        self._put(groups, Priority.CLUSTER if scope == ALL else Priority.NAMESPACE)
+        if was_stale:
+            self._mark_outdated(groups)
+            for each in self._rounds if scope == ALL else ():
+                each.owed.add(groups)
+
+    def _queue_again(self, groups: Collection[Group]) -> None:
+        self._put([group for group in groups if group.names], Priority.CLUSTER)
+        self._has_news.set()
+
+    def _row_moved(self, group: Group, new_group: Group | None) -> None:
+        for owed in (self._outdated.get(group.shape.namespace, Owed()), *(each.owed for each in self._rounds)):
+            owed.follow(group, new_group)
+            if new_group and new_group in owed:  # without a delay, or a Pod that keeps changing could hold up a round
+                self._put([new_group], Priority.CLUSTER)
+        if not group.names:
+            self._queue.remove(group)
+            self._expiries.remove(group)
+            self._probes.remove(group)
+            if self._evidence is not None:
+                self._evidence.forget(group)
+
+    def _present_rules(self) -> Rules:
+        snapshot = self._policies.current or self._rules.snapshot
+        return Rules(snapshot, active_exceptions(snapshot, self._clock()))
+
+    def _has_new_rules(self) -> bool:
+        rules = self._present_rules()
+        return rules.snapshot is not self._rules.snapshot or rules.exceptions != self._rules.exceptions
+
+    def _follow_rules(self, tasks: asyncio.TaskGroup) -> None:
+        """Queue what the difference to the present rules can affect."""
+        rules, table, delay = self._present_rules(), self._table, self._settings.reverification.delay
+        change = Change(self._rules, rules, self._settings)
+        scopes = {ALL} if change.is_cluster_wide else change.namespaces
+        reads = ReadsByNamespace(rules.snapshot.policies) if change.policies else table.reads
+        for scope in reads.differences(table.reads) | (set() if self._listing.is_following else scopes):
+            self._listing.mark_stale(scope)
+        table.reads = reads
+        groups = [group for scope in scopes for group in table.groups(scope) if change.affects(group)]
+        priority = Priority.CLUSTER if change.is_cluster_wide else Priority.NAMESPACE
+        self._put(groups, priority, delay, keeps_evidence=change.is_only_of_feeds)
+        self._mark_outdated(groups)
+        if change.is_cluster_wide:
+            self._round_for_change().owed.add(groups)
+            tasks.create_task(self._advance_likely_failures(change, {group: group.starts for group in groups}))
+        self._unsettled.update(policy.id for policy in change.policies)
+        self._unpublished |= change.edited_namespaces  # a label may name the owner
+        self._rules = rules
+
+    async def _advance_likely_failures(self, change: Change, starts: Mapping[Group, int]) -> None:
+        due = time.monotonic() + self._settings.reverification.delay
+        async for group in yielding(starts):
+            if group.names and group.starts == starts[group] and change.is_likely_to_fail(group):
+                self._put([group], Priority.LIKELY_TO_FAIL, due - time.monotonic(), keeps_evidence=change.is_only_of_feeds)
+
+    # Rounds.
+
+    def _round_for_change(self) -> Round:
+        """Return a new round, or the last one if it still waits for `reverification.delay`."""
+        now, last = time.monotonic(), self._rounds[-1] if self._rounds else None
+        if not (last and last.cause is Cause.CHANGE and now - last.began < self._settings.reverification.delay):
+            self._rounds.append(Round(Cause.CHANGE, now, self._clock()))
+        return self._rounds[-1]
+
+    def _is_round_due(self) -> bool:
+        last, interval = self._last_round, self._settings.reverification.interval or math.inf
+        return last is None or max(time.monotonic() - last.began, self._clock() - last.began_at) >= interval
+
+    async def _start_rounds(self) -> None:
         while True:
-            await self._wait_for_work()
-            await asyncio.sleep(self._seconds_to_gather_changes())
-            if self._seconds_to_round() <= 0:  # checked every time: Pods that change all the time must not delay the round
-                self._request_round()
-            try:
-                if self._round_due:
-                    await self._verify_all()
-                else:
-                    await self._verify_changed()
-            except SigwardError as error:
-                self._telemetry.rounds.labels("failed").inc()
-                _LOG.warning("running images could not be verified: %s", error.reason)
-                await asyncio.sleep(_RETRY)
-                self._request_round()
+            if self._requests or self._is_round_due():
+                await self._begin_round(Cause.RECHECK if self._requests else Cause.INTERVAL)
+            await _wait(self._has_request, _TICK)
 
-    async def _wait_for_work(self) -> None:
-        """Wait until a round is due, or a Pod has changed or is due for a retry."""
-        while not self._round_due and not self._changed_pods:
-            seconds_to_round = self._seconds_to_round()
-            if seconds_to_round <= 0:
-                return
-            self._woken.clear()
-            # A retry that is already due has a negative time, so the wait ends at once.
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(min(seconds_to_round, self._retries.seconds_to_next(default=_FOREVER))):
-                    await self._woken.wait()
-            self._queue_due_retries()
-
-    def _seconds_to_gather_changes(self) -> float:
-        """Return the delay before work begins, so that changes in a burst are handled together."""
-        if not self._round_due:
-            return min(self._settings.reverification.follow, self._seconds_to_round())
-        is_first_round = self.running is None
-        return 0.0 if is_first_round else self._settings.reverification.delay
-
-    def _seconds_to_round(self) -> float:
-        """Return the seconds until the next regular round, or until an exception or a feed expires; 0 if a round is due."""
-        interval = self._settings.reverification.interval or _FOREVER
-        now, snapshot = self._clock(), self._policies.current
-        seconds = self._round_finished + interval - time.monotonic()
-        for end in _expiries(snapshot) if snapshot else ():
-            expiry = end + _CLOCK_DIFFERENCE
-            if expiry > self._round_started:  # the last round has not seen this expiry
-                seconds = min(seconds, expiry - now)
-        return max(seconds, 0.0)
-
-    def _queue_due_retries(self) -> None:
-        for key in self._retries.pop_due():
-            self._changed_pods.setdefault(key, _PodChange.UPDATED)
-
-    def _request_round(self) -> None:
-        self._round_due, self._is_due_for_feeds = True, False
-        self._woken.set()
-
-    def _registry_changed(self, pods: Collection[PodKey]) -> None:
-        """Publish the unavailable registries, and verify the Pods that have waited for a registry."""
-        self._queue_pods(pods)
-        self._publish_outages()
-
-    def _queue_pods(self, pods: Collection[PodKey]) -> None:
-        for key in pods:
-            self._changed_pods.setdefault(key, _PodChange.UPDATED)
-        self._woken.set()
-
-    def _publish_outages(self) -> None:
-        outages = self._probes.unavailable()
-        if outages != self.outages:
-            self.outages = outages
-            self._results_changed()
-
-    def _pod_changed(self, key: PodKey, generation: int | None, deleted: bool) -> None:  # noqa: FBT001 - see `PodChanged`
-        """Remember a changed Pod. Most changes are status updates by the kubelet, which leave the spec as it was."""
-        limits, is_queued = self._settings.limits, key in self._changed_pods
-        namespace, _name = key
-        if namespace in self._settings.reverification.exclude_namespaces:
-            return
-        if not deleted and not is_queued and self._tally.can_skip(key, generation, limits.scanned_pods):
-            # The Pod is unchanged, or it is new and exceeds `scanned_pods`. Skipping a new Pod makes the counts incomplete.
-            if key not in self._tally.pods and self._tally.is_complete:
-                self._tally.note_left_out()
-                self._publish(namespaces=())
-            return
-        if len(self._changed_pods) >= limits.followed_pods and not is_queued:
-            self._request_round()  # too many changes to follow one by one
-            return
-        self._changed_pods[key] = _PodChange.DELETED if deleted else _PodChange.UPDATED
-        self._woken.set()
-
-    async def _verify_all(self) -> None:
-        """Run a full round. The new results replace the old results at its end."""
-        self._served_by_round += self._awaiting_round
-        self._awaiting_round.clear()
-        if self._served_by_round:
+    async def _begin_round(self, cause: Cause) -> None:
+        """List the cluster again, and queue all groups."""
+        new = Round(cause, time.monotonic(), self._clock(), tuple(self._requests))
+        if new.requests:
             await self._refresh_feeds()
-        snapshot = self._policies.current
-        if snapshot is None:
-            await asyncio.sleep(_POLICY_WAIT)
-            return
-        is_for_feeds = self._is_due_for_feeds and snapshot.policy_fingerprint == self._round_policy_fingerprint
-        self._round_fingerprint, self._round_policy_fingerprint = snapshot.fingerprint, snapshot.policy_fingerprint
-        self._round_due = bool(self._awaiting_round)  # a request during the refresh needs the next round
-        self._is_due_for_feeds = False
-        started = time.monotonic()
-        tally = Tally(snapshot)
-        for request in self._served_by_round:
-            request.begin()
-        gate = self._gate
-        if is_for_feeds:
-            gate = gate.with_evidence_ttl(self._clock() - self._round_started + self._settings.cache.evidence_ttl)
-        else:
-            self._round_started = self._clock()
+        if self._evidence is not None:
+            await self._evidence.begin_round(is_requested=bool(new.requests))
+        await self._listing.list(ALL)
+        groups = list(self._table.groups())
+        new.size = len(groups)
+        new.owed.add(groups)
+        del self._requests[: len(new.requests)]
+        self._rounds.append(new)
+        self._last_round = new
         self._slow_namespaces.clear()
-        self._retries.clear()
+        self._put(groups, Priority.REGULAR if cause is Cause.INTERVAL else Priority.CLUSTER)
+        self._mark_outdated(groups if cause is Cause.START else ())
 
-        if self._evidence is not None:
-            await self._evidence.begin_round(is_requested=bool(self._served_by_round))
-        await self._list_and_verify(tally, gate)
-        if self._evidence is not None:
-            self._evidence.end_round()
+    def _has_round(self, *causes: Cause) -> bool:
+        return any(each.cause in causes for each in self._rounds)
 
-        if not is_for_feeds:
-            self._round_finished = time.monotonic()
-        self._tally = tally
-        seconds = time.monotonic() - started
+    def _end_round(self, ended: Round, running: RunningCounts) -> None:
+        seconds = time.monotonic() - ended.began
         self._telemetry.rounds.labels("done").inc()
         self._telemetry.verified_at.set(self._clock())
         self._telemetry.round_seconds.set(seconds)
-        fields = {"images": len(tally.verdicts()), "failing": len(tally.failing()), "seconds": round(seconds, 3)}
+        fields = {
+            "images": self._summaries.totals.verdicts.total(),
+            "failing": len(running.failures),
+            "seconds": round(seconds, 3),
+        }
         _LOG.info("running images were verified again", extra={"fields": fields})
-        self._publish(namespaces=None)
-        while self._served_by_round:
-            self._served_by_round.pop().finish(is_complete=tally.is_complete)
-        self.policies_changed()  # if they changed during the round, some Pods were verified by the old policies
-
-    async def _list_and_verify(self, tally: Tally, gate: Gate) -> None:
-        """List all Pods and templates, and verify them in groups."""
-        settings = self._settings.reverification
-
-        def watch_from(resource_version: str) -> None:
-            if resource_version and settings.follow:
-                self._pod_watch.start(resource_version)
-
-        group: list[Pod] = []
-        async for pod in self._workloads.with_pods(watch_from, tally.note_left_out, follow=bool(settings.follow)):
-            if pod.namespace in settings.exclude_namespaces:
-                continue
-            group.append(pod)
-            # A Pod has a subject for each of its images.
-            if sum(len(member.subjects) for member in group) >= self._settings.limits.scanned_images:
-                await self._verify(group, tally, gate)
-                group = []
-        await self._verify(group, tally, gate)
-
-    async def _verify_changed(self) -> None:
-        """Verify changed Pods in groups."""
-        limits = self._settings.limits
-        changed, self._changed_pods = self._changed_pods, {}
-        for key, change in changed.items():
-            if change is _PodChange.DELETED:
-                self._tally.remove(key)
-        keys = [key for key, change in changed.items() if change is _PodChange.UPDATED]
-        for start in range(0, len(keys), limits.scanned_images):
-            if self._round_due or self._seconds_to_round() <= 0:  # the round includes the remaining Pods
-                self._round_due = True
-                break
-            group = keys[start : start + limits.scanned_images]
-            pods = await asyncio.gather(*(self._workloads.read(key) for key in group))
-            for key, pod in zip(group, pods, strict=True):
-                if pod is None:
-                    self._probes.remove(key)
-            existing = [pod for pod in pods if pod is not None]
-            undecided = await self._verify(existing, self._tally, self._gate, short_timeout=True)
-            self._retries.schedule([pod.key for pod in undecided])
-        if self._evidence is not None:
-            self._evidence.refilling.difference_update(changed.keys() - self._changed_pods.keys())
-        self._publish({namespace for namespace, _ in changed})
-
-    async def _verify(self, pods: Sequence[Pod], tally: Tally, gate: Gate, *, short_timeout: bool = False) -> list[Pod]:
-        """Verify a group, and return its undecided Pods.
-
-        A namespace that was slow in this round always gets the short timeout, so that a registry that never answers causes
-        only a short delay. The lookup continues in the background, and its result is cached.
-        """
-        limits, now = self._settings.limits, asyncio.get_running_loop().time()
-        short_deadline, long_deadline = now + limits.follow_timeout, now + limits.lookup_timeout
-        evaluations = []
-        for pod in pods:
-            is_short = short_timeout or pod.namespace in self._slow_namespaces
-            evaluations.append(self._evaluator.evaluate(pod, short_deadline if is_short else long_deadline, gate))
-        undecided: list[Pod] = []
-        for pod, reports in zip(pods, await asyncio.gather(*evaluations), strict=True):
-            await self._record(pod, reports, tally)
-            if any(report.undecided for report in reports):
-                undecided.append(pod)
-        # If the group took longer than the short timeout, the namespaces of its undecided Pods count as slow.
-        if not short_timeout and asyncio.get_running_loop().time() >= short_deadline:
-            self._slow_namespaces |= {pod.namespace for pod in undecided}
-        # An outage makes a round very long, so it is shown in the statuses without waiting for the end of the round.
-        if undecided and time.monotonic() - self._outages_published_at >= _OUTAGE_PAUSE:
-            self._outages_published_at = time.monotonic()
-            self._publish_outages()
-        await asyncio.sleep(limits.scan_pause)
-        return undecided
-
-    async def _record(self, pod: Pod, reports: Sequence[Report], tally: Tally) -> None:
-        """Pass the reports of a Pod to the tally, the second opinions, the probes, rechecks, the history and the store."""
-        may_fail = any(report.enforced is Verdict.DENY or report.undecided for report in reports)
-        is_reported = may_fail or any(report.policies for report in reports)
-        # Finding the workload, such as the Deployment of a ReplicaSet, may take a request. So it is skipped for a Pod that
-        # passes without a matching policy.
-        workload = await self._owners.of(pod.owner) if is_reported else None
-        tally.add(pod, reports, workload, self._owner_label(pod))
-        if self._opinions is not None:
-            self._opinions.add(pod.key, workload or pod.owner, reports)
-        self._probes.add(pod, reports)
-        for request in self._served_by_round:
-            request.add(reports)
-        if self._history is not None:
-            self._history.add(pod, reports)
-        if self._evidence is not None:
-            for report in reports:
-                self._evidence.answers.note_report(report, pod.key)
-
-    def _owner_label(self, pod: Pod) -> str:
-        """Return the value of the first of `owner_labels` that the Pod or its namespace has."""
-        snapshot = self._policies.current
-        namespace = snapshot.namespaces.get(pod.namespace) if snapshot else None
-        labels = dict(namespace.labels) if namespace else {}
-        if pod.subjects:
-            labels.update(pod.subjects[0].workload.labels)  # all subjects have the labels of the Pod
-        for name in self._settings.reverification.owner_labels:
-            if name in labels:
-                return labels[name]
-        return ""
-
-    def _publish(self, namespaces: Collection[str] | None) -> None:
-        """Export the present results, and update the reports of these namespaces, or all (None)."""
-        self._probes.keep_only(self._tally.pods)
-        self.running, self.outages = self._tally.running(self._clock()), self._probes.unavailable()
-        verdict_counts = Counter(self._tally.verdicts().values())
-        for verdict in Verdict:
-            self._telemetry.running_images.labels(verdict).set(verdict_counts[verdict])
-        workloads = failing_workloads.count(self.running.failures.values())
-        self._telemetry.failing_workloads.set(workloads.failing)
-        self._telemetry.blocked_workloads.set(workloads.cannot_start)
-        self._telemetry.renamed_workloads.set(self.running.renamed_workloads)
-        self._new_failures.update(self._tally.failing(), self._tally.undecided())
-        self._results_changed()
+        for request in ended.requests:
+            request.finish(is_complete=running.is_complete)
+        if ended.cause is not Cause.CHANGE:
+            self._evidence_from = ended.began_at
         if self._reports is not None:
-            self._reports.update(namespaces)
-        if self._history is not None:
-            self._history.flush()
-        if self._opinions is not None:
-            self._opinions.publish(self._tally.pods)
+            self._reports.update(None)
+
+    # Evaluations.
+
+    async def _work(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                if self._has_new_rules():
+                    self._follow_rules(tasks)
+                if expired := self._expiries.take_due(self._clock()):
+                    self._put(expired, Priority.CLUSTER, keeps_evidence=True)
+                for priority in Priority:
+                    while not self._seconds_to_wait(priority) and (work := self._queue.take(priority)):
+                        if priority is Priority.REGULAR:
+                            self._pace.note_start(time.monotonic())
+                        tasks.create_task(self._do(work))
+                await _wait(
+                    self._has_work,
+                    min(_TICK, self._queue.seconds_to_next(), self._seconds_to_wait(Priority.REGULAR) or _TICK),
+                )
+
+    def _seconds_to_wait(self, priority: Priority) -> float:
+        if priority is not Priority.REGULAR or not self._queue.has_ready(priority):
+            return 0.0
+        now, interval = time.monotonic(), self._settings.reverification.interval
+        is_behind = any(each.cause is Cause.INTERVAL and each.is_behind(now, interval) for each in self._rounds)
+        return 0.0 if is_behind else self._pace.seconds_to_wait(now)
+
+    async def _do(self, work: Work) -> None:
+        try:
+            if self._table.is_current(work.group):
+                await self._judge(work)
+            else:  # a list will replace the group, unless the policies change back first
+                self._queue.retry(work.group, work.priority, self._settings.limits.follow_timeout)
+        except Exception:  # noqa: BLE001 - one Pod must not stop the work on the others
+            _LOG.exception("a Pod in namespace %s could not be verified", work.group.shape.namespace)
+            self._queue.retry(work.group, Priority.CLUSTER, self._settings.limits.lookup_timeout)
+        finally:
+            self._queue.done(work)
+            self._has_work.set()
+
+    async def _judge(self, work: Work) -> None:
+        """Evaluate a group. A lookup that outlasts the short timeout continues, and its result is cached."""
+        group, limits, now = work.group, self._settings.limits, asyncio.get_running_loop().time
+        namespace, started = group.shape.namespace, now()
+        is_new = work.priority is Priority.NAMESPACE and group.result is None and group.retries == _MAX_RETRIES
+        seconds = limits.follow_timeout if is_new or namespace in self._slow_namespaces else limits.lookup_timeout
+        extra_age = self._clock() - self._evidence_from if work.keeps_evidence else 0.0
+        evaluation = await self._evaluate(group.shape.pod(with_object=True), started + seconds, extra_age)
+        if not group.names:
+            return
+        self._record(group, evaluation)
+        if not any(report.undecided for report in evaluation.reports):
+            group.retries = 0
+            return
+        was_slow = now() - started >= limits.follow_timeout
+        if was_slow and not is_new:
+            self._slow_namespaces.add(namespace)
+        if group.retries:
+            group.retries -= 1
+            self._queue.retry(group, Priority.NAMESPACE, 0 if is_new and was_slow else limits.lookup_timeout)
+
+    def _evaluate(self, pod: Pod, deadline: float, extra_age: float = 0.0) -> Awaitable[Evaluation]:
+        return self._evaluator.evaluate(pod, self._rules.snapshot, deadline, extra_age)
+
+    def _record(self, group: Group, evaluation: Evaluation) -> None:
+        shape, reports = group.shape, evaluation.reports
+        opinions = opinions_in(reports, group.result.opinions if group.result else ())
+        self._table.set_result(group, Result(shape, tuple(map(condensed, reports)), opinions))
+        self._expiries.set(group, evaluation.expires, self._clock())
+        self._probes.add(group, reports)
+        if self._history is not None and not shape.is_template:
+            part = self._table.namespaces[shape.namespace]
+            self._history.add(part.workload_of(part.rows[min(group.names)].owner), reports)
+        if self._evidence is not None:
+            self._evidence.note_running(group, reports, evaluation.all_reports)
+        self._outdated.get(shape.namespace, Owed()).settle(group)
+        for each in self._rounds:
+            for request in each.requests if each.owed.settle(group) else ():
+                request.add(reports)
+
+    # Publishing.
+
+    def _namespace_changed(self, name: str) -> None:
+        self._unpublished.add(name)
+        self._has_news.set()
+
+    async def _publish_news(self) -> None:
+        pause = min(_PUBLISH_PAUSE, self._settings.reverification.follow or math.inf)
+        while True:
+            await self._has_news.wait()
+            self._has_news.clear()
+            self._is_publishing, seconds = True, 0.0
+            # A round ends only when all its results are in the summaries, and further results arrive during this loop.
+            finished = {each: each.owed.additions for each in self._rounds if not each.owed}
+            async for name in yielding(list(self._unpublished)):
+                started = time.thread_time()
+                self._unpublished.remove(name)
+                self._summaries.update(name, self._rules.snapshot.namespaces.get(name), self._outdated.get(name, Owed()))
+                if not self._outdated.get(name):
+                    self._outdated.pop(name, None)
+                seconds += time.thread_time() - started
+            is_listed = ALL not in self._listing.stale
+            self._publish([each for each, additions in finished.items() if is_listed and each.owed.additions == additions])
+            self._is_publishing = False
+            await asyncio.sleep(max(pause, seconds / _PUBLISH_SHARE - seconds))
+
+    def _publish(self, ended: Collection[Round]) -> None:
+        snapshot, stale = self._rules.snapshot, self._listing.stale
+        self._rounds = [each for each in self._rounds if each not in ended]
+        pending = frozenset([*snapshot.namespaces, *self._table.namespaces] if ALL in stale else stale).union(self._outdated)
+        is_first_round, is_changing = self._has_round(Cause.START), self._has_round(Cause.START, Cause.CHANGE)
+        settled = {each for each in self._unsettled if not (each.namespace in pending if each.namespace else is_changing)}
+        self._unsettled -= settled
+        sums = self._summaries.export()
+        running = replace(
+            sums,
+            at=self.running.at if self.running else 0.0,
+            fingerprint=snapshot.fingerprint,
+            namespaces=snapshot.namespaces,
+            evaluated={}
+            if is_first_round
+            else {each.id: each for each in snapshot.policies if each.id not in self._unsettled},
+            is_complete=sums.is_complete and not self._listing.forbidden,
+            is_first_round=is_first_round,
+            pending=pending,
+        )
+        outages = self._probes.unavailable()
+        if ended or (running, outages) != (self.running, self.outages):
+            self.running, self.outages = replace(running, at=self._clock()), outages
+            self._results_changed()
+        if self._evidence is not None and (ended or settled) and not is_first_round:
+            self._evidence.end_round()
+        if self._history is not None and (ended or not is_changing) and not is_first_round:
+            self._history.flush()  # the images that a round finds have no known order, so they are recorded together
+        for each in ended:
+            self._end_round(each, running)
+
+
+async def _wait(event: asyncio.Event, seconds: float) -> None:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()
+    event.clear()

@@ -77,9 +77,10 @@ class Histories:
         """
         self._reported = {key: at for key, at in self._reported.items() if now - at < _RECENT}
         last_images: dict[tuple[str, str], SeenImage] = {}  # by namespace and repository, before any sighting is stored
+        seen_repositories = {sighting.repository for sighting in sightings}
         for namespace, histories in self.namespaces.items():
-            for repository, history in histories.items():
-                last_images[namespace, repository] = history.images[-1]  # a history lists its newest addition last
+            for repository in seen_repositories.intersection(histories):
+                last_images[namespace, repository] = histories[repository].images[-1]  # the newest addition is last
         repositories = {repository for _, repository in last_images}
         for sighting in sorted(sightings, key=lambda seen: seen.image.date):
             changes = list(self._signer_changes(sighting, now, is_known_repository=sighting.repository in repositories))

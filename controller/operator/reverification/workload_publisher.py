@@ -1,4 +1,4 @@
-"""Lists the failing workloads in a ConfigMap. Warns of admitted workloads that mode Enforce would refuse.
+"""Lists the failing workloads in a ConfigMap.
 
 The results come from re-verification. A new leader keeps the entries of the stored list, marked as old, until its first
 round has finished their namespace.
@@ -16,7 +16,6 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.kube import resources
 from controller.kube.client import ClusterClient
-from controller.kube.events import Regarding
 from controller.kube.policies import SIGWARD_RESOURCES, PolicyWatch
 from controller.kube.responses import FORBIDDEN, NOT_FOUND
 from controller.kube.writer import Writer
@@ -48,7 +47,6 @@ class WorkloadPublisher:
         policies: The policies in force.
         get_results: Returns the results; None until the Pods are listed.
         limits: `listed_images`.
-        warn: Called for every image that `Enforce` would newly refuse, except in the first round of a leader.
 
     Attributes:
         changed: Set it after a change of the policies, the results or `outages`.
@@ -65,7 +63,6 @@ class WorkloadPublisher:
         policies: PolicyWatch,
         get_results: Callable[[], RunningCounts | None],
         limits: Limits,
-        warn: Callable[[Regarding, FailingImage], None],
     ) -> None:
         self._client = client
         self._writer = writer
@@ -74,7 +71,6 @@ class WorkloadPublisher:
         self._policies = policies
         self._get_results = get_results
         self._limits = limits
-        self._warn = warn
         self._reading = asyncio.Lock()
         self._has_read = False
         self._old: WorkloadList | None = None  # the list of the previous leader
@@ -83,8 +79,6 @@ class WorkloadPublisher:
         self._namespace_versions: dict[str, tuple[Namespace, str]] = {}
         self._written: tuple[object, ...] = ()  # everything that the last written list was made from
         self._write_due = 0.0  # monotonic seconds
-        # The failures of the last results, by workload and image name. None before the first results.
-        self._known_failures: set[tuple[Regarding, str]] | None = None
         self.changed = asyncio.Event()
         self.outages: OutageCoverage | None = None
 
@@ -92,9 +86,6 @@ class WorkloadPublisher:
         """Publish until cancelled."""
         while True:
             self.changed.clear()
-            running = self._get_results()
-            if running is not None:
-                self._warn_of_new(running)
             try:
                 await self._read_old()
                 await self._write()
@@ -125,22 +116,6 @@ class WorkloadPublisher:
                 with contextlib.suppress(SigwardError):  # a damaged list is replaced
                     self._old = await asyncio.to_thread(failing_workloads.decode, config_map)
             self._has_read = True
-
-    def _warn_of_new(self, running: RunningCounts) -> None:
-        """Warn of the images that Enforce would newly refuse, and remember the present failures for the next call."""
-        # A new leader cannot tell which failures the previous leader has warned of. So its first results cause no warning.
-        is_first_round = self._known_failures is None
-        known_before = self._known_failures or set()
-        known_now = set()
-        for key, image in running.failures.items():
-            if not is_first_round and key not in known_before and image.state == "WouldBeRefused":
-                workload, _ = key
-                self._warn(workload, image)
-            # "Undecided" means that the image could not be checked, for example during a registry outage. A known failure
-            # then stays known, so that its warning is not repeated. A new image is not added, so that it can still warn.
-            if image.state != "Undecided" or key in known_before:
-                known_now.add(key)
-        self._known_failures = known_now
 
     async def _write(self) -> None:
         """Write the list if it has changed or is due. Most results, such as that of a passing Job, change nothing."""

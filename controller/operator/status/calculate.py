@@ -71,7 +71,7 @@ class RunningCounts(Struct, frozen=True):
         at: The time of the last change (POSIX seconds).
         failures: The failing images by workload and image name.
         fingerprint: The fingerprint of the snapshot (all policies in force) whose changes have been queued.
-        evaluated: The policies of that snapshot.
+        evaluated: The policies of that snapshot whose counts are final.
         is_complete: False if Pods or workloads were left out.
         renamed_workloads: The number of workloads whose Pods no policy matches, although one matches the template.
         notices: Sentences about these workloads, with the settings that cure them.
@@ -102,7 +102,7 @@ class State:
         snapshot: The policies in force.
         now: The time (POSIX seconds).
         warn_before: How long before its expiry a key is reported (seconds).
-        running: The results of re-verification; None before the first round has finished.
+        running: The results of re-verification; None before the Pods are listed.
         root_of: Returns the state of a TrustRoot.
         outages: The unavailable registries by policy.
         bypass: Why the API server does not send all Pods to the webhook; None if it does.
@@ -229,11 +229,7 @@ def _count_fields(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     the round skipped Pods, or if it would be 0 while images are undecided.
     """
     running = state.running
-    if running is None:
-        return {}
-    # The counts of the last round are valid for this policy if no policy has changed since, or at least not this policy.
-    are_counts_current = running.fingerprint == state.snapshot.fingerprint or running.evaluated.get(policy.id) == policy
-    if not are_counts_current:
+    if running is None or running.evaluated.get(policy.id) != policy:
         return {}
     counts = running.policies.get(policy.id, Counts())
     images = {"passing": counts.passing, "failing": counts.failing, "undecided": counts.undecided}
@@ -351,7 +347,11 @@ def _exception_status(document: Document, state: State) -> dict[str, Any]:
             "NoEffect",
             f"spec.match.namespaces names no existing namespace: {_join_names(unknown_namespaces)}",
         )
-    images = {} if state.running is None else {"images": state.running.exceptions.get(exception.name, 0)}
+    images = (
+        {}
+        if state.running is None or state.running.is_first_round
+        else {"images": state.running.exceptions.get(exception.name, 0)}
+    )
     warnings = _missing_objects_warning(document, unknown_namespaces, state) if state.now < exception.until else []
     return {"conditions": [ready, *warnings], **images}
 

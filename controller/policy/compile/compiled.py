@@ -38,6 +38,7 @@ from controller.policy.compile.requirements import (
     CompiledSignature,
     config_rules,
     content_verifiers,
+    request_paths,
 )
 from controller.policy.compile.sources import Sources, find_sources, kinds_of, places_of
 from controller.policy.predicates.validations import PathHashes, ValidationAuthority
@@ -265,6 +266,12 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
     def cel_variables(self) -> frozenset[str]:
         """Names of the CEL variables that the policy reads: `request_variables`, and those in its match conditions."""
         return self.request_variables.union(*(condition.expression.variables for condition in self.scope.conditions))
+
+    @cached_property
+    def object_paths(self) -> frozenset[tuple[str, ...]]:
+        """The fields that its expressions read of the variable `object`. The empty path is the whole object."""
+        paths = request_paths(self.requirements).union(*(condition.expression.paths for condition in self.scope.conditions))
+        return frozenset(path[1:] for path in paths if path[0] == "object")
 
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledPolicy":
         """Return a copy in which CEL validations see the variables of a request and an image.

@@ -286,15 +286,18 @@ def _request_paths(rule: CompiledAttestation) -> Collection[tuple[str, ...]]:
     return verifier.paths if isinstance(verifier, ValidationAuthority) else ()
 
 
-def request_variables(requirements: Sequence[CompiledRequirement]) -> frozenset[str]:
-    """Return the variables of the request that the validations of requirements use."""
-    variables: set[str] = set()
-    for rules in config_rules(requirements):
-        variables.update(path[0] for path in rules.paths)  # a path is a variable, followed by names of fields
+def request_paths(requirements: Sequence[CompiledRequirement]) -> set[tuple[str, ...]]:
+    """Return what the validations of requirements read of the request. A path is a variable, followed by names of fields."""
+    paths = {path for rules in config_rules(requirements) for path in rules.paths}
     for verifier in content_verifiers(requirements):
         if isinstance(verifier, ValidationAuthority):
-            variables.update(verifier.reads)
-    return frozenset(variables)
+            paths.update(verifier.paths)
+    return paths
+
+
+def request_variables(requirements: Sequence[CompiledRequirement]) -> frozenset[str]:
+    """Return the variables of the request that the validations of requirements use."""
+    return frozenset(path[0] for path in request_paths(requirements))
 
 
 def content_verifiers(requirements: Iterable[CompiledRequirement]) -> list[EvidenceVerifier]:

@@ -162,11 +162,6 @@ class ValidationAuthority:
     def _fingerprint(self) -> str:
         return hashlib.sha256(json.dumps([self._rules_id, self.context]).encode()).hexdigest()
 
-    @property
-    def reads(self) -> frozenset[str]:
-        """The variables that the rules read from the request."""
-        return frozenset(map(_variable_of, self.paths))
-
     def for_request(self, values: Mapping[str, Any], context: str) -> "ValidationAuthority":
         """Return a copy for a request with these variables. `context` identifies the values that the rules read."""
         copied = copy.copy(self)

@@ -1,6 +1,7 @@
 """Sends notifications as JSON to an HTTPS receiver.
 
-No request waits for a notification. If the queue is full, notifications are dropped and counted.
+No request waits for a notification. If the queue is full, notifications are dropped and counted. A failing
+workload is reported only once, so its notification waits for the rate limit in a backlog.
 
 Every notification has the header `Sigward-Signature: t=<POSIX seconds>,v1=<hex>` with the HMAC-SHA256 of `<t>.<body>`. A
 receiver should also reject an old `t`, to prevent replays. The host comes from the settings, which only administrators
@@ -8,6 +9,7 @@ write, so it may have a private address. Redirects are not followed, and the rec
 """
 
 import asyncio
+import contextlib
 import hashlib
 import hmac
 import logging
@@ -22,6 +24,7 @@ from aiohttp import ClientError, ClientResponseError, ClientSession, ClientTimeo
 from yarl import URL
 
 from controller import __version__
+from controller.base.concurrency.backlog import Backlog
 from controller.base.concurrency.rate_limit import FairRateLimit
 from controller.base.errors import Code, Invalid
 from controller.base.json_text import escape_controls
@@ -38,6 +41,8 @@ DELIVERY: Final = "Sigward-Delivery"
 """The header with the notification's ID, which is the same in all attempts."""
 _FIRST_RETRY_PAUSE: Final = 0.5
 """Seconds before the second attempt. The time doubles with every attempt."""
+_BACKLOG_PAUSE: Final = 1.0
+"""Seconds between two attempts to send the notifications that wait for the rate limit."""
 _RETRIED_STATUSES: Final = frozenset({408, 429})
 _SERVER_ERROR: Final = 500
 _REDIRECT: Final = 300
@@ -50,7 +55,7 @@ class Notifier:
     Args:
         settings: The receiver and the key.
         limits: `notifications`, `notifications_per_minute`, `notifications_per_namespace`, `namespaces_told_apart`,
-            `notification_timeout`, `notification_attempts`.
+            `notification_timeout`, `notification_attempts`, `listed_images`.
         telemetry: Counts notifications.
         clock: Returns POSIX seconds.
         proxy: The settings of the HTTP proxy, if there is one.
@@ -77,6 +82,8 @@ class Notifier:
         # have then used up the common rate limit, so "Change" has a separate limit.
         self._change_rate = FairRateLimit(*rates)
         self._queue: asyncio.Queue[bytes] = asyncio.Queue(limits.notifications)
+        self._backlog = Backlog[bytes](limits.listed_images)
+        self._added = asyncio.Event()
         self._read_key()  # only to fail at startup if the key cannot be read
         self._context = _tls_context(settings)
         proxies = Proxies(proxy)
@@ -85,7 +92,7 @@ class Notifier:
             proxies.add_proxy_ca(self._context)
 
     def notify(self, kind: str, document: Mapping[str, Any]) -> None:
-        """Queue a notification if the settings include its `kind`. Above the rate limit it is dropped. Never waits or fails.
+        """Queue a notification if the settings include its `kind`. Never waits or fails.
 
         `document` has the fields of the JSON body. Besides the total rate limit, its `namespace` has a limit of its own.
         """
@@ -98,15 +105,29 @@ class Notifier:
         if not enabled.get(kind, True):
             return
         rate_limit = self._change_rate if kind == "Change" else self._common_rate
-        if not rate_limit.take(str(document.get("namespace") or "")):
+        namespace, waits = str(document.get("namespace") or ""), kind == "WorkloadFailing"
+        if not waits and (not rate_limit.take(namespace) or self._queue.full()):
             self._telemetry.count_notification("dropped")
             return
         encoded = msgspec.json.encode({"version": 1, "kind": kind, "time": format_time(self._clock()), **document})
         body = escape_controls(encoded.decode()).encode()
-        try:
+        if not waits:
             self._queue.put_nowait(body)
-        except asyncio.QueueFull:
+        elif not self._backlog.add(namespace, body):
             self._telemetry.count_notification("dropped")
+        self._added.set()
+
+    async def _next(self) -> bytes:
+        """Wait for a notification that may be sent."""
+        while self._queue.empty():
+            for namespace in () if self._common_rate.is_empty else self._backlog.namespaces():
+                if self._common_rate.take(namespace):
+                    return self._backlog.take(namespace)[0]
+            self._added.clear()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_BACKLOG_PAUSE if self._backlog else None):
+                    await self._added.wait()
+        return self._queue.get_nowait()
 
     async def run(self) -> None:
         """Send until cancelled."""
@@ -117,7 +138,7 @@ class Notifier:
             connector=connector, headers=headers, timeout=timeout, cookie_jar=DummyCookieJar(), proxy=self._proxy
         ) as session:
             while True:
-                body = await self._queue.get()
+                body = await self._next()
                 self._telemetry.count_notification(await self._deliver(session, body))
 
     async def _deliver(self, session: ClientSession, body: bytes) -> str:

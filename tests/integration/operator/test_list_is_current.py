@@ -130,7 +130,6 @@ async def publishing(api: ApiServer, folder: Path, **results: Any) -> AsyncItera
             policies=watch,
             get_results=lambda: replace(running, at=time.time()) if results else None,
             limits=QUICK,
-            warn=lambda *_: None,
         )
         started, task = time.time(), asyncio.create_task(publisher.run())
         try:

@@ -1,5 +1,6 @@
 """`status` names an unavailable registry, and its images are verified again when it answers, without a full round."""
 
+from tests.support.drivers.clocks import PATIENT
 from pathlib import Path
 from typing import Any
 
@@ -65,8 +66,9 @@ async def test_undecided_images_are_verified_again_when_the_registry_answers(
 async def test_status_names_an_outage_before_the_first_round_has_ended(
     api: ApiServer, faulty_registry: FaultyRegistry, settings: Settings, tmp_path: Path
 ) -> None:
+    faulty_registry.inject(faults.hang(), path="/web/")
     faulty_registry.inject(faults.status(503))
-    limits = settings.limits.model_copy(update={"scanned_images": 1, "scan_pause": 3600})
+    limits = settings.limits.model_copy(update=PATIENT)
     async with operating(api, tmp_path, settings.model_copy(update={"limits": limits})):
         await until(lambda: has_outage(api))
         assert "images" not in status(api)

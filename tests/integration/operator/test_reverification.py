@@ -249,7 +249,7 @@ class TestPodWatch:
             await asyncio.sleep(0.2)
         assert not api.asked("pods", watch=True)
 
-    async def test_more_new_pods_than_the_limit_start_a_full_re_verification(
+    async def test_more_new_pods_than_the_limit_start_no_round(
         self, api: ApiServer, tmp_path: Path, signed: Image, registry: EmbeddedRegistry
     ) -> None:
         api.put(CTP, CORP)
@@ -259,8 +259,9 @@ class TestPodWatch:
             await until(lambda: images_of(api))
             for number in range(3):
                 api.put("pods", running_pod(f"web-{number}", str(signed.reference)))
-            await until(lambda: sample(operator, "sigward_reverification_rounds_total", outcome="done") == 2)
             await until(lambda: images_of(api) == {"passing": 1, "failing": 0, "undecided": 0})
+            await until(lambda: sample(operator, "sigward_reverification_pending") == 0)
+            assert sample(operator, "sigward_reverification_rounds_total", outcome="done") == 1
 
 
 class TestReports:
@@ -302,7 +303,7 @@ class TestReports:
             api.put("pods", running_pod("pay-1-a", str(signed.reference), namespace="pay", owner="pay-1"))
             await until(lambda: len(api.all(REPORTS)) == 2)  # reports of all namespaces, not only of the changed namespace
             api.unknown.clear()
-            api.put("pods", running_pod("pay-1-b", str(signed.reference), namespace="pay", owner="pay-1"))
+            api.put("pods", running_pod("pay-2-a", str(signed.reference), namespace="pay", owner="pay-2"))
             await until(lambda: len(api.all(OPEN)) == 2 and not api.all(REPORTS))
         report, *_ = api.all(OPEN)
         assert (report["apiVersion"], report["kind"], report["source"]) == ("openreports.io/v1alpha1", "Report", "sigward")

@@ -63,7 +63,7 @@ async def test_a_new_replica_pins_and_admits_with_the_stored_evidence_at_once(si
         outage.release()
 
 
-async def test_a_round_ends_in_an_outage_and_its_pods_are_listed_afterwards(site: Installation, tmp_path: Path) -> None:
+async def test_a_round_ends_in_an_outage_and_its_pods_are_verified_afterwards(site: Installation, tmp_path: Path) -> None:
     for number in range(8):
         site.api.put("pods", running_pod(f"web-{number}", str(site.image.pinned)))
     site.run("zebra")
@@ -86,5 +86,5 @@ async def test_a_round_ends_in_an_outage_and_its_pods_are_listed_afterwards(site
         await until(lambda: rounds() == 1 and images().get("undecided"))
         site.registry.heal()
         ended.set()
-        await until(lambda: rounds() >= 2 and images().get("passing") and not images().get("undecided"))
+        await until(lambda: images().get("passing") and not images().get("undecided"))
         assert not [request.path for request in site.api.requests if "/pods/web" in request.path]

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from controller.base.concurrency.backlog import Backlog
 from controller.base.settings import Settings
 from controller.base.settings.operator import ReverificationSettings
-from controller.kube.backlog import Backlog
 from controller.kube.events import EventRecorder
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry

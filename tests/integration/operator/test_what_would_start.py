@@ -1,5 +1,6 @@
 """Re-verification evaluates the templates of workloads, and the digests that their Pods run."""
 
+import time
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -66,10 +67,11 @@ async def test_a_workload_cannot_restart_after_its_tag_has_moved(
     version = {"Job": "batch/v1", "ReplicationController": "v1"}.get(kind, "apps/v1")
     owner = {"apiVersion": version, "kind": kind, "name": "web-1", "uid": "uid-web-1", "controller": True}
     run(api, pinned(signed), signed.pinned, ownerReferences=[owner])
-    async with operating(api, tmp_path, settings):
+    later = 0.0
+    async with operating(api, tmp_path, settings, clock=lambda: time.time() + later):
         await listed()
         images.image("shop/web", "1", content=b"unsigned")
-        api.put(CTP, policy("starts-a-round", match={"images": ["other.example.com/**"]}, authorities=TRUSTED))
+        later += settings.reverification.interval
         (image,) = (await listed(cannotRestart=1))["images"]
         assert image["image"] == str(signed.reference)
         assert image["reason"].endswith("(the image that new Pods would get; the running Pods have another one)")

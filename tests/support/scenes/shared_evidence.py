@@ -79,14 +79,12 @@ class Installation:
             return operator
 
     async def next_round(self, operator: OperatorProcess) -> int:
-        """Run a round an hour later, and return the number of blobs that it has downloaded."""
+        """Run the regular round an hour later, and return the number of blobs that it has downloaded."""
         done = int(
             operator.telemetry.registry.get_sample_value("sigward_reverification_rounds_total", {"outcome": "done"}) or 0
         )
         self.clock.pass_(HOUR)
         self.registry.requests.clear()
-        unused = {"images": [f"unused.example.com/{next(self._folders).name}"]}
-        put(self.api, policy("unused", match=unused, authorities=[authority("release", RELEASE)]))
         await until_stored(operator, done + 1)
         return sum(request.method == "GET" for request in self.registry.requests.of(Kind.BLOB))
 

@@ -1,5 +1,7 @@
-"""After any sequence of created and deleted pods, the tally equals a new count of the existing pods."""
+"""After any sequence of created and deleted pods, the totals equal a new count of the existing pods."""
 
+from controller.operator.reverification.totals import Totals
+from controller.base.structs import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -22,30 +24,25 @@ steps = st.tuples(
 )
 
 
-def known(tally: Tally) -> tuple[object, ...]:
-    results = {name: set(found) for name, found in tally.results().items() if found}
-    running = tally.running(0.0)
-    return dict(running.policies), dict(running.exceptions), tally.verdicts(), tally.failing(), tally.undecided(), results
+def update(totals: Totals, namespace: str, pods: dict[tuple[str, str], list[Report]]) -> None:
+    tally = Tally()
+    for key, found in pods.items():
+        if namespace in {"", key[0]}:
+            pod = replace(observed_pod(key), is_template=key[1] == "job-1")
+            tally.add(pod, found, pod.owner)
+    totals.update(namespace, tally.facts())
 
 
 @given(st.lists(steps, max_size=20))
-def test_incremental_updates_equal_a_new_count(
-    done: list[tuple[tuple[str, str], list[Report] | None]],
-) -> None:
-    followed, left = Tally(), dict[tuple[str, str], list[Report]]()
+def test_incremental_updates_equal_a_new_count(done: list[tuple[tuple[str, str], list[Report] | None]]) -> None:
+    followed, counted, left = Totals(), Totals(), dict[tuple[str, str], list[Report]]()
     for key, found in done:
-        if found is None:
-            followed.remove(key)
-            left.pop(key, None)
-        else:
-            followed.add(observed_pod(key), found)
-            left[key] = found
-    counted = Tally()
-    for key, found in left.items():
-        counted.add(observed_pod(key), found)
-    assert known(followed) == known(counted)
-    for key in left:
-        assert followed.can_skip(key, 1, 0)
-        assert not followed.can_skip(key, 2, 99)
-        followed.remove(key)
-    assert known(followed) == known(Tally()), "nothing is left of what went"
+        left[key] = found or []
+        update(followed, key[0], left)
+    update(counted, "", left)
+    assert (followed.policies, followed.verdicts) == (counted.policies, counted.verdicts)
+    running = {report.container_image.image for key, found in left.items() if key[1] != "job-1" for report in found}
+    assert followed.verdicts.total() == len(running)
+    for namespace in ("shop", "pay"):
+        update(followed, namespace, {})
+    assert vars(followed) == vars(Totals()), "nothing is left of what went"

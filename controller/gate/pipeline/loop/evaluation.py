@@ -19,11 +19,10 @@ from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.gate.decision.feed_state import next_change_by_feeds
+from controller.gate.decision.basis import basis_of, next_change
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
 from controller.gate.decision.report import ContainerImage, Depth, OutageNeeds, Outcome, PolicyResult, Report, Verdict
-from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.gate.decision.verdict import Decision
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.checks.config_checks import ConfigChecks
@@ -102,6 +101,7 @@ class Evaluator(Struct, frozen=True):
         config_checks: Evaluates the rules for configurations.
         hints: Where repositories usually have their signatures; None if every place is always asked.
         explains: Whether to read manifests only so that the reports can name the platforms of an index.
+        adds_basis: Whether reports get their `basis`.
     """
 
     settings: Settings
@@ -111,6 +111,7 @@ class Evaluator(Struct, frozen=True):
     config_checks: ConfigChecks
     hints: PlaceHints | None
     explains: bool
+    adds_basis: bool = False
 
     async def evaluate(
         self,
@@ -229,6 +230,8 @@ class _Evaluation:
         finally:
             fetcher.close()
         self._suppliers.observe("verification", self._verification_seconds)
+        if self._evaluator.adds_basis:
+            report = replace(report, basis=basis_of((case.policy, case.findings) for case in self._cases if case.findings))
         evaluated = self._finish(report)
         if self._prepares_outage and isinstance(source := self._caller.source, ObservedSource):
             forget_released_answers(source, self._known, self._views.values())
@@ -462,8 +465,7 @@ class _Evaluation:
             return 0.0
         passed = case.result.outcome is Outcome.PASS
         ttl = cache.evidence_ttl if passed else cache.refusal_ttl
-        times = [case.findings.expires, next_change_by_age([case.policy], case.findings)]
-        times.append(next_change_by_feeds(case.policy, case.findings))
+        times = [next_change(case.policy, case.findings)]
         for location, answer in view.answers.items():
             # A failure with the answer of another replica may lack a signature that was just added.
             is_doubtful = not passed and answer.asked_by is AskedBy.REPLICA

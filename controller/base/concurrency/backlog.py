@@ -8,7 +8,7 @@ T = TypeVar("T", bound=Hashable)
 
 
 class Backlog(Generic[T]):
-    """Keeps at most `capacity` different items, and counts duplicates. `EventRecorder` keeps its waiting Events here.
+    """Keeps at most `capacity` different items, and counts duplicates. Events and notifications wait here.
 
     There is a queue per namespace. After `take`, the namespace goes to the end of the line, so namespaces take turns.
     """

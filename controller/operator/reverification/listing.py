@@ -1,0 +1,204 @@
+"""Keeps the rows of the table equal to the cluster's Pods and workloads, with lists and watches.
+
+A watch keeps running during a list, and either may be ahead. So a list leaves out the objects for which the watch has had
+an event meanwhile: the watch will report their last state in any case.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection, Mapping
+from typing import Any, Final
+
+from controller.base.errors import Code, SigwardError
+from controller.base.settings import Settings
+from controller.base.telemetry import Telemetry
+from controller.gate.admission.pods import ImageTable
+from controller.kube import resources, running_pods, waiting_workloads
+from controller.kube.client import ClusterClient
+from controller.kube.events import Regarding
+from controller.kube.object_watch import ObjectWatch
+from controller.kube.owners import controller_of
+from controller.kube.reflector import WatchEvent
+from controller.kube.resources import ApiResource
+from controller.kube.running_pods import PodKey
+from controller.operator.reverification.table import Group, Table
+
+ALL: Final = ""
+"""Stands for all namespaces."""
+_PAGE_ATTEMPTS: Final = 5
+_RETRY: Final = 30.0
+"""Seconds to wait after a failed list."""
+_LOG: Final = logging.getLogger("sigward.reverification")
+
+
+class Listing:
+    """Lists on request, one scope at a time, and watches unless `reverification.follow` is 0.
+
+    Args:
+        client: Sends the requests.
+        table: Gets the objects.
+        settings: `reverification` and limits.
+        telemetry: Counts failures.
+        watched: Called with the group of a row that a watch has added or changed.
+        listed: Called after a list with its scope, the groups of the rows that it has added or changed, and whether the
+            scope was stale.
+        changed: Called after a change of `stale`.
+
+    Attributes:
+        forbidden: The kinds of workloads that may not be listed.
+    """
+
+    def __init__(
+        self,
+        client: ClusterClient,
+        table: Table,
+        settings: Settings,
+        telemetry: Telemetry,
+        *,
+        watched: Callable[[Group], None],
+        listed: Callable[[str, Collection[Group], bool], None],
+        changed: Callable[[], None],
+    ) -> None:
+        self._client = client
+        self._table = table
+        self._settings = settings
+        self._telemetry = telemetry
+        self._watched = watched
+        self._listed = listed
+        self._changed = changed
+        self._image_table = ImageTable(settings.image_paths, settings.limits)
+        queries = {resources.PODS: running_pods.NOT_FINISHED} | {resource: {} for resource in waiting_workloads.RESOURCES}
+        self._watches = [
+            ObjectWatch(
+                client, resource, query, settings.limits, telemetry, changed=self._apply_event, missed=self.mark_stale
+            )
+            for resource, query in queries.items()
+        ]
+        self._lock = asyncio.Lock()
+        self._stale: dict[str, int] = {}  # how often each scope was marked, the oldest first
+        self._has_stale = asyncio.Event()
+        self._touched: set[PodKey] | None = None  # by a watch since the present list began
+        self.forbidden: set[str] = set()
+
+    @property
+    def stale(self) -> Collection[str]:
+        """The scopes whose rows cannot be trusted until they are listed again."""
+        return self._stale.keys()
+
+    @property
+    def is_following(self) -> bool:
+        """Whether the watches report every change."""
+        return all(watch.is_running or watch.resource.kind in self.forbidden for watch in self._watches)
+
+    def mark_stale(self, scope: str = ALL) -> None:
+        """List a namespace, or all, in the background."""
+        self._stale[scope] = self._stale.get(scope, 0) + 1
+        self._has_stale.set()
+        self._changed()
+
+    async def run(self) -> None:
+        """List the stale scopes until cancelled."""
+        while True:
+            while self._stale:
+                await self.list(ALL if ALL in self._stale else next(iter(self._stale)))
+            self._has_stale.clear()
+            await self._has_stale.wait()
+
+    async def stop(self) -> None:
+        """Stop watching."""
+        await asyncio.gather(*(watch.stop() for watch in self._watches))
+
+    async def list(self, scope: str) -> None:
+        """List a namespace, or all. It tries until that succeeds."""
+        async with self._lock:
+            marks = {name: count for name, count in self._stale.items() if scope in {ALL, name}}
+            found: set[Group] = set()
+            for watch in self._watches:
+                while not await self._try_list(watch, scope, found):
+                    self._telemetry.rounds.labels("failed").inc()
+                    await asyncio.sleep(_RETRY)
+            for name, count in marks.items():
+                if newer := self._stale.pop(name) - count:  # it was marked again, and goes to the end of the line
+                    self._stale[name] = newer
+            self._listed(scope, found, bool(marks))
+            self._changed()
+
+    async def _try_list(self, watch: ObjectWatch, scope: str, found: set[Group]) -> bool:
+        """Replace the objects of one resource, add the changed groups to `found`, and return whether that has succeeded."""
+        resource, limits = watch.resource, self._settings.limits
+        start_watch = watch.start if scope == ALL and self._settings.reverification.follow else lambda _: None
+        unseen = self._known(resource, scope)
+        touched = self._touched = set()
+        try:
+            async for value in running_pods.list_objects(
+                self._client, resource, watch.query, limits, start_watch, scope, attempts=_PAGE_ATTEMPTS
+            ):
+                key = _key(resource, value)
+                unseen.discard(key)
+                if key not in touched and (group := self._put(resource, key, value)):
+                    found.add(group)
+        except SigwardError as error:
+            if error.reason.code is not Code.UNAUTHORIZED or resource is resources.PODS:
+                _LOG.warning("running images could not be verified: %s", error.reason)
+                return False
+            self.forbidden.add(resource.kind)
+            _LOG.warning("%s without Pods are not counted: %s", resource.plural, error.reason)
+        else:
+            if scope == ALL:
+                self.forbidden.discard(resource.kind)
+        finally:
+            self._touched = None
+        for key in unseen - touched:
+            self._remove(key)
+        return True
+
+    def _known(self, resource: ApiResource, scope: str) -> set[PodKey]:
+        prefix = "" if resource is resources.PODS else resource.plural
+        return {
+            (namespace, name)
+            for namespace, part in self._table.namespaces.items()
+            if scope in {ALL, namespace}
+            for name in (*part.rows, *part.owners, *part.left_out)
+            if name.rpartition("/")[0] == prefix
+        }
+
+    def _apply_event(self, resource: ApiResource, event: WatchEvent) -> None:
+        key = _key(resource, event.value)
+        if self._touched is not None:
+            self._touched.add(key)
+        if event.type == "DELETED":  # also sent for a finished Pod, which stops matching the selector
+            self._remove(key)
+        elif group := self._put(resource, key, event.value):
+            self._watched(group)
+
+    def _put(self, resource: ApiResource, key: PodKey, value: Mapping[str, Any]) -> Group | None:
+        """Store an object, and return the group of its row if that is new or has changed."""
+        namespace, name = key
+        if namespace in self._settings.reverification.exclude_namespaces:
+            return None
+        # The items of a list lack these two fields, and the objects of a watch have them.
+        value = {**value, "apiVersion": resource.api_version, "kind": resource.kind}
+        if resource is resources.PODS:
+            counts = running_pods.has_containers(value)
+            pod = running_pods.pod_of(value, self._image_table)
+        else:
+            counts = waiting_workloads.is_active(resource.kind, value) and waiting_workloads.has_template(value)
+            pod = waiting_workloads.template_of(resource, value, self._image_table) if counts else None
+        if resource.kind in {"ReplicaSet", "Job"}:
+            metadata, nobody = value["metadata"], Regarding("", "", "", namespace)
+            controller = controller_of(metadata, nobody, self._image_table)
+            self._table.set_owner(namespace, name, metadata.get("uid", ""), None if controller is nobody else controller)
+        if pod:
+            return self._table.put(pod)
+        self._table.remove(namespace, name, is_left_out=counts)
+        return None
+
+    def _remove(self, key: PodKey) -> None:
+        self._table.remove(*key)
+        self._table.set_owner(*key, "", None)
+
+
+def _key(resource: ApiResource, value: Mapping[str, Any]) -> PodKey:
+    metadata = value["metadata"]
+    name = metadata["name"]
+    return metadata.get("namespace", ""), name if resource is resources.PODS else f"{resource.plural}/{name}"

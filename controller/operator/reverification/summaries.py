@@ -1,0 +1,143 @@
+"""Turns the table into what the operator publishes: counts, metrics, failing workloads, warnings and reports.
+
+Only the namespaces that have changed are read again.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from itertools import chain
+
+from controller.base.model.verified import Agreement
+from controller.base.settings import SecondOpinion, Settings
+from controller.base.structs import replace
+from controller.base.telemetry import Telemetry
+from controller.gate.decision.report import Verdict
+from controller.operator.reverification import failing_workloads
+from controller.operator.reverification.new_failures import NewFailures, Warnings
+from controller.operator.reverification.policy_reports import ReportResult, Reports
+from controller.operator.reverification.renamed_images import RenamedImage, notices
+from controller.operator.reverification.results import Tally, WorkloadImage
+from controller.operator.reverification.rounds import Owed
+from controller.operator.reverification.table import NamespaceRows, Table
+from controller.operator.reverification.totals import Totals
+from controller.operator.status.calculate import RunningCounts
+from controller.policy.compile.compiled import Namespace
+from controller.report.status_models import FailingImage
+
+
+class Summaries:
+    """Keeps a summary of each namespace, and adds them up. `reports` is None if no reports are written.
+
+    Attributes:
+        unfinished: The namespaces that the first round has not finished. What an earlier leader has published stays.
+        totals: The counts of images.
+    """
+
+    def __init__(
+        self, table: Table, reports: Reports | None, warnings: Warnings, settings: Settings, telemetry: Telemetry
+    ) -> None:
+        self._table = table
+        self._reports = reports
+        self._settings = settings
+        self._telemetry = telemetry
+        self._new_failures = NewFailures(warnings)
+        self._last_list: Sequence[FailingImage] = ()
+        self._report_hashes: dict[str, int] = {}
+        # These three have only the namespaces with such a problem.
+        self._failures: dict[str, Mapping[WorkloadImage, FailingImage]] = {}
+        self._renamed: dict[str, Collection[RenamedImage]] = {}
+        self._incomplete: set[str] = set()
+        self._problems: RunningCounts | None = None  # the sum of the first two; None after a change
+        self.unfinished: set[str] = set()
+        self.totals = Totals()
+
+    def begin(self, last_list: Sequence[FailingImage] | None) -> None:
+        """Begin the first round. `last_list` has the failing images of an earlier leader, if it knew them all."""
+        self._last_list = last_list or ()
+        self.unfinished = {*self._table.namespaces, *(image.namespace for image in self._last_list)}
+        self._new_failures.inherit(last_list, self._table)
+
+    def update(self, name: str, namespace: Namespace | None, outdated: Owed) -> None:
+        """Read the results of a namespace again. The `outdated` groups have none for the present rules."""
+        part = self._table.namespaces.get(name) or NamespaceRows()
+        tally = self._tally(part, namespace.labels if namespace else {})
+        self.totals.update(name, tally.facts())
+        renamed = set(tally.renamed)
+        if (self._failures.pop(name, {}), self._renamed.pop(name, set())) != (tally.failures, renamed):
+            self._problems = None
+        if tally.failures:
+            self._failures[name] = tally.failures
+        if renamed:
+            self._renamed[name] = renamed
+        self._incomplete.discard(name)
+        if part.left_out:
+            self._incomplete.add(name)
+
+        awaited = [row for row in part.rows.values() if row.group in outdated and not row.group.shape.is_template]
+        self._new_failures.update(name, tally, {part.workload_of(row.owner) for row in awaited}, is_pending=bool(outdated))
+        if name in self.unfinished and not outdated:
+            self.unfinished.remove(name)
+            self._problems = None
+        if self._reports and name not in self.unfinished:
+            earlier = self._report_hashes.pop(name, None)
+            if results := tally.results():
+                self._report_hashes[name] = hash(frozenset(results))
+            if self._report_hashes.get(name) != earlier:
+                self._reports.update([name])
+
+    def _tally(self, part: NamespaceRows, namespace_labels: Mapping[str, str]) -> Tally:
+        tally, seen = Tally(), set()
+        for name, (row, result) in sorted(part.judged.items()):  # the order decides between equally bad results
+            if (row, result) in seen and not result.shape.is_template:
+                continue
+            seen.add((row, result))
+            labels = {**namespace_labels, **dict(row.labels)}
+            team = next((labels[key] for key in self._settings.reverification.owner_labels if key in labels), "")
+            pod = replace(
+                result.shape.pod(),
+                name=name,
+                owner=row.owner,
+                waiting=row.waiting,
+                refusal=row.refusal,
+                revision=row.revision,
+            )
+            tally.add(pod, result.reports, part.workload_of(row.owner), team, result.opinions)
+        return tally
+
+    def reported_namespaces(self) -> Collection[str]:
+        """Return the namespaces that need a report."""
+        return self._report_hashes.keys()
+
+    def report_results(self, name: str) -> Collection[ReportResult] | None:
+        """Return the entries of a namespace's report; None if they are not known yet."""
+        return (
+            None
+            if name in self.unfinished
+            else self._tally(self._table.namespaces.get(name) or NamespaceRows(), {}).results()
+        )
+
+    def export(self) -> RunningCounts:
+        """Set the metrics, and return the sums."""
+        telemetry, totals = self._telemetry, self.totals
+        if self._problems is None:
+            self._problems = self._export_problems()
+        for verdict in Verdict:
+            telemetry.running_images.labels(verdict).set(totals.verdicts[verdict])
+        for result in Agreement if self._settings.second_opinion is not SecondOpinion.DISABLED else ():
+            telemetry.second_opinions.labels(result).set(totals.opinions[result])
+        return replace(
+            self._problems,
+            policies=dict(totals.policies),
+            exceptions=dict(totals.exceptions),
+            is_complete=not self._incomplete,
+        )
+
+    def _export_problems(self) -> RunningCounts:
+        failures = {key: image for images in self._failures.values() for key, image in images.items()}
+        renamed = list(chain.from_iterable(self._renamed.values()))
+        renamed_workloads = len({image.workload for image in renamed})
+        self._last_list = [image for image in self._last_list if image.namespace in self.unfinished]
+        workloads = failing_workloads.count([*failures.values(), *self._last_list])  # a restart must not end an alert
+        self._telemetry.failing_workloads.set(workloads.failing)
+        self._telemetry.blocked_workloads.set(workloads.cannot_start)
+        self._telemetry.renamed_workloads.set(renamed_workloads)
+        return RunningCounts(failures=failures, renamed_workloads=renamed_workloads, notices=notices(renamed))

@@ -1,0 +1,211 @@
+"""The table of all running Pods and templates with their last results. It is updated in place. No I/O.
+
+A *row* is a Pod, or the template of a workload. The name of a template has its resource, as in `cronjobs/backup`. The rows
+with equal shapes are a *group*, which is the unit of work.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from functools import lru_cache
+from typing import Final
+
+from msgspec import Struct, field
+
+from controller.base.settings import Settings
+from controller.base.units import KIB, MIB
+from controller.gate.decision.report import Report
+from controller.kube.events import Regarding
+from controller.kube.running_pods import Pod
+from controller.operator.reverification.second_opinions import ImageOpinion
+from controller.operator.reverification.shapes import ReadsByNamespace, Shape
+
+_BYTES_PER_POD: Final = 4 * KIB
+_MIN_BYTES: Final = 16 * MIB
+"""With `limits.scannedPods`, these two limit the size of all shapes. A tenant's policy can read the whole of a huge Pod."""
+
+
+class Result(Struct, frozen=True, eq=False):
+    """The reports on the images of a shape, and the second opinions on their evidence."""
+
+    shape: Shape
+    reports: tuple[Report, ...]
+    opinions: tuple[ImageOpinion, ...] = ()
+
+
+class Group(Struct, eq=False):
+    """The rows with one shape.
+
+    Attributes:
+        shape: Their shape.
+        names: Their names. Without any, the group has left the table.
+        result: The result of the last evaluation.
+        starts: The number of evaluations that have begun.
+        retries: How often an undecided result may still be evaluated again before the next round.
+    """
+
+    shape: Shape
+    names: set[str] = field(default_factory=set)
+    result: Result | None = None
+    starts: int = 0
+    retries: int = 0
+
+
+class Row(Struct, frozen=True):
+    """The fields of a `Pod` that change no evaluation. `labels` has those of `reverification.ownerLabels`."""
+
+    group: Group
+    owner: Regarding
+    waiting: bool
+    refusal: str
+    revision: str
+    labels: tuple[tuple[str, str], ...]
+
+
+class NamespaceRows(Struct):
+    """The part of the table for a namespace. All names are those of rows.
+
+    Attributes:
+        rows: The present rows.
+        judged: Each row as it was at its last evaluation, with the result. It stays while a changed row waits.
+        groups: The groups by their shapes.
+        owners: The uid and the controller of each ReplicaSet and Job that has one, even if it creates no Pods.
+        left_out: The objects that are unreadable, or exceed a limit.
+        size: The sum of `Shape.size`.
+    """
+
+    rows: dict[str, Row] = field(default_factory=dict)
+    judged: dict[str, tuple[Row, Result]] = field(default_factory=dict)
+    groups: dict[Shape, Group] = field(default_factory=dict)
+    owners: dict[str, tuple[str, Regarding]] = field(default_factory=dict)
+    left_out: set[str] = field(default_factory=set)
+    size: int = 0
+
+    def workload_of(self, owner: Regarding) -> Regarding:
+        """Return the object that users know. A Pod's creator may name any ReplicaSet or Job, so the uid must match, too."""
+        uid, controller = self.owners.get(f"{owner.kind.lower()}s/{owner.name}", ("", owner))
+        return controller if uid == owner.uid else owner
+
+
+class Table:
+    """Holds at most `limits.scannedPods` Pods, and as many templates.
+
+    Args:
+        settings: `reverification` and limits.
+        changed: Called with a namespace whose rows, owners or results have changed.
+        moved: Called with the group that a row has left, and its new group; None if the row was removed.
+
+    Attributes:
+        reads: What the shapes of new rows contain.
+        namespaces: The namespaces that have any objects.
+    """
+
+    def __init__(
+        self, settings: Settings, changed: Callable[[str], None], moved: Callable[[Group, Group | None], None]
+    ) -> None:
+        self._settings = settings
+        self._changed = changed
+        self._moved = moved
+        self._counts: Counter[bool] = Counter()  # of the rows, by `is_template`
+        self._size = 0
+        self.reads = ReadsByNamespace()
+        self.namespaces: dict[str, NamespaceRows] = {}
+
+    def groups(self, namespace: str = "") -> Iterator[Group]:
+        """Yield the groups of a namespace, or of all."""
+        for name in [namespace] if namespace else self.namespaces:
+            if part := self.namespaces.get(name):
+                yield from part.groups.values()
+
+    def is_current(self, group: Group) -> bool:
+        """Whether a group has rows, and its shape has what the policies read. If not, a list will replace it."""
+        return bool(group.names) and group.shape.reads == self.reads.of(group.shape.namespace)
+
+    def put(self, pod: Pod) -> Group | None:
+        """Store a Pod or template. Return its group if the row is new or has changed."""
+        part = self._part(pod.namespace)
+        shape = Shape.of(pod, self.reads.of(pod.namespace), self._settings.limits.pull_secrets)
+        earlier, group = part.rows.get(pod.name), part.groups.get(shape)
+        is_full = earlier is None and self._counts[pod.is_template] >= self._settings.limits.scanned_pods
+        if is_full or (group is None and not self._has_room(part, shape)):
+            self.remove(pod.namespace, pod.name, is_left_out=True)
+            return None
+        if group is None:
+            group = part.groups[shape] = Group(shape)
+            self._add_size(part, shape.size)
+        labels = pod.subjects[0].workload.labels if pod.subjects else {}
+        owner_labels = tuple((key, labels[key]) for key in self._settings.reverification.owner_labels if key in labels)
+        row = Row(group, _shared(pod.owner), pod.waiting, pod.refusal, pod.revision, owner_labels)
+        if row == earlier:
+            return None
+        part.rows[pod.name] = row
+        group.names.add(pod.name)
+        if earlier is None:
+            self._counts[pod.is_template] += 1
+        elif earlier.group is not group:
+            self._leave(part, pod.name, earlier.group, group)
+        return group
+
+    def remove(self, namespace: str, name: str, *, is_left_out: bool = False) -> None:
+        """Remove a row. With `is_left_out`, its object exists, and the results are incomplete without it."""
+        part = self._part(namespace)
+        row = part.rows.pop(name, None)
+        if row or is_left_out != (name in part.left_out):
+            self._changed(namespace)
+        if is_left_out:
+            part.left_out.add(name)
+        else:
+            part.left_out.discard(name)
+        if row:
+            part.judged.pop(name, None)
+            self._counts[row.group.shape.is_template] -= 1
+            self._leave(part, name, row.group, None)
+        self._drop_if_empty(namespace)
+
+    def set_owner(self, namespace: str, name: str, uid: str, controller: Regarding | None) -> None:
+        """Store the controller of a ReplicaSet or Job; None if it has none, or is deleted."""
+        owners = self._part(namespace).owners
+        earlier = owners.pop(name, None)
+        if controller:
+            owners[name] = uid, _shared(controller)
+        if owners.get(name) != earlier:
+            self._changed(namespace)
+        self._drop_if_empty(namespace)
+
+    def set_result(self, group: Group, result: Result) -> None:
+        """Give the result to all rows of a group."""
+        group.result = result
+        part = self.namespaces[group.shape.namespace]
+        for name in group.names:
+            part.judged[name] = part.rows[name], result
+        part.left_out -= group.names
+        self._changed(group.shape.namespace)
+
+    def _part(self, namespace: str) -> NamespaceRows:
+        return self.namespaces.get(namespace) or self.namespaces.setdefault(namespace, NamespaceRows())
+
+    def _drop_if_empty(self, namespace: str) -> None:
+        part = self.namespaces[namespace]
+        if not (part.rows or part.owners or part.left_out):
+            del self.namespaces[namespace]
+
+    def _has_room(self, part: NamespaceRows, shape: Shape) -> bool:
+        limits = self._settings.limits
+        total = max(limits.scanned_pods * _BYTES_PER_POD, _MIN_BYTES)
+        return self._size + shape.size <= total and part.size + shape.size <= total * limits.namespace_share
+
+    def _add_size(self, part: NamespaceRows, size: int) -> None:
+        part.size += size
+        self._size += size
+
+    def _leave(self, part: NamespaceRows, name: str, group: Group, new_group: Group | None) -> None:
+        group.names.remove(name)
+        if not group.names:
+            del part.groups[group.shape]
+            self._add_size(part, -group.shape.size)
+        self._moved(group, new_group)
+
+
+@lru_cache(256)
+def _shared(owner: Regarding) -> Regarding:
+    """Return one object for equal owners, to save memory. A list has the Pods of a workload side by side."""
+    return owner
