@@ -136,5 +136,7 @@ def test_a_fingerprint_may_be_in_upper_case_as_gpg_prints_it(confirmed: str, exp
 @pytest.mark.parametrize(("signer", "expected"), [("new", "warn"), ("old", "pass")])
 def test_a_policy_report_shows_the_warning(signer: str, expected: str) -> None:
     tally, pod = Tally(), observed_pod(("shop", "web-1"))
-    tally.add(pod, [condensed(verdict(policy_document(guarded(newSigners="Warn")), signature(signing_key(signer))))], pod.owner)
+    tally.add(
+        pod, [condensed(verdict(policy_document(guarded(newSigners="Warn")), signature(signing_key(signer))))], pod.owner
+    )
     assert [each.result for each in tally.results()] == [expected]

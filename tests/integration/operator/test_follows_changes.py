@@ -27,7 +27,7 @@ from controller.tools.demo.registry import EmbeddedRegistry
 from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, webhook_configuration
 from tests.support.drivers.gates import local
 from tests.support.drivers.webhook_in_cluster import PATIENCE
-from tests.support.scenes.changing_cluster import RESOURCES, STEP, WORKLOADS, ChangingCluster
+from tests.support.scenes.changing_cluster import INTERVAL, RESOURCES, WORKLOADS, ChangingCluster
 from tests.support.servers.apiserver import ApiServer
 
 pytestmark = pytest.mark.slow
@@ -36,9 +36,10 @@ LONG: Final = bool(os.environ.get("SIGWARD_LONG"))
 GAUGES: Final = tuple(
     f"sigward_{name}" for name in ("running_images", "failing_workloads", "blocked_workloads", "renamed_workloads")
 )
-TIMES: Final = frozenset({"lastTransitionTime", "timestamp", "lastVerified", "resultID"})
+TIMES: Final = frozenset({"lastTransitionTime", "timestamp", "resultID"})
 """The members that depend on when something was published. A `resultID` hashes a message."""
-NOW_IN_MESSAGE: Final = re.compile(r"\S+Z(?= \(now)")
+NOW_IN_MESSAGE: Final = re.compile(r"\S+Z(?= \(now)|(?<=found )[\d.]+ ?h")
+"""The time of an evaluation, or an age at that time."""
 
 
 def without_times(value: Any) -> Any:
@@ -99,10 +100,10 @@ async def test_an_operator_with_an_empty_queue_has_published_what_a_new_one_woul
     api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path, seed: int
 ) -> None:
     chance = random.Random(seed)
+    api.gone_as_event = True
     api.put("validatingwebhookconfigurations", webhook_configuration("validate.sigward.dev"))
     cluster = ChangingCluster(api, registry, chance)
-    # A regular round corrects every omission, so it is due only after several steps of time.
-    reverification = ReverificationSettings(delay=0.02, follow=0.02, interval=4.5 * STEP, history=False)
+    reverification = ReverificationSettings(delay=0.02, follow=0.02, interval=INTERVAL, history=False)
     limits = QUICK.model_copy(update={"feed_refresh": 0.3, "follow_timeout": PATIENCE})
     settings = local(registry.host, limits=limits, reverification=reverification)
     kinds = list(cluster.changes)
@@ -110,7 +111,7 @@ async def test_an_operator_with_an_empty_queue_has_published_what_a_new_one_woul
         operator = await stack.enter_async_context(operating(api, tmp_path, settings, clock=cluster.now))
         await check_law(api, operator, cluster, settings, tmp_path)
         each_once, further = chance.sample(kinds, len(kinds)), chance.choices(kinds, k=10)
-        for kind in each_once + further if LONG else each_once:
+        for kind in [*each_once, *(further if LONG else ()), "time"]:
             mishap = chance.choices(("none", "other changes", "cut watches", "lost events", "restart"), (5, 2, 1, 2, 1))[0]
             cluster.log.append(f"== burst: {kind}; mishap: {mishap}")
             burst = [kind] * (6 if kind in {"pod", "workload"} else chance.randint(1, 3))

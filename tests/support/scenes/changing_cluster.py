@@ -36,6 +36,8 @@ RESOURCES: Final = ("clustertrustpolicies", "trustpolicies", "trustroots", "trus
 WORKLOADS: Final = ("pods", "replicasets", "deployments", "statefulsets", "jobs", "cronjobs")
 STEP: Final = 2 * 3600
 """Seconds by which the time advances. Everything ends in the middle of a step, so the test's own duration does not count."""
+INTERVAL: Final = 4.5 * STEP
+"""Seconds between regular rounds. Such a round corrects every omission, so most steps have none."""
 
 _NAMESPACES: Final = ("shop", "pay", "lab")
 _KEYS: Final = (signing_key("release"), signing_key("next"))
@@ -125,6 +127,8 @@ class ChangingCluster:
 
     def _let_time_pass(self) -> None:
         self._shift += STEP
+        if self._shift == 4 * STEP:  # the policy `now` begins to match, which only a regular round notices (ADR 0080)
+            self._shift += 4 * STEP
         self.log.append(f"the time is {self._shift} s after the start")
 
     def _create_namespace(self, namespace: str) -> None:
@@ -211,7 +215,7 @@ class ChangingCluster:
             "label": condition("'tier' in namespace.labels"),
             "annotation": condition("'verify' in namespace.annotations"),
             "object": condition("has(object.metadata.annotations) && 'verify' in object.metadata.annotations"),
-            "now": condition(f"now > timestamp('{end}')"),
+            "now": condition(f"now > timestamp('{format_time(self._started + 3.5 * STEP)}')"),
             "validation": requiring(attestation={"predicateType": "cyclonedx", "validations": validations}),
             "max-age": {"authorities": [trusting()], **requiring(attestation=recent)},
             "not-after": {"authorities": [{"name": "release", "keys": [{"pem": _KEYS[0].public_pem, "notAfter": end}]}]},

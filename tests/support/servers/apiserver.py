@@ -55,6 +55,7 @@ class ApiServer:
         faults: Faults by plural, or `*` for all resources. A callable chooses the fault per request.
         unknown: Plurals with status 404, as without their CustomResourceDefinition.
         held: Names of objects with delayed watch events, together with all later events.
+        gone_as_event: Whether a watch from a discarded version gets its 410 as an event, and not as the HTTP status.
         bookmarks: Seconds between bookmarks.
         largest_page: The maximum number of objects in a page, regardless of the requested limit.
         verbatim: JSON that replaces a string in lists and events. It can be deeper than Python's encoder allows.
@@ -73,6 +74,7 @@ class ApiServer:
     version: int = 100
     port: int = 0
     tls: ssl.SSLContext | None = None
+    gone_as_event: bool = False
 
     def __post_init__(self) -> None:
         self._objects: dict[tuple[str, str, str], dict[str, Any]] = {}
@@ -293,7 +295,7 @@ class ApiServer:
     async def _watch(self, request: web.Request, where: ResourcePath) -> web.StreamResponse:
         text = request.query.get("resourceVersion", "")
         since = int(text) if text not in {"", "0"} else self.version
-        if since < self._oldest:
+        if since < self._oldest and not self.gone_as_event:
             return _status(410, "too old resource version")
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
         await response.prepare(request)
