@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import astuple, dataclass
 from pathlib import Path
@@ -115,14 +116,18 @@ def sarif(annotations: Sequence[Annotation]) -> str:
 
 
 def _sarif_result(annotation: Annotation) -> dict[str, Any]:
-    text = clean(annotation.message).replace("](", "] (")  # `[text](target)` would be a link (section 3.11.6)
-    result: dict[str, Any] = {"ruleId": annotation.rule, "level": annotation.level, "message": {"text": text}}
-    if annotation.file:
-        path = Path(annotation.file)
-        uri = path.as_uri() if path.is_absolute() else quote(bytes(path))
-        location = {"artifactLocation": {"uri": uri}, "region": {"startLine": annotation.line}}
-        result["locations"] = [{"physicalLocation": location}]
-    return result
+    text = clean(annotation.message)
+    if "](" in text:  # `[text](target)` would be a link (section 3.11.6). Other texts stay fit for copying.
+        text = re.sub(r"[\\\[\]]", r"\\\g<0>", text).replace("](", "] (")
+    path = Path(annotation.file or "command-line")  # GitHub rejects the whole log if a result has no location
+    uri = path.as_uri() if path.is_absolute() else quote(bytes(path))
+    location = {"artifactLocation": {"uri": uri}, "region": {"startLine": annotation.line}}
+    return {
+        "ruleId": annotation.rule,
+        "level": annotation.level,
+        "message": {"text": text},
+        "locations": [{"physicalLocation": location}],
+    }
 
 
 FORMATS: Final[Mapping[str, Callable[[Sequence[Annotation]], str]]] = {"sarif": sarif, "github": github, "gitlab": gitlab}

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from controller.cli.output.annotations import Annotation, sarif
 from controller.tools.demo.images import Image, ImageBuilder
 from tests.support.builders.deployment_repository import IMAGE_LINE, POD, write_repository
 from tests.support.drivers.commandline import CommandResult, run, sigward
@@ -111,3 +112,9 @@ def test_the_hooks_for_pre_commit(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     file = "policies/corp/policy.yaml"
     save(file, Path(file).read_text(encoding="utf-8").replace("match:", "mtach:"))
     assert 0 not in [run(*command).code for command in commands]
+
+
+def test_every_result_in_sarif_has_a_location_and_no_link() -> None:
+    (result,) = json.loads(sarif([Annotation("error", "PackageDenied", "A[here](1)")]))["runs"][0]["results"]
+    assert result["message"]["text"] == r"A\[here\] (1)"
+    assert result["locations"][0]["physicalLocation"]["artifactLocation"] == {"uri": "command-line"}
