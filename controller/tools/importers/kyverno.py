@@ -199,6 +199,8 @@ def _with_modes(run: Translation, draft: Draft, spec: Node, rule: Node) -> list[
     for override in kyverno_actions.overrides(spec):
         names = [] if draft.namespace else kyverno_actions.exact_namespaces(override)
         mode = "Enforce" if kyverno_actions.enforces(override["action"]) else unenforced_mode
+        if mode == "Enforce" != draft.mode:
+            kyverno_actions.note_preceding_action(run, spec, override)
         if not names or (mode != "Enforce" and not kyverno_actions.certainly_audits(spec, names)):
             other_overrides.append(override)
         elif mode != draft.mode:

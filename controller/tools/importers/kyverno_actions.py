@@ -59,6 +59,14 @@ def overrides(spec: Node) -> Iterator[Node]:
     yield from spec["validationFailureActionOverrides"]
 
 
+def note_preceding_action(run: Translation, spec: Node, override: Node) -> None:
+    """Note that an enforcing override may have no effect in Kyverno, because the action of a rule precedes it."""
+    actions = filter(None, (_first_action([rule]) for rule in spec["rules"]))
+    if action := next((action for action in actions if not enforces(action)), None):
+        problem = f"the mode is Enforce in these namespaces, although Kyverno may apply {action.path} first"
+        run.stricter(override, problem, "use the mode Audit there if your version of Kyverno admits their images")
+
+
 def exact_namespaces(override: Node) -> list[str]:
     """Return the namespaces of an override; none if it also depends on wildcards or labels."""
     names = list(override["namespaces"].texts())

@@ -355,3 +355,16 @@ async def test_no_spelling_escapes_a_filter(migration: Migration, test: str, cho
         reference = Reference.parse(name)
         found = selector.select(PolicyIndex(snapshot.policies).match_reference(reference, ""), name, reference)
         assert (bool(found.evaluated), found.uncertain) == (name == chosen, ())
+
+
+@pytest.mark.parametrize("namespace", ["shop", "shop-*"])
+@pytest.mark.parametrize("action", [{}, {"failureAction": "Audit"}])
+async def test_an_override_behind_the_action_of_a_rule_is_stricter(
+    migration: Migration, namespace: str, action: Any
+) -> None:
+    document = _classic(attestors=_BY_ALICE, **action)
+    overrides = [{"action": "Enforce", "namespaces": [namespace]}]
+    document["spec"] |= {"validationFailureAction": "Audit", "validationFailureActionOverrides": overrides}
+    ran = await sigward("import", *migration.signers.write([document]))
+    assert "Enforce" in ran.out
+    assert ("validationFailureActionOverrides[0]" in ran.out + ran.err) == bool(action)
