@@ -10,8 +10,6 @@ other exception on purpose.
 """
 
 import math
-import shlex
-import sys
 from asyncio import CancelledError
 from enum import Enum, StrEnum, auto
 from typing import Final, Self
@@ -275,9 +273,6 @@ class Reason(Struct, frozen=True, gc=False):
             text += f"; found {self.found}" if self.expected else f": found {self.found}"
         return text
 
-
-INSTALL_CLUSTER: Final = shlex.join([sys.executable, "-m", "pip", "install", "kopf>=1.45,<1.46", "kubernetes>=37"])
-"""The command that error messages suggest if the optional Kubernetes packages (the pip extra `cluster`) are missing."""
 
 API_SERVER: Final = "the API server"
 """The `source` of an `Undecided` error if the Kubernetes API server did not answer."""

@@ -30,7 +30,8 @@ from msgspec import Struct
 from yarl import URL
 
 from controller.base.concurrency.load import lag_error
-from controller.base.errors import API_SERVER, INSTALL_CLUSTER, Code, Invalid
+from controller.base.errors import API_SERVER, Code, Invalid
+from controller.base.extras import install_command
 from controller.base.net.proxies import Proxies
 from controller.base.net.request_log import log_request
 from controller.base.settings import Limits
@@ -77,7 +78,7 @@ def _open_kubeconfig(path: Path, context: str) -> tuple[LoadIdentity, str, str]:
         from controller.kube.kubeconfig import from_kubeconfig, kubeconfig_context  # noqa: PLC0415 - an extra
     except ImportError:
         message = "the extra `cluster` (kubernetes) is not installed"
-        raise Invalid(Code.NOT_INSTALLED, message, expected=INSTALL_CLUSTER) from None
+        raise Invalid(Code.NOT_INSTALLED, message, expected=install_command("cluster")) from None
     name, namespace = kubeconfig_context(path, context)
     return partial(from_kubeconfig, path, name), name, namespace
 

@@ -14,10 +14,12 @@ from typing import Final, Self
 from msgspec import Struct
 
 from controller.base.errors import Clue, Code
+from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Demand, Report, RequirementResult
 from controller.policy.compile.requirements import SignerKind
+from controller.registry.absence import image_of
 from controller.report.advice import NEW_IMAGE, Step
 from controller.report.command_arguments import WITH_CERTIFICATE, with_annotations
 from controller.report.copy_advice import copy_hint
@@ -41,6 +43,7 @@ _REMOVE_SHARED: Final = (
     "only when every platform has its own, its signer must delete it from the registry"
 )
 """Follows the advice to attest one document per platform; "these documents" are those new documents."""
+_PUSH_TO_REGISTRY: Final = "GitHub's actions for attestations need push-to-registry: true"
 _SHOWN_REFERENCES: Final = 2
 _TRUST_ISSUER: Final = Step(
     "if this issuer is an intermediate CA of your company, ask the platform team to add it to stores.ca, "
@@ -65,6 +68,8 @@ class Situation(Struct, frozen=True):
         demand: The evidence that the requirement asks for. With `needs_name`, a signature must contain the image's name.
         needed_stored_as: The entry of `storedAs` with which an existing document would count; usually empty.
         copy_hint: A sentence about the settings for copies and mirrors; usually empty.
+        is_missing: Whether the registry has no evidence for the requirement.
+        meant_image: The image whose evidence the given tag holds, if the tag has the form `sha256-HEX`.
     """
 
     platform: PlatformSituation = PlatformSituation()
@@ -78,6 +83,8 @@ class Situation(Struct, frozen=True):
     demand: Demand = Demand()
     needed_stored_as: str = ""
     copy_hint: str = ""
+    is_missing: bool = False
+    meant_image: str = ""
 
     @classmethod
     def of(cls, report: Report, result: RequirementResult) -> Self:
@@ -103,6 +110,8 @@ class Situation(Struct, frozen=True):
             demand=demand_of(result),
             needed_stored_as=reason.value_of(Clue.NEEDS_STORED_AS) if reason else "",
             copy_hint=copy_hint(report, result),
+            is_missing=is_missing and not has_unused_document,
+            meant_image="" if has_evidence else _meant_image(report),
         )
 
     def adapt(self, step: Step) -> Step:
@@ -111,6 +120,8 @@ class Situation(Struct, frozen=True):
         The step is rewritten for the signing tool, for the way in which documents are stored, and for the platforms. Then
         its command gets the flags that the policy needs, and a sentence about deleting or copying evidence may be added.
         """
+        if self.meant_image:
+            return Step(f"a tag of this form holds the evidence of an image: use the image itself, {self.meant_image}")
         step = self._for_tool(step)
         step = for_storage(step, self.demand, is_single=self.platform.is_single_platform)
         step = self.platform.adapt(step)
@@ -121,6 +132,9 @@ class Situation(Struct, frozen=True):
             command = step.command.replace("cosign sign ", f"cosign sign {_SIGN_NAME_FLAGS} ", 1)
             step = replace(step, command=command).adding(_OLD_COSIGN)
         step = for_instance(step, self.demand.trust_roots)
+        needs_attestation = self.is_missing and self.demand.predicate_types and StoredAs.ATTESTATION in self.demand.stored_as
+        if needs_attestation and any(signer.is_github_workflow for signer in self.demand.signers):
+            step = step.adding(_PUSH_TO_REGISTRY)
         if removal := self._removal_advice(step):
             return step.adding(removal)
         if self.copy_hint:
@@ -173,6 +187,13 @@ class Situation(Struct, frozen=True):
             text = re.sub("this digest|this image|the pushed image", "the new image", step.text)
             return replace(step, text=f"build again without the image's fault; then {text}", command=command)
         return step
+
+
+def _meant_image(report: Report) -> str:
+    reference = report.reference
+    digest = image_of(reference.tag or "") if reference else None
+    # Some pipelines tag an image with its own digest.
+    return f"{reference.repository}@{digest}" if reference and digest and digest != report.digest else ""
 
 
 def _lacks_issuer(check: Check, demand: Demand) -> bool:

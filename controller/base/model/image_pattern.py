@@ -97,14 +97,8 @@ def _find_problem(pattern: str) -> str:
 
 def _why_never_matches(registry: str, path: str) -> str:
     """Return why a pattern cannot match any canonical name; empty if it can. Its policy would silently match no image."""
-    if "*" not in registry:
-        # Parse the registry with a dummy path to get its canonical spelling: `index.docker.io` gives `docker.io`.
-        canonical = Reference.parse(f"{registry}/x/x").repository.registry
-        if canonical != registry:
-            return f"would never match; write {canonical}"
-    # A canonical name on Docker Hub has at least two path segments: `docker.io/nginx` is `docker.io/library/nginx`.
-    if registry == DEFAULT_REGISTRY and "/" not in path and "**" not in path:
-        return f"would never match; write {DEFAULT_REGISTRY}/library/{path}"
+    if (canonical := _canonical(registry, path)) != f"{registry}/{path}":
+        return f"would never match; write {canonical}"
     for segment in path.split("/"):
         if "*" not in segment and not PATH_SEGMENT.fullmatch(segment):
             return "would never match: a segment is not valid in a repository name"
@@ -119,22 +113,31 @@ def _explain_syntax_error(pattern: str) -> str:
         return "remove the spaces around it"
     if re.search(r"/[^/,;|\s]*[,;|\s][^/]*/", pattern[:_MAX_LENGTH]):  # a separator between two slashes: `a.io/x, b.io/y`
         return "this text has several patterns; write each as an item of the list"
-    if pattern.endswith("/") and not _find_problem(f"{pattern}**"):
-        return f"it ends with a slash; write {pattern[:160]}** for all repositories below it"
-    for candidate in _candidate_corrections(pattern):
-        if not _find_problem(candidate):
-            return f"{_SYNTAX_HELP} (did you mean {candidate}?)"
-    return _SYNTAX_HELP
+    if pattern.endswith("/") and (corrected := _corrected(f"{pattern}**")):
+        return f"it ends with a slash; write {corrected} for all repositories below it"
+    corrected = _corrected(pattern)
+    return f"{_SYNTAX_HELP} (did you mean {corrected}?)" if corrected else _SYNTAX_HELP
 
 
-def _candidate_corrections(pattern: str) -> tuple[str, ...]:
-    """Return patterns that the author may have meant: without tag and digest, and possibly on docker.io."""
-    without_digest, _, _ = pattern.partition("@")
-    parent, slash, last_segment = without_digest.rpartition("/")
-    without_tag, _, _ = last_segment.partition(":")
-    name = parent + slash + without_tag
-    if slash:
-        return (name, f"{DEFAULT_REGISTRY}/{name}")
-    if "." in name or "*" in name:  # `ghcr.io` alone could mean a registry or an image, so do not guess
-        return ()
-    return (f"{DEFAULT_REGISTRY}/library/{name}",)
+def _corrected(pattern: str) -> str:
+    """Return the valid pattern for a text that is written like an image; empty if its meaning is unclear."""
+    parent, slash, last_segment = pattern.partition("@")[0].rpartition("/")
+    name = parent + slash + last_segment.partition(":")[0]
+    if not slash and ("." in name or "*" in name):  # `ghcr.io` alone could mean a registry or an image
+        return ""
+    registry, _, path = name.partition("/")
+    if not slash or ("*" not in registry and not is_registry_host(registry)):
+        registry, path = DEFAULT_REGISTRY, name
+    try:
+        corrected = _canonical(registry, path)
+        return "" if _find_problem(corrected) else corrected
+    except Invalid:
+        return ""
+
+
+def _canonical(registry: str, path: str) -> str:
+    """Spell a pattern like canonical names: `index.docker.io` and `nginx` give `docker.io/library/nginx`."""
+    if "*" not in registry:
+        registry = Reference.parse(f"{registry}/x/x").repository.registry
+    is_official = registry == DEFAULT_REGISTRY and "/" not in path and "**" not in path
+    return f"{registry}/library/{path}" if is_official else f"{registry}/{path}"

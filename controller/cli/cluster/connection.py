@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct, field
 
-from controller.base.errors import API_SERVER, INSTALL_CLUSTER, Code, Invalid, SigwardError, Undecided
+from controller.base.errors import API_SERVER, Code, Invalid, SigwardError, Undecided
+from controller.base.extras import install_command
 from controller.base.settings import Limits, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.cli.inputs import left_out, options, settings_file
@@ -71,7 +72,7 @@ async def connect(limits: Limits, arguments: argparse.Namespace) -> "ClusterClie
         from controller.kube.client import ClusterClient  # noqa: PLC0415 - an extra
     except ImportError:
         problem = "the extra `cluster` (kubernetes) is not installed"
-        raise Invalid(Code.NOT_INSTALLED, problem, expected=INSTALL_CLUSTER) from None
+        raise Invalid(Code.NOT_INSTALLED, problem, expected=install_command("cluster")) from None
     path = kubeconfig(arguments.kubeconfig, arguments.context)
     return await ClusterClient.connect(limits, path, context=arguments.context)
 

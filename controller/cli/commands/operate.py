@@ -6,7 +6,8 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from controller.base.errors import INSTALL_CLUSTER, Code, Invalid
+from controller.base.errors import Code, Invalid
+from controller.base.extras import install_command
 from controller.base.logs import log_to
 from controller.base.settings import SecondOpinion
 from controller.cli import exit_codes
@@ -100,7 +101,7 @@ def run(arguments: argparse.Namespace) -> int:
         from controller.operator.webhooks import drift  # noqa: PLC0415 - an extra
     except ImportError:
         problem = "the extra `cluster` (kopf, kubernetes) is not installed"
-        raise Invalid(Code.NOT_INSTALLED, problem, expected=INSTALL_CLUSTER) from None
+        raise Invalid(Code.NOT_INSTALLED, problem, expected=install_command("cluster")) from None
     settings = load(arguments.config)
     # The flag only changes the default. `model_fields_set` has the keys that the settings file sets explicitly.
     if arguments.report_second_opinion and "second_opinion" not in settings.model_fields_set:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.errors import Code, Invalid
+from controller.base.extras import install_command
 from controller.base.logs import AuditLog, log_to
 from controller.cli import exit_codes
 from controller.cli.inputs import options
@@ -72,7 +73,7 @@ def run(arguments: argparse.Namespace) -> int:
         from controller.tools.signing import process  # noqa: PLC0415 - an extra
     except ImportError:
         problem = "the extra `cluster` (kopf, kubernetes) is not installed"
-        raise Invalid(Code.NOT_INSTALLED, problem, expected="pip install '.[cluster,signing]'") from None
+        raise Invalid(Code.NOT_INSTALLED, problem, expected=install_command("cluster", "signing")) from None
     settings = load(arguments.config)
     # Each field of `SigningOptions` has a flag of the same name.
     signing_options = process.SigningOptions(

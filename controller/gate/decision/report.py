@@ -172,6 +172,7 @@ class DemandedSigner(Struct, frozen=True, gc=False):
     authority: str
     kind: SignerKind
     signing_profile: str = ""
+    is_github_workflow: bool = False
 
 
 class Demand(Struct, frozen=True, gc=False):

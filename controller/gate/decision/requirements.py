@@ -212,7 +212,10 @@ def _required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement)
     if not isinstance(rule, CompiledSignature | CompiledAttestation):
         return Demand()
     authorities = [policy.authorities[index] for index in rule.of]
-    signers = tuple(DemandedSigner(each.verifier.name, each.signer_kind, each.signing_profile) for each in authorities)
+    signers = tuple(
+        DemandedSigner(each.verifier.name, each.signer_kind, each.signing_profile, each.is_github_workflow)
+        for each in authorities
+    )
     roots = tuple(each.trust_root for each in authorities)
     if isinstance(rule, CompiledSignature):
         return Demand(

@@ -39,7 +39,11 @@ def compile_keyless(
     )
     # A signature causes a warning if it is accepted by a pattern for every subject (`insecureAnySubject`).
     may_warn = any(identity.matches_any_subject for identity in identities)
-    return CompiledAuthority(verifier, role=authority.role or "", may_warn=may_warn, signer_kind=SignerKind.IDENTITY)
+    issuers = (identity.issuer.exact or identity.issuer.glob or "" for identity in keyless.identities)
+    is_github = any(issuer.startswith("https://token.actions.") for issuer in issuers)
+    return CompiledAuthority(
+        verifier, role=authority.role or "", may_warn=may_warn, signer_kind=SignerKind.IDENTITY, is_github_workflow=is_github
+    )
 
 
 def _compile_identities(

@@ -54,6 +54,7 @@ class CompiledAuthority(Struct, frozen=True):
         trust_root: The name of its trusted root, for advice; empty if it has none.
         signer_kind: How its signers sign, for advice.
         signing_profile: The first profile of AWS Signer that it trusts, for advice; empty if it has none.
+        is_github_workflow: Whether it trusts an identity of GitHub Actions, for advice.
     """
 
     verifier: EvidenceVerifier
@@ -64,6 +65,7 @@ class CompiledAuthority(Struct, frozen=True):
     trust_root: str = ""
     signer_kind: SignerKind = SignerKind.UNKNOWN
     signing_profile: str = ""
+    is_github_workflow: bool = False
 
 
 class CompiledSignature(Struct, frozen=True):

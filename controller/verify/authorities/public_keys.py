@@ -12,6 +12,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
+from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from msgspec import Struct
 
 from controller.base import on_demand
@@ -261,6 +262,13 @@ class KeyedAuthority:
             )
             error = Refused(Code.SIGNATURE_INVALID, reason, expected="an Ed25519 signature of the content itself")
             return error.advising("sign with an ECDSA or RSA key of Vault, and have the policy trust that key")
+        if azure_key := self._find_signer_of_halves(evidence, message):
+            reason = f"the signature of key {azure_key.key.fingerprint} is split in two, as by cosign with Azure Key Vault"
+            error = Refused(Code.SIGNATURE_INVALID, reason, expected="a plain RSA signature")
+            return error.advising(
+                "sign with a cosign that has the fix for RSA keys in Azure (sigstore/sigstore#2355), "
+                "or with an EC key that the policy trusts"
+            )
         for _, hint in _signatures_and_hints(evidence):
             hinted_key = self._by_hint.get(hint)
             if hinted_key:
@@ -274,6 +282,25 @@ class KeyedAuthority:
             found = f"a signature {phrase}"
         error = Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=found)
         return error.noting(Clue.SHORT_PHRASE, phrase)
+
+    def _find_signer_of_halves(self, evidence: Evidence, message: Message) -> NamedKey | None:
+        """Return the RSA key whose signature was stored as two DER integers, like one of ECDSA. Only the first is tried.
+
+        This serves only to explain a refusal (https://github.com/sigstore/sigstore/issues/1384).
+        """
+        try:
+            halves = decode_dss_signature(_signatures_and_hints(evidence)[0][0])
+        except (ValueError, IndexError):
+            return None
+        for trusted_key in self._keys:
+            algorithm, _, bits = trusted_key.key.algorithm.partition(" ")
+            half_bits = int(bits) // 16 * 8 if algorithm == "RSA" else 0
+            # The lower bound spares real signatures of ECDSA a second verification.
+            if min(halves) > 0 and half_bits * 3 // 4 < max(halves).bit_length() <= half_bits:
+                joined = b"".join(half.to_bytes(half_bits // 8) for half in halves)
+                if trusted_key.key.verifies(joined, message):
+                    return trusted_key
+        return None
 
     def _find_signer_of_digest(self, evidence: Evidence, message: Message) -> NamedKey | None:
         """Return the Ed25519 key that signed the 32 bytes of the message's SHA-256, and not the message.

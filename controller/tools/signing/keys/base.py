@@ -16,6 +16,7 @@ from msgspec import Struct, field
 from yarl import URL
 
 from controller.base.errors import Code, SigwardError, Undecided
+from controller.base.extras import install_command
 from controller.base.net.proxies import Proxies
 from controller.base.net.tls import client_context
 from controller.base.units import MIB
@@ -116,7 +117,7 @@ def key_errors(key_description: str) -> Iterator[None]:
     except SigwardError:
         raise
     except ImportError:
-        raise Undecided(Code.NOT_INSTALLED, "the extra `signing` is missing", expected="pip install '.[signing]'") from None
+        raise Undecided(Code.NOT_INSTALLED, "the extra `signing` is missing", expected=install_command("signing")) from None
     except ClientResponseError as error:  # its text may contain the password of the proxy
         raise Undecided(Code.KEY_UNAVAILABLE, f"{key_description} cannot be used", found=f"HTTP {error.status}") from None
     except Exception as error:
