@@ -1,4 +1,4 @@
-"""Measure the report of 3,000 workloads: its size, and the times to write, open, sort and filter it. Needs Chromium."""
+"""Measure the report of 10,000 workloads: its size, and the times to write, open, sort and filter it. Needs Chromium."""
 
 import asyncio
 import tempfile
@@ -22,7 +22,7 @@ async def measure(path: Path) -> None:
         start = time.monotonic()
         await page.open(path.as_uri())
         await page.painted()
-        print(f"open    {time.monotonic() - start:.2f} s (budget: 2 s)")
+        print(f"open    {time.monotonic() - start:.2f} s (budget: 5 s)")
         metrics = {each["name"]: each["value"] for each in (await page.call("Performance.getMetrics"))["metrics"]}
         print(f"        {metrics['TaskDuration']:.2f} s of processor time in the page's main thread")
         for name, action in ACTIONS.items():
@@ -33,10 +33,10 @@ async def measure(path: Path) -> None:
 
 
 def main() -> None:
-    workloads = large_cluster(3000)
+    workloads = large_cluster(10_000, namespaces=1500)
     start = time.monotonic()
     text = formats.page(report_of(workloads))
-    print(f"write   {time.monotonic() - start:.2f} s\nsize    {len(text) / 1e6:.2f} MB (budget: 5 MB)")
+    print(f"write   {time.monotonic() - start:.2f} s\nsize    {len(text) / 1e6:.2f} MB (budget: 17 MB)")
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "report.html"
         path.write_text(text, encoding="ascii")

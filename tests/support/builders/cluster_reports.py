@@ -29,13 +29,13 @@ def report_of(workloads: Sequence[EvaluatedWorkload], snapshot: Snapshot = _NO_P
     return cluster_report(workloads, snapshot, ReportScope("cluster test", "cluster test"), NOW)
 
 
-def large_cluster(count: int) -> list[EvaluatedWorkload]:
-    """Workloads in 100 namespaces. All have an image of their own and a signed sidecar; two thirds have a problem."""
+def large_cluster(count: int, namespaces: int = 100) -> list[EvaluatedWorkload]:
+    """All workloads have an image of their own and a signed sidecar; two thirds have a problem."""
     signed = reports.image_report(Verdict.ALLOW, reports.policy_result(_SIGNED))
     outcomes = (signed, reports.refused(), reports.warned())
     workloads = []
     for number in range(count):
-        namespace, name = f"department-{number % 100}", f"service-{number}"
+        namespace, name = f"department-{number % namespaces}", f"service-{number}"
         image = f"registry.example.com/{namespace}/{name}:1.4.{number}"
         own = replace(
             outcomes[number % 3],
