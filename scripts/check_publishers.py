@@ -20,12 +20,13 @@ from msgspec import Struct
 from controller.base.errors import Code, Invalid, Refused, SigwardError
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Settings
-from controller.cli import exit_codes
-from controller.cli.evaluation import session
-from controller.cli.inputs import flag_policy, options
-from controller.cli.inputs.docker_logins import command_credentials
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output import json as json_output
+from controller.cli.inputs import options
+from controller.inspection.evaluation import session
+from controller.inspection.inputs import flag_policy
+from controller.inspection.inputs.docker_logins import command_credentials
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.output import exit_codes
+from controller.output import json as json_output
 from controller.policy.api.field_types import API_VERSION, Mode
 from controller.policy.api.files import TRUST_ROOT, Document
 from controller.registry.client import RegistryClient

@@ -19,9 +19,9 @@ from typing import Final, Protocol, cast
 
 from controller import __version__
 from controller.base.errors import Code, Invalid, SigwardError
-from controller.cli import exit_codes
 from controller.cli.inputs import argument_parser
 from controller.cli.inputs.argument_parser import HelpFormatter, Parser
+from controller.output import exit_codes
 
 COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
     "check images": {
@@ -159,7 +159,7 @@ def _run(words: Sequence[str], before_run: Callable[[], None]) -> int:
         if not getattr(parsed, "verbose", False):
             return int(parsed.run(parsed))
         # The modules for output are imported only when needed, here and below, to keep the start quick.
-        with importlib.import_module("controller.cli.output.waiting").showing_requests():
+        with importlib.import_module("controller.output.waiting").showing_requests():
             return int(parsed.run(parsed))
     except SigwardError as error:
         failure = error
@@ -168,7 +168,7 @@ def _run(words: Sequence[str], before_run: Callable[[], None]) -> int:
             raise
         # A path that cannot be looked up: its folder may not be read, or its name is too long.
         failure = Invalid(Code.INVALID_FILE, f"{error.filename} cannot be used", found=error.strerror or "")
-    return int(importlib.import_module("controller.cli.output.messages").print_error(failure, parsed))
+    return int(importlib.import_module("controller.cli.messages").print_error(failure, parsed))
 
 
 def command_line(words: Sequence[str]) -> argparse.ArgumentParser:

@@ -12,8 +12,8 @@ from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.validity import format_time
 from controller.base.settings import Limits
-from controller.cli.commands.report.states import reported_image
 from controller.gate.decision.report import Outcome, Report, Verdict
+from controller.inspection.report.states import reported_image
 from controller.kube.events import Regarding
 from controller.operator.reverification.image_results import summarize_report
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX, VULN

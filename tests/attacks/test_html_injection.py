@@ -8,8 +8,8 @@ import pytest
 
 from controller.base.errors import Code, Reason
 from controller.base.structs import replace
-from controller.cli.output import html
 from controller.gate.decision.report import Check, Report, Verdict
+from controller.output import html
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import TrustException
 from tests.support.builders import reports

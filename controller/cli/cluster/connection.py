@@ -16,20 +16,21 @@ from controller.base.errors import API_SERVER, Code, Invalid, SigwardError, Unde
 from controller.base.extras import install_command
 from controller.base.settings import Limits, Settings
 from controller.base.settings.registries import ProxySettings
-from controller.cli.inputs import left_out, options, settings_file
-from controller.cli.inputs.compilation import compile_fetching
-from controller.cli.inputs.files import new_namespaces
+from controller.cli.inputs import options
 from controller.cli.inputs.trust_flags import IDENTITY, ISSUER, NO_SIGNER
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output.messages import note
-from controller.cli.output.waiting import waiting_notice
+from controller.inspection.inputs import left_out, settings_file
+from controller.inspection.inputs.compilation import compile_fetching
+from controller.inspection.inputs.files import new_namespaces
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.output.notes import note
+from controller.output.waiting import waiting_notice
 from controller.policy.api.files import Document
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
-    from controller.cli.cluster.enforcement import Enforcement
+    from controller.inspection.cluster.enforcement import Enforcement
     from controller.kube.client import ClusterClient
 
 _FLAGS_WITHOUT_CLUSTER: Final = f"--policy DIR, --key FILE, {IDENTITY} … with {ISSUER} …"
@@ -107,7 +108,7 @@ class LiveCluster(Struct, frozen=True):
         Raises:
             SigwardError: The policies could not be read. The message names the flags that replace them.
         """
-        from controller.cli.cluster.policies import read_policies  # noqa: PLC0415 - an extra
+        from controller.inspection.cluster.policies import read_policies  # noqa: PLC0415 - an extra
 
         with _suggesting_flags():
             cluster_objects = await read_policies(self.client, namespaces, self.settings.limits)
@@ -117,7 +118,7 @@ class LiveCluster(Struct, frozen=True):
 
     async def enforcement(self, policies: Snapshot) -> "Enforcement":
         """Return which Pods the API server sends to the webhook. `policies` has the labels of their namespaces."""
-        from controller.cli.cluster.enforcement import read_enforcement  # noqa: PLC0415 - an extra
+        from controller.inspection.cluster.enforcement import read_enforcement  # noqa: PLC0415 - an extra
 
         labels = {name: namespace.labels for name, namespace in policies.namespaces.items()}
         return await read_enforcement(self.client, labels, self.settings.limits)
@@ -171,7 +172,7 @@ async def open_configured(arguments: argparse.Namespace) -> AsyncIterator[LiveCl
 
 async def _installed_settings(client: "ClusterClient") -> Settings | LeftOut:
     """Return the settings of the installation. If they are not known, print a note and return why."""
-    from controller.cli.cluster.policies import read_settings  # noqa: PLC0415 - an extra
+    from controller.inspection.cluster.policies import read_settings  # noqa: PLC0415 - an extra
 
     try:
         text = await read_settings(client, Limits())

@@ -11,13 +11,13 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.model.validity import format_time
-from controller.cli import exit_codes
 from controller.cli.inputs import options
-from controller.cli.inputs.advisory_omissions import counted, ineffective_lines, omission_lines
-from controller.cli.inputs.advisory_sources import AdvisorySources
-from controller.cli.inputs.files import file_errors
-from controller.cli.output.messages import note
-from controller.cli.output.tree import write
+from controller.inspection.inputs.advisory_omissions import counted, ineffective_lines, omission_lines
+from controller.inspection.inputs.advisory_sources import AdvisorySources
+from controller.inspection.inputs.files import file_errors
+from controller.output import exit_codes
+from controller.output.notes import note
+from controller.output.tree import write
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import API_SERVER, Code, Undecided
 from controller.base.settings import Limits
-from controller.cli import exit_codes
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
+from controller.output import exit_codes
 from controller.report.sanitize import clean
 
 if TYPE_CHECKING:
@@ -113,7 +113,7 @@ async def _is_rolling_out(installation: "OpenStart") -> bool:
 
 async def _describe_unready_replicas(installation: "OpenStart") -> str:
     """Return lines about the replicas that are not ready; none without the right to list Pods."""
-    from controller.cli.cluster.overview import unready_replicas  # noqa: PLC0415 - an extra
+    from controller.inspection.cluster.overview import unready_replicas  # noqa: PLC0415 - an extra
 
     try:
         problems = await unready_replicas(installation.client, installation.namespace, Limits())

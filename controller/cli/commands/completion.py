@@ -5,8 +5,9 @@ import shlex
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from controller.cli import COMMANDS, exit_codes, load_command
+from controller.cli import COMMANDS, load_command
 from controller.cli.inputs import options
+from controller.output import exit_codes
 
 _EXAMPLES: Final = """\
   mkdir -p ~/.local/share/bash-completion/completions

@@ -5,10 +5,10 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from controller.cli import exit_codes
 from controller.cli.inputs import options
-from controller.cli.inputs.files import file_errors
-from controller.cli.output.messages import note
+from controller.inspection.inputs.files import file_errors
+from controller.output import exit_codes
+from controller.output.notes import note
 from controller.tools.crds import DEFINITIONS, is_generated
 from controller.tools.crds.definition import Definition
 from controller.tools.crds.history import HISTORY

@@ -5,10 +5,10 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
-from controller.cli import exit_codes
 from controller.cli.inputs import options
-from controller.cli.inputs.files import file_errors
-from controller.cli.output.messages import note
+from controller.inspection.inputs.files import file_errors
+from controller.output import exit_codes
+from controller.output.notes import note
 from controller.policy.lint import RULES
 from controller.policy.predicates.provenance.check import LEVELS
 from controller.tools.docs import field_tables

@@ -9,13 +9,13 @@ from typing import Final, Literal
 from controller.base.errors import API_SERVER, Code, Undecided
 from controller.base.model.reference import Reference
 from controller.base.model.validity import format_time
-from controller.cli import exit_codes
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
-from controller.cli.inputs.settings_file import load
-from controller.cli.output.messages import print_result, style
-from controller.cli.output.tree import Branch, Field, draw
-from controller.cli.output.waiting import waiting_notice
+from controller.cli.messages import print_result, style
+from controller.inspection.inputs.settings_file import load
+from controller.output import exit_codes
+from controller.output.tree import Branch, Field, draw
+from controller.output.waiting import waiting_notice
 from controller.policy.api.history import HistorySpec
 from controller.report.output_models import VERSION
 from controller.report.status_models import History, HistoryEntry

@@ -10,11 +10,11 @@ import yaml
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits
-from controller.cli import exit_codes
 from controller.cli.inputs import options
-from controller.cli.inputs.files import STANDARD_INPUT, read_file
-from controller.cli.inputs.settings_file import load
-from controller.cli.output.messages import note
+from controller.inspection.inputs.files import STANDARD_INPUT, read_file
+from controller.inspection.inputs.settings_file import load
+from controller.output import exit_codes
+from controller.output.notes import note
 from controller.policy.api.files import SUFFIXES
 from controller.report.sanitize import clean
 from controller.tools.importers import selectors, summary, tools

@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.errors import Code, Invalid
-from controller.cli import exit_codes
 from controller.cli.evaluation import ci_output
-from controller.cli.inputs import options, policy_folders
+from controller.cli.inputs import options
 from controller.cli.inputs.argument_parser import did_you_mean
-from controller.cli.inputs.settings_file import load
-from controller.cli.output import junit
-from controller.cli.output.annotations import Annotation, Level
-from controller.cli.output.messages import print_result, style
-from controller.cli.output.tree import Branch, Field, Mark, draw
+from controller.cli.messages import print_result, style
+from controller.inspection.inputs import policy_folders
+from controller.inspection.inputs.settings_file import load
+from controller.output import exit_codes, junit
+from controller.output.annotations import Annotation, Level
+from controller.output.tree import Branch, Field, Mark, draw
 from controller.policy import lint
 from controller.policy.lint import EXPIRES_SOON, INVALID, RULES, LintFinding, LintSeverity
 from controller.report import output_models

@@ -7,14 +7,14 @@ from typing import Final
 from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Repository
 from controller.base.settings import Unmatched
-from controller.cli import exit_codes
 from controller.cli.inputs import options
 from controller.cli.inputs.argument_parser import did_you_mean
-from controller.cli.inputs.settings_file import load
-from controller.cli.output.messages import note
-from controller.cli.output.tables import Table
-from controller.cli.output.tree import write
-from controller.cli.output.yaml import as_comment, as_yaml
+from controller.inspection.inputs.settings_file import load
+from controller.output import exit_codes
+from controller.output.notes import note
+from controller.output.tables import Table
+from controller.output.tree import write
+from controller.output.yaml import as_comment, as_yaml
 from controller.policy.api.field_types import Mode
 from controller.report import unmatched_warning
 from controller.tools.publishers.entries import Publisher, publisher_of, read_publishers

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Final
 from controller.base.errors import API_SERVER, Code, Invalid, Undecided
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits
-from controller.cli import exit_codes
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
-from controller.cli.output.tree import write
-from controller.cli.output.waiting import waiting_notice
+from controller.output import exit_codes
+from controller.output.tree import write
+from controller.output.waiting import waiting_notice
 from controller.report.sanitize import clean
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ def _describe(result: "RecheckResult", repository: Repository | None) -> Iterato
 async def _recheck(repository: Repository | None, arguments: argparse.Namespace) -> "RecheckResult | None":
     async with await live_cluster.connect(Limits(), arguments) as client:
         # These modules need the optional dependencies of the extra `cluster`. `connect` has checked that they are installed.
-        from controller.cli.cluster.installation import find_installation  # noqa: PLC0415 - an extra, checked by `connect`
+        from controller.inspection.cluster.installation import find_installation  # noqa: PLC0415 - an extra, checked by `connect`
         from controller.kube.resources import LEASES  # noqa: PLC0415 - an extra
         from controller.operator.reverification import recheck  # noqa: PLC0415 - an extra
 

@@ -17,20 +17,20 @@ from typing import Any, Final
 from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
 from controller.base.model.reference import Reference
 from controller.base.settings import Settings
-from controller.cli import exit_codes
-from controller.cli.commands.test import new_file
-from controller.cli.evaluation import session, workloads
 from controller.cli.inputs import options
-from controller.cli.inputs.compilation import fetch_feeds
-from controller.cli.inputs.docker_logins import command_credentials
-from controller.cli.inputs.files import read_policies
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output.messages import note
-from controller.cli.output.tree import write
-from controller.cli.output.waiting import waiting_notice
 from controller.gate.decision.report import Report
 from controller.gate.pipeline.gate import Gate
 from controller.gate.pipeline.memory import runnable
+from controller.inspection.evaluation import session, workloads
+from controller.inspection.inputs.compilation import fetch_feeds
+from controller.inspection.inputs.docker_logins import command_credentials
+from controller.inspection.inputs.files import read_policies
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.inspection.test import new_file
+from controller.output import exit_codes
+from controller.output.notes import note
+from controller.output.tree import write
+from controller.output.waiting import waiting_notice
 from controller.policy.api.files import CONFIG_MAP, TRUST_ROOT, Document
 from controller.policy.compile import check_root
 from controller.policy.compile.compiled import Snapshot

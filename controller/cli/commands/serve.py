@@ -11,11 +11,11 @@ from typing import Final
 from controller.base.errors import Code, Invalid
 from controller.base.logs import log_to
 from controller.base.settings import Settings
-from controller.cli import exit_codes
 from controller.cli.inputs import options
-from controller.cli.inputs.settings_file import load
-from controller.cli.inputs.unread_policies import describe_unread, find_unread
+from controller.inspection.inputs.settings_file import load
+from controller.inspection.inputs.unread_policies import describe_unread, find_unread
 from controller.kube.options import ClusterOptions
+from controller.output import exit_codes
 from controller.webhook.process import ServeOptions
 from controller.webhook.process import run as run_app
 from controller.webhook.tls import CertificateFiles

@@ -10,9 +10,9 @@ from typing import Final
 from controller.base.errors import Code, Invalid
 from controller.base.extras import install_command
 from controller.base.logs import AuditLog, log_to
-from controller.cli import exit_codes
 from controller.cli.inputs import options
-from controller.cli.inputs.settings_file import load
+from controller.inspection.inputs.settings_file import load
+from controller.output import exit_codes
 from controller.tools.signing.keys.base import TOKENS
 
 _ALL_ADDRESSES: Final = "0.0.0.0"  # noqa: S104 - the API server and the probes run on other machines

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Final
 from controller.base.errors import Code, Invalid, Undecided
 from controller.base.model.reference import Reference
 from controller.base.settings import Limits
-from controller.cli import exit_codes
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
-from controller.cli.output.messages import note
+from controller.output import exit_codes
+from controller.output.notes import note
 from controller.policy.api.signing import Phase, SigningRequestSpec
 from controller.report.sanitize import clean
 from controller.tools.signing.request import Object, ParsedRequest, read_spec

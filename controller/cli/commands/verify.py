@@ -6,23 +6,24 @@ from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
 from controller.base.errors import Code, Invalid
-from controller.cli import exit_codes
-from controller.cli.evaluation import ci_output, evaluate, running, session
-from controller.cli.inputs import flag_policy, options, trust_flags
-from controller.cli.output import junit, many_images
-from controller.cli.output.messages import print_result, style
-from controller.cli.output.text import summary
-from controller.cli.output.tree import write
+from controller.cli.evaluation import ci_output, evaluate, running
+from controller.cli.inputs import options, trust_flags
+from controller.cli.messages import print_result, style
 from controller.gate.decision.report import Verdict
+from controller.inspection.evaluation import session
+from controller.inspection.inputs import flag_policy
+from controller.output import exit_codes, junit, many_images
+from controller.output.text import summary
+from controller.output.tree import write
 from controller.policy.api.files import Document
 from controller.report.enforcement import count_refused
 
 if TYPE_CHECKING:
     from controller.cli.evaluation import printed_exceptions
-    from controller.cli.output import yaml as yaml_output
+    from controller.output import yaml as yaml_output
 else:
     printed_exceptions = on_demand.module("controller.cli.evaluation.printed_exceptions")
-    yaml_output = on_demand.module("controller.cli.output.yaml")
+    yaml_output = on_demand.module("controller.output.yaml")
 
 
 _EXAMPLES: Final = """\

@@ -19,13 +19,14 @@ from controller.base.model.verified import EvidenceVerifier, Verified
 from controller.base.parsing import text_files
 from controller.base.settings import Limits, Settings
 from controller.base.structs import replace
-from controller.cli import exit_codes
-from controller.cli.commands.batch.file_signature import WHOLE_FILE_BYTES
 from controller.cli.inputs import options, trust_flags
-from controller.cli.inputs.files import file_errors, read_file, read_root_documents, read_whole
-from controller.cli.inputs.flag_policy import read_keys
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output.messages import note, print_result
+from controller.cli.messages import print_result
+from controller.inspection.batch.file_signature import WHOLE_FILE_BYTES
+from controller.inspection.inputs.files import file_errors, read_file, read_root_documents, read_whole
+from controller.inspection.inputs.flag_policy import read_keys
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.output import exit_codes
+from controller.output.notes import note
 from controller.report import output_models
 from controller.report.sanitize import clean
 from controller.tools.artifacts.detached import split_bundles

@@ -1,1 +1,1 @@
-"""Runs the gate for the commands that check images. Start with `session.py`."""
+"""The flags and results that the commands which check images share."""

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.units import MIB
-from controller.cli.inputs.files import read_file
-from controller.cli.inputs.manifests import ManifestWorkload
-from controller.cli.output.annotations import FORMATS, Annotation, of_report
-from controller.cli.output.messages import note
-from controller.cli.output.tree import write
 from controller.gate.decision.report import Report
+from controller.inspection.inputs.files import read_file
+from controller.inspection.inputs.manifests import ManifestWorkload
+from controller.output.annotations import FORMATS, Annotation, of_report
+from controller.output.notes import note
+from controller.output.tree import write
 from controller.report.output_models import LeftOut
 
 _ORIGIN: Final = re.compile(r"(?P<file>.*):(?P<line>\d+)(?:, item \d+)*", re.DOTALL)

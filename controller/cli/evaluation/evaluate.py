@@ -25,31 +25,33 @@ from controller.base.model.reference import Reference
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
-from controller.cli.evaluation import running, session
-from controller.cli.evaluation.attached_sboms import mention_attached_sboms
+from controller.cli.evaluation import running
 from controller.cli.evaluation.requested_images import RequestedImages, read_images, workload_title
-from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
-from controller.cli.inputs import left_out, options, trust_flags
-from controller.cli.inputs.flag_policy import SIGNED
-from controller.cli.inputs.manifests import ManifestWorkload
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output import json, junit, many_images, progress
-from controller.cli.output.left_out import junit_cases, lines
-from controller.cli.output.messages import note
-from controller.cli.output.text import branch, group, summary
-from controller.cli.output.tree import TerminalStyle, draw
-from controller.cli.output.waiting import waiting_notice
+from controller.cli.inputs import options, trust_flags
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Outcome, Report, Verdict
+from controller.inspection.evaluation import session
+from controller.inspection.evaluation.attached_sboms import mention_attached_sboms
+from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
+from controller.inspection.inputs import left_out
+from controller.inspection.inputs.flag_policy import SIGNED
+from controller.inspection.inputs.manifests import ManifestWorkload
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.output import json, junit, many_images
+from controller.output.left_out import junit_cases, lines
+from controller.output.notes import note
+from controller.output.text import branch, group, summary
+from controller.output.tree import TerminalStyle, draw
+from controller.output.waiting import waiting_notice
 from controller.policy.compile.compiled import Snapshot, TrustException
 from controller.report import output_models
 from controller.report.enforcement import describe
 from controller.report.findings import format_expiry, has_definite_refusal, refusals
 
 if TYPE_CHECKING:
-    from controller.cli.output import html
+    from controller.output import html
 else:
-    html = on_demand.module("controller.cli.output.html")
+    html = on_demand.module("controller.output.html")
 
 _MAX_LISTED_NAMESPACES: Final = 8
 _MAX_LISTED_REGISTRIES: Final = 3
@@ -198,7 +200,7 @@ def add_images(parser: argparse.ArgumentParser) -> None:
         help="Kubernetes manifests (YAML or JSON), or a list of images; - for standard input; may be repeated",
     )
     running.add_running(parser)
-    progress.add_parallel(parser, "workloads of --running")
+    options.add_parallel(parser, "workloads of --running")
 
 
 def add_fail_on_skipped(parser: argparse.ArgumentParser) -> None:

@@ -13,18 +13,20 @@ from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings, Unmatched
 from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
-from controller.cli.evaluation import running, session
-from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
-from controller.cli.evaluation.workloads import Workloads, read_files, with_images
-from controller.cli.inputs import left_out, options
-from controller.cli.inputs.trusted_roots import CommandRoots
+from controller.cli.evaluation import running
+from controller.cli.inputs import options
+from controller.inspection.evaluation import session
+from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
+from controller.inspection.evaluation.workloads import Workloads, read_files, with_images
+from controller.inspection.inputs import left_out
+from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
-    from controller.cli.cluster.enforcement import Enforcement
+    from controller.inspection.cluster.enforcement import Enforcement
 
 
 class Inventory(Struct, frozen=True):

@@ -20,10 +20,10 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
-from controller.cli.output.messages import note
-from controller.cli.output.yaml import as_yaml
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import PolicyResult, Report, RequirementResult, Verdict
+from controller.output.notes import note
+from controller.output.yaml import as_yaml
 from controller.policy.api.exception import EVERY
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.api.files import TRUST_EXCEPTION, Document

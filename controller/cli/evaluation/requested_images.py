@@ -14,13 +14,13 @@ from msgspec import Struct, field
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.cli.evaluation import session, workloads
-from controller.cli.inputs import image_lists, manifests
-from controller.cli.inputs.files import STANDARD_INPUT
-from controller.cli.inputs.manifests import Manifests, ManifestWorkload
-from controller.cli.output.messages import note
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.subject import Subject
+from controller.inspection.evaluation import session, workloads
+from controller.inspection.inputs import image_lists, manifests
+from controller.inspection.inputs.files import STANDARD_INPUT
+from controller.inspection.inputs.manifests import Manifests, ManifestWorkload
+from controller.output.notes import note
 from controller.policy.api.files import SUFFIXES, Document
 
 

@@ -20,21 +20,23 @@ from controller.base.settings import Settings, Unmatched
 from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.cluster.connection import LiveCluster
-from controller.cli.evaluation import session
-from controller.cli.evaluation.attached_sboms import mention_attached_sboms
-from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
-from controller.cli.evaluation.undated_exceptions import with_creation_time
-from controller.cli.evaluation.workloads import OwnedWorkload, Workloads
-from controller.cli.inputs import left_out, trust_flags
-from controller.cli.inputs.files import read_policies
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output import impact, junit
-from controller.cli.output.messages import note, print_result, style
-from controller.cli.output.progress import map_parallel
-from controller.cli.output.tree import write
+from controller.cli.inputs import trust_flags
+from controller.cli.messages import print_result, style
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.sources.digests import DigestResolver
+from controller.inspection.evaluation import session
+from controller.inspection.evaluation.attached_sboms import mention_attached_sboms
+from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
+from controller.inspection.evaluation.undated_exceptions import with_creation_time
+from controller.inspection.evaluation.workloads import OwnedWorkload, Workloads
+from controller.inspection.inputs import left_out
+from controller.inspection.inputs.files import read_policies
+from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
+from controller.output import impact, junit
+from controller.output.notes import note
+from controller.output.progress import map_parallel
+from controller.output.tree import write
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 
@@ -272,7 +274,7 @@ async def compile_for_cluster(
     Raises:
         Invalid: A file or a policy in it cannot be used.
     """
-    from controller.cli.cluster.policies import with_cluster_objects  # noqa: PLC0415 - an extra
+    from controller.inspection.cluster.policies import with_cluster_objects  # noqa: PLC0415 - an extra
 
     limits = cluster.settings.limits
     # An exception in a file has no creation time yet. Treat it as if it were created at this moment.

@@ -12,15 +12,15 @@ from msgspec import Struct, field
 
 from controller.base.errors import Code, Invalid, Undecided
 from controller.cli.cluster.connection import LiveCluster
-from controller.cli.cluster.policies import read_namespace
-from controller.cli.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
-from controller.cli.inputs import left_out
-from controller.cli.output.messages import note
 from controller.gate.admission.pods import ImageTable
+from controller.inspection.cluster.policies import read_namespace
+from controller.inspection.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
+from controller.inspection.inputs import left_out
 from controller.kube import resources, running_pods, waiting_workloads
 from controller.kube.events import Regarding
 from controller.kube.owners import Owners, controller_of
 from controller.kube.running_pods import Pod
+from controller.output.notes import note
 from controller.policy.api.files import Document
 from controller.report.output_models import LeftOut
 

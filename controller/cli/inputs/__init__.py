@@ -1,1 +1,1 @@
-"""Reads what a user gives to a command: flags, manifests, policy folders, settings and logins."""
+"""Defines and reads the flags that commands share."""

@@ -11,8 +11,8 @@ from itertools import takewhile
 from typing import Any, Final, NoReturn
 
 from controller.base.errors import Code, Invalid
-from controller.cli import exit_codes
 from controller.cli.inputs import cosign_usage
+from controller.output import exit_codes
 
 _SHELL_WORD: Final = re.compile(r""" *(?:'[^']*'|"[^"]*"|\S)+""")
 """Matches a word with its leading spaces. A quoted text is part of a single word."""
@@ -116,7 +116,7 @@ class Parser(argparse.ArgumentParser):
             field, _, reason = message.removeprefix("argument ").partition(": ")
         else:
             field, reason = "", message
-        messages = importlib.import_module("controller.cli.output.messages")
+        messages = importlib.import_module("controller.cli.messages")
         messages.print_error(Invalid(Code.INVALID_USAGE, reason, field=field), argparse.Namespace(output="json"))
         raise SystemExit(exit_codes.USAGE)
 

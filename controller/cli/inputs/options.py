@@ -10,7 +10,8 @@ from controller.base.model.reference import registry_name
 from controller.base.settings import RegistrySettings, SecondOpinion, Settings, Unmatched
 from controller.base.units import duration
 from controller.cli.inputs.argument_parser import HelpFormatter
-from controller.cli.inputs.settings_file import load
+from controller.inspection.inputs.settings_file import load
+from controller.inspection.inputs.trusted_roots import OFFLINE_VARIABLE
 
 if TYPE_CHECKING:
     from controller.verify import second_opinion
@@ -18,8 +19,8 @@ else:
     second_opinion = on_demand.module("controller.verify.second_opinion")
 
 CI_FORMATS: Final = ("sarif", "github", "gitlab")
-OFFLINE_VARIABLE: Final = "SIGWARD_OFFLINE"
-"""The environment variable that acts as `--offline`."""
+_DEFAULT_PARALLEL: Final = 8
+_MAX_PARALLEL: Final = 256
 _TIMEOUT: Final = 60.0
 _LONGEST_TIMEOUT: Final = 3600.0
 _METRICS_PORT: Final = 9090
@@ -282,3 +283,20 @@ def _parse_timeout(text: str) -> float:
     if not 0 < value <= _LONGEST_TIMEOUT:
         raise argparse.ArgumentTypeError("expected a duration of more than 0 and at most 1h")
     return value
+
+
+def add_parallel(parser: argparse.ArgumentParser, items: str) -> None:
+    """Add `--parallel`. Its help text is `items`, followed by "at the same time"."""
+    parser.add_argument(
+        "--parallel",
+        type=_parallel,
+        default=_DEFAULT_PARALLEL,
+        metavar="N",
+        help=f"{items} at the same time (default: {_DEFAULT_PARALLEL})",
+    )
+
+
+def _parallel(text: str) -> int:
+    if not text.isdecimal() or not 1 <= int(text) <= _MAX_PARALLEL:
+        raise argparse.ArgumentTypeError(f"expected 1 to {_MAX_PARALLEL}")
+    return int(text)

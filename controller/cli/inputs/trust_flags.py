@@ -11,9 +11,9 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits
-from controller.cli.inputs.flag_policy import FlagIdentity, FlagPolicy, built_in_root, read_key_flags, read_roots
 from controller.cli.inputs.options import add_kubeconfig
-from controller.cli.output.messages import note
+from controller.inspection.inputs.flag_policy import FlagIdentity, FlagPolicy, built_in_root, read_key_flags, read_roots
+from controller.output.notes import note
 from controller.verify import roots
 
 IDENTITY: Final = "--certificate-identity"

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from controller.base.model.reference import Repository
-from controller.cli.inputs.docker_logins import DockerLogins
+from controller.inspection.inputs.docker_logins import DockerLogins
 from controller.registry.auth.credentials import DockerConfigFile
 from controller.registry.http.calls import Credential
 from controller.tools.demo.images import ImageBuilder

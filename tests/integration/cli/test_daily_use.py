@@ -14,8 +14,8 @@ import yaml
 
 from controller.base.errors import Invalid
 from controller.cli import main
-from controller.cli.inputs import image_lists
-from controller.cli.output import waiting
+from controller.inspection.inputs import image_lists
+from controller.output import waiting
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.scenario_steps import pod

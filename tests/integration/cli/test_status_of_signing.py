@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from controller.cli.cluster.signing_overview import expected_webhooks
+from controller.inspection.cluster.signing_overview import expected_webhooks
 from controller.kube.resources import MUTATING_WEBHOOKS
 from tests.support.drivers.cluster import NAMESPACE
 from tests.support.drivers.commandline import CommandResult, sigward

@@ -11,7 +11,7 @@ from controller.base.model.reference import Repository
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.cli.commands.suggest import command
-from controller.cli.inputs import flag_policy
+from controller.inspection.inputs import flag_policy
 from controller.tools.demo.signer import Signer
 from controller.tools.publishers import entries
 from tests.support.scenes.publishers import entry, run_of

@@ -10,10 +10,10 @@ import pytest
 
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits
-from controller.cli.output import tree
-from controller.cli.output.text import explanation
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report, Verdict
+from controller.output import tree
+from controller.output.text import explanation
 from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX, SPDX, VULN
 from controller.report.findings import refusals
 from controller.tools.demo.images import Image, ImageBuilder

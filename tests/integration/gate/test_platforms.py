@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from controller.base.settings import CacheSettings, Limits
-from controller.cli.output.text import explanation
-from controller.cli.output.tree import TerminalStyle
 from controller.gate.decision.report import Outcome, Report, Verdict
+from controller.output.text import explanation
+from controller.output.tree import TerminalStyle
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import AMD64, ARM64, Image, ImageBuilder, Platform
 from controller.tools.demo.media_types import OCI_INDEX, SPDX

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from controller.base.structs import replace
-from controller.cli.commands.test import file as policy_test_file
-from controller.cli.commands.test import run as policy_test_run
-from controller.cli.commands.test.results import Run
 from controller.gate.admission.review import ReviewAnswer
 from controller.gate.decision.report import ContainerImage
+from controller.inspection.test import file as policy_test_file
+from controller.inspection.test import run as policy_test_run
+from controller.inspection.test.results import Run
 from controller.policy.api.files import read_directory
 from controller.policy.lint import LintSeverity, lint
 from controller.registry.replay.record_file import read_record

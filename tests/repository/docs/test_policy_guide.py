@@ -13,8 +13,8 @@ from controller.base.errors import Code
 from controller.base.model.reference import Repository
 from controller.base.settings import Settings
 from controller.cli.commands.docs import PAGES, policy_tables
-from controller.cli.commands.test import file as policy_test_file
 from controller.gate.decision.report import Verdict
+from controller.inspection.test import file as policy_test_file
 from controller.policy.api.files import read_directory, read_text
 from controller.policy.api.yaml_file import read
 from controller.policy.compile import Roots, check_root, compile_policies, compile_policy

@@ -15,8 +15,8 @@ PATTERN_SEARCHES = {"match", "fullmatch", "search", "findall", "finditer"}
 
 ALLOWED = {
     # These leave out words that the reader has just seen. No advice depends on them.
-    "cli/output/html.py:_distinct_checks",
-    "cli/output/text.py:_check_branch",
+    "output/html.py:_distinct_checks",
+    "output/text.py:_check_branch",
     "gate/decision/reasons.py:_gap_reason",
     "report/denial.py:_expected_signers",
     "report/denial.py:_found_problem",

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.verified import Signer
 from controller.base.structs import replace
-from controller.cli.commands.report.document import ReportScope, cluster_report
-from controller.cli.output.impact import EvaluatedWorkload
 from controller.gate.decision.report import Report, SignedBy, Verdict
+from controller.inspection.report.document import ReportScope, cluster_report
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
+from controller.output.impact import EvaluatedWorkload
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 from controller.report.cluster_report_models import ClusterReport

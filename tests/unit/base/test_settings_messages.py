@@ -6,7 +6,7 @@ import pytest
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings
-from controller.cli.inputs.settings_file import load
+from controller.inspection.inputs.settings_file import load
 from controller.tools.docs.field_tables import rows
 from tests.support.drivers.commandline import run
 

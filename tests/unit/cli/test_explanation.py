@@ -5,11 +5,11 @@ import pytest
 from controller.base.errors import Clue, Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
-from controller.cli.output import html
-from controller.cli.output.text import explanation, summary
-from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.gate.decision import reasons
 from controller.gate.decision.report import Outcome, Verdict
+from controller.output import html
+from controller.output.text import explanation, summary
+from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.compile.effect import Effect
 from controller.report.command_advice import command_line_step
 from controller.report.requirement_advice import next_step

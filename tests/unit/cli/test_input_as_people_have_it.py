@@ -16,10 +16,10 @@ from controller.base.errors import Invalid
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Repository
 from controller.base.settings import Limits, Settings
-from controller.cli.inputs import manifests, settings_file
-from controller.cli.inputs.docker_logins import user_logins
-from controller.cli.inputs.flag_policy import read_keys
 from controller.gate.admission.pods import ImageTable
+from controller.inspection.inputs import manifests, settings_file
+from controller.inspection.inputs.docker_logins import user_logins
+from controller.inspection.inputs.flag_policy import read_keys
 from controller.policy import lint
 from controller.policy.api.files import Document
 from controller.policy.lint import work

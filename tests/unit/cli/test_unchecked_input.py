@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from controller.base.errors import Clue, Code, Reason
-from controller.cli.inputs.unread_policies import find_unread
+from controller.inspection.inputs.unread_policies import find_unread
 from controller.report.command_advice import command_line_step
 from tests.support.drivers.commandline import run
 from tests.support.drivers.gates import authority, policy

@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from controller.base.errors import Code, Invalid
 from controller.base.structs import replace
-from controller.cli.output import text
-from controller.cli.output.tree import TerminalStyle
 from controller.gate.decision.report import Report, Verdict
 from controller.gate.decision.verdict import deny_unpinned
+from controller.output import text
+from controller.output.tree import TerminalStyle
 from controller.policy.api.files import Document
 from controller.policy.compile.exceptions import compile_exception
 from controller.webhook import answer as refusal

@@ -6,11 +6,11 @@ from hypothesis import strategies as st
 
 from controller.base.errors import Code, Reason
 from controller.base.structs import replace
-from controller.cli.output import json
-from controller.cli.output.text import explanation
-from controller.cli.output.tree import TerminalStyle
 from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_MESSAGE, MAX_WARNING
 from controller.gate.decision.report import Check, ContainerImage, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.output import json
+from controller.output.text import explanation
+from controller.output.tree import TerminalStyle
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect

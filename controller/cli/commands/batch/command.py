@@ -13,19 +13,17 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings, Unmatched
-from controller.cli import exit_codes
-from controller.cli.commands.batch import manifest as batch_manifest
-from controller.cli.commands.batch.manifest import Entry
-from controller.cli.commands.batch.progress import BatchProgress
-from controller.cli.commands.batch.runner import BatchRunner
 from controller.cli.commands.test import junit
 from controller.cli.evaluation import running
 from controller.cli.inputs import options, trust_flags
-from controller.cli.inputs.files import file_errors
-from controller.cli.output import json
-from controller.cli.output.messages import print_result, style
-from controller.cli.output.progress import add_parallel
-from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
+from controller.cli.messages import print_result, style
+from controller.inspection.batch import manifest as batch_manifest
+from controller.inspection.batch.manifest import Entry
+from controller.inspection.batch.progress import BatchProgress
+from controller.inspection.batch.runner import BatchRunner
+from controller.inspection.inputs.files import file_errors
+from controller.output import exit_codes, json
+from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.report import output_models
 
 _EXAMPLES: Final = """\
@@ -57,7 +55,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("manifest", nargs="?", type=Path, metavar="MANIFEST", help="the JSON file, see below")
     running.add_running(parser)
     trust_flags.add_trust(parser)
-    add_parallel(parser, "entries")
+    options.add_parallel(parser, "entries")
     parser.add_argument("-n", "--namespace", default="", help="namespace of the images")
     options.add_unmatched(parser, "only for --running: an entry that its policy does not match always fails")
     options.add_registry(parser)

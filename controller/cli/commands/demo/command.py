@@ -13,17 +13,17 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.errors import Code, Invalid
-from controller.cli import exit_codes
 from controller.cli.commands.demo import release as demo_release
 from controller.cli.commands.demo.environment import TIMEOUT, ScenarioOutcome, start
 from controller.cli.commands.demo.report import demo_page
 from controller.cli.commands.demo.signing import SIGNING_REQUEST
 from controller.cli.commands.demo.text import as_text
 from controller.cli.inputs import options
-from controller.cli.inputs.files import file_errors
-from controller.cli.output import json
-from controller.cli.output.messages import note, print_result, style
-from controller.cli.output.tree import write
+from controller.cli.messages import print_result, style
+from controller.inspection.inputs.files import file_errors
+from controller.output import exit_codes, json
+from controller.output.notes import note
+from controller.output.tree import write
 from controller.report import output_models
 from controller.tools.demo import release
 from controller.tools.demo.scenarios import DENIED_PACKAGE, Scenario

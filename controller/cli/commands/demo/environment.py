@@ -23,9 +23,9 @@ from msgspec import Struct
 
 from controller.base.net.self_signed import self_signed
 from controller.base.settings import Limits, RegistrySettings, Settings
-from controller.cli.output.yaml import as_yaml
 from controller.gate.admission.pods import ImageTable
 from controller.gate.decision.report import Report, Verdict
+from controller.output.yaml import as_yaml
 from controller.policy.compile.effect import Effect
 from controller.report.findings import findings, refusals
 from controller.tools.demo import release

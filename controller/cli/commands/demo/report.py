@@ -7,10 +7,11 @@ from typing import Final
 
 from controller.base.model.validity import format_time
 from controller.base.settings import RegistrySettings, Settings
-from controller.cli.commands.report import document, formats
-from controller.cli.evaluation import session
-from controller.cli.output.impact import EvaluatedWorkload
+from controller.cli.commands.report import formats
 from controller.gate.decision.report import Report
+from controller.inspection.evaluation import session
+from controller.inspection.report import document
+from controller.output.impact import EvaluatedWorkload
 from controller.policy.api.files import Document
 from controller.report import output_models
 from controller.tools.demo.setup import Stage, policies

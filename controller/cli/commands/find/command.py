@@ -23,21 +23,21 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.units import MIB
 from controller.cli.commands.find import policies, result
-from controller.cli.commands.find.advisory_query import AdvisoryQuery, Records, read_records
-from controller.cli.commands.find.document_cache import with_cache
-from controller.cli.commands.find.image_query import ImageQuery
-from controller.cli.commands.find.package_values import PackageValue, read_values
-from controller.cli.commands.find.queries import Query, SignerQuery, SourceQuery, VulnerabilityQuery
 from controller.cli.commands.find.result import TargetAnswer
-from controller.cli.commands.find.sbom_queries import LicenseQuery, PackageQuery, SbomQuery
-from controller.cli.commands.find.search import ImageSearch
-from controller.cli.commands.find.targets import find_targets
-from controller.cli.evaluation import session
 from controller.cli.evaluation.inventory import Inventory, add_inventory, read_inventory
 from controller.cli.inputs import options
-from controller.cli.output import json, progress
-from controller.cli.output.messages import note
-from controller.cli.output.tree import write
+from controller.inspection.evaluation import session
+from controller.inspection.find.advisory_query import AdvisoryQuery, Records, read_records
+from controller.inspection.find.document_cache import with_cache
+from controller.inspection.find.image_query import ImageQuery
+from controller.inspection.find.package_values import PackageValue, read_values
+from controller.inspection.find.queries import Query, SignerQuery, SourceQuery, VulnerabilityQuery
+from controller.inspection.find.sbom_queries import LicenseQuery, PackageQuery, SbomQuery
+from controller.inspection.find.search import ImageSearch
+from controller.inspection.find.targets import find_targets
+from controller.output import json, progress
+from controller.output.notes import note
+from controller.output.tree import write
 from controller.report.search_models import SearchResult
 
 _CACHE_MIB: Final = 2048
@@ -114,7 +114,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help=f"limit of the documents kept in ~/.cache/sigward/documents; 0 keeps none (default: {_CACHE_MIB})",
     )
     parser.add_argument("-o", "--output", choices=("text", "json", "csv"), default="text", help="format (default: text)")
-    progress.add_parallel(parser, "images")
+    options.add_parallel(parser, "images")
     add_inventory(parser)
     options.add_registry(parser, reads_cluster=True)
 

@@ -11,16 +11,15 @@ from typing import Final, Literal, NamedTuple
 from controller.base.errors import Code
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
-from controller.cli import exit_codes
-from controller.cli.commands.find.coverage import SearchedImage
-from controller.cli.commands.find.targets import SearchTarget
 from controller.cli.evaluation.inventory import Inventory
-from controller.cli.evaluation.workloads import OwnedWorkload
-from controller.cli.inputs.left_out import as_incomplete, entry, in_order
-from controller.cli.output import json, left_out
-from controller.cli.output.csv import csv_text
-from controller.cli.output.tables import Table
+from controller.inspection.evaluation.workloads import OwnedWorkload
+from controller.inspection.find.coverage import SearchedImage
+from controller.inspection.find.targets import SearchTarget
+from controller.inspection.inputs.left_out import as_incomplete, entry, in_order
 from controller.kube.running_images import ONLY_NEW_PODS
+from controller.output import exit_codes, json, left_out
+from controller.output.csv import csv_text
+from controller.output.tables import Table
 from controller.report.output_models import LeftOut
 from controller.report.sanitize import clean
 from controller.report.search_models import SearchMatch, SearchResult, SearchRow, SearchSummary, SearchUnknown

@@ -10,14 +10,14 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.structs import replace
-from controller.cli.commands.report import document, formats
+from controller.cli.commands.report import formats
 from controller.cli.evaluation import inventory, running
-from controller.cli.evaluation.workloads import OwnedWorkload
 from controller.cli.inputs import options
-from controller.cli.inputs.files import STANDARD_INPUT
-from controller.cli.inputs.left_out import in_order
-from controller.cli.output import progress
-from controller.cli.output.tree import write
+from controller.inspection.evaluation.workloads import OwnedWorkload
+from controller.inspection.inputs.files import STANDARD_INPUT
+from controller.inspection.inputs.left_out import in_order
+from controller.inspection.report import document
+from controller.output.tree import write
 from controller.report.cluster_report_models import ClusterReport
 
 _EXAMPLES: Final = """\
@@ -41,7 +41,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         _EXAMPLES,
     )
     inventory.add_inventory(parser)
-    progress.add_parallel(parser, "workloads")
+    options.add_parallel(parser, "workloads")
     options.add_registry(parser, reads_cluster=True)
     parser.add_argument("-o", "--output", choices=tuple(formats.WRITERS), default="html", help="format (default: html)")
 

@@ -7,8 +7,8 @@ from typing import Any, Final
 from msgspec import Struct
 
 from controller.cli.commands.report.topics import topics_of_workloads
-from controller.cli.output import json, left_out, templating
-from controller.cli.output.csv import csv_text
+from controller.output import json, left_out, templating
+from controller.output.csv import csv_text
 from controller.report.cluster_report_models import ClusterReport, ReportState
 
 

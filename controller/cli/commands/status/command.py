@@ -17,12 +17,12 @@ from controller.cli.commands.status import workloads as status_workloads
 from controller.cli.commands.status.document import build_status
 from controller.cli.commands.status.text import as_text
 from controller.cli.inputs import options
-from controller.cli.inputs.settings_file import load
-from controller.cli.output.messages import print_result
-from controller.cli.output.waiting import waiting_notice
+from controller.cli.messages import print_result
+from controller.inspection.inputs.settings_file import load
+from controller.output.waiting import waiting_notice
 
 if TYPE_CHECKING:
-    from controller.cli.cluster.overview import Overview
+    from controller.inspection.cluster.overview import Overview
 
 _EXAMPLES: Final = """\
   kubectl sigward status
@@ -91,7 +91,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 async def _read_overview(arguments: argparse.Namespace, limits: Limits) -> "Overview":
     client = await live_cluster.connect(limits, arguments)
-    from controller.cli.cluster.overview import read_overview  # noqa: PLC0415 - an extra, which `connect` has checked
+    from controller.inspection.cluster.overview import read_overview  # noqa: PLC0415 - an extra, which `connect` has checked
 
     async with client:
         with waiting_notice(client.server):

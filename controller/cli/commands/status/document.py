@@ -10,14 +10,13 @@ from typing import TYPE_CHECKING, Final, Literal
 
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
-from controller.cli import exit_codes
 from controller.cli.commands.status import doubts
-from controller.cli.output import json
+from controller.output import exit_codes, json
 from controller.policy.api.status import LINT_PASSED
 from controller.report import output_models, status_models
 
 if TYPE_CHECKING:
-    from controller.cli.cluster.overview import Overview, PodState, ResourceState
+    from controller.inspection.cluster.overview import Overview, PodState, ResourceState
 
 _READY_VALUES: Final[Mapping[str, Literal["True", "False"]]] = {"True": "True", "False": "False"}
 """Narrows the status of a `Ready` condition, which may be any text, to the values of the JSON output."""

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 from controller.base.errors import Code
 
 if TYPE_CHECKING:
-    from controller.cli.cluster.overview import Overview
+    from controller.inspection.cluster.overview import Overview
 
 UNFINISHED: Final = "the operator has not yet evaluated all workloads with the present policies"
 _WEBHOOK_PARTS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations", "configmap", "open start")

@@ -7,11 +7,11 @@ lists the drift: changes of a webhook configuration by which some requests are n
 from collections.abc import Iterator
 from typing import Final
 
-from controller.cli import exit_codes
-from controller.cli.cluster import signing_overview
 from controller.cli.commands.status import workloads as status_workloads
-from controller.cli.output.messages import style
-from controller.cli.output.tree import Branch, Field, Mark, draw
+from controller.cli.messages import style
+from controller.inspection.cluster import signing_overview
+from controller.output import exit_codes
+from controller.output.tree import Branch, Field, Mark, draw
 from controller.report import outage_coverage, status_models
 
 _MARKS: Final = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}

@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import astuple
 
-from controller.cli import exit_codes
 from controller.cli.commands.status.doubts import UNFINISHED
-from controller.cli.inputs import left_out
-from controller.cli.output.left_out import lines as left_out_lines
+from controller.inspection.inputs import left_out
 from controller.operator.reverification.failing_workloads import count
+from controller.output import exit_codes
+from controller.output.left_out import lines as left_out_lines
 from controller.report.output_models import VERSION, ExitCode, LeftOut
 from controller.report.sanitize import clean
 from controller.report.status_models import FailingWorkloads, WorkloadCounts
 
 if TYPE_CHECKING:
-    from controller.cli.cluster.overview import Overview
+    from controller.inspection.cluster.overview import Overview
 
 _HEADINGS: Final = ("NAMESPACE", "WORKLOAD", "STATE", "OWNER", "IMAGE", "REASON")
 

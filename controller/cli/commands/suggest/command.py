@@ -18,18 +18,20 @@ from controller.base.errors import Code, Invalid, SigwardError
 from controller.base.settings import SecondOpinion
 from controller.base.structs import replace
 from controller.cli.cluster.connection import LiveCluster
-from controller.cli.commands.suggest import report
-from controller.cli.commands.suggest.enforcement import enforcement_of
-from controller.cli.commands.suggest.signers import SignerFinder
-from controller.cli.commands.suggest.sources import find_sources
-from controller.cli.commands.suggest.stored_documents import StoredDocumentFinder
-from controller.cli.commands.suggest.survey import Survey
-from controller.cli.evaluation import running, session, workloads
-from controller.cli.inputs import flag_policy, left_out, options
-from controller.cli.inputs.files import file_errors
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output import json, progress, suggestion
-from controller.cli.output.tree import write
+from controller.cli.evaluation import running
+from controller.cli.inputs import options
+from controller.inspection.evaluation import session, workloads
+from controller.inspection.inputs import flag_policy, left_out
+from controller.inspection.inputs.files import file_errors
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.inspection.suggest import report
+from controller.inspection.suggest.enforcement import enforcement_of
+from controller.inspection.suggest.signers import SignerFinder
+from controller.inspection.suggest.sources import find_sources
+from controller.inspection.suggest.stored_documents import StoredDocumentFinder
+from controller.inspection.suggest.survey import Survey
+from controller.output import json, suggestion
+from controller.output.tree import write
 from controller.policy.compile.compiled import Snapshot
 from controller.report.suggestion_models import Suggestion
 from controller.tools.publishers.entries import read_publishers
@@ -70,7 +72,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         (("--report",), Path, "FILE", "also write the report to this file: .json, .html, or else text"),
     ):
         parser.add_argument(*flags, action="append", default=[], type=kind, metavar=metavar, help=f"{text}; may be repeated")
-    progress.add_parallel(parser, "images")
+    options.add_parallel(parser, "images")
     options.add_registry(parser)
     options.add_output(parser, html=True)
 

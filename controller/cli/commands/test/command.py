@@ -14,17 +14,16 @@ from typing import Final
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.cli import exit_codes
-from controller.cli.commands.test import file as policy_test_file
 from controller.cli.commands.test import junit
-from controller.cli.commands.test import run as policy_test_run
-from controller.cli.commands.test.results import CaseResult, Run, Status, UnusableInput
 from controller.cli.inputs import options
-from controller.cli.inputs.files import file_errors
-from controller.cli.output import json
-from controller.cli.output.messages import print_result, style
-from controller.cli.output.text import branch
-from controller.cli.output.tree import Branch, Field, Mark, draw
+from controller.cli.messages import print_result, style
+from controller.inspection.inputs.files import file_errors
+from controller.inspection.test import file as policy_test_file
+from controller.inspection.test import run as policy_test_run
+from controller.inspection.test.results import CaseResult, Run, Status, UnusableInput
+from controller.output import exit_codes, json
+from controller.output.text import branch
+from controller.output.tree import Branch, Field, Mark, draw
 from controller.report import output_models
 
 _EXAMPLES: Final = """\

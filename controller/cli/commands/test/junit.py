@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from controller.cli.commands.test.results import CaseResult, Run, UnusableInput
-from controller.cli.output.junit import FAILED, STATUS_OF_RESULT, JunitCase, document, quote, suite
+from controller.inspection.test.results import CaseResult, Run, UnusableInput
+from controller.output.junit import FAILED, STATUS_OF_RESULT, JunitCase, document, quote, suite
 from controller.report import output_models
 
 

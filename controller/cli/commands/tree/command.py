@@ -10,16 +10,16 @@ from msgspec import Struct
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Digest, Reference
 from controller.base.settings import SecondOpinion, Settings
-from controller.cli import exit_codes
 from controller.cli.cluster import connection as live_cluster
-from controller.cli.commands.tree.attachments import AttachedArtifact, Inventory, list_attachments
-from controller.cli.evaluation import session
 from controller.cli.inputs import options, trust_flags
-from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output import json
-from controller.cli.output.messages import note, print_result, style
-from controller.cli.output.tree import Branch, Field, Mark, draw
-from controller.cli.output.waiting import waiting_notice
+from controller.cli.messages import print_result, style
+from controller.inspection.evaluation import session
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.inspection.tree.attachments import AttachedArtifact, Inventory, list_attachments
+from controller.output import exit_codes, json
+from controller.output.notes import note
+from controller.output.tree import Branch, Field, Mark, draw
+from controller.output.waiting import waiting_notice
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 

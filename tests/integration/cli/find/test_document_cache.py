@@ -5,7 +5,7 @@ import stat
 from pathlib import Path
 
 from controller.base.model.reference import Digest
-from controller.cli.commands.find.document_cache import DocumentCache
+from controller.inspection.find.document_cache import DocumentCache
 from controller.tools.demo.request_log import Kind
 from tests.support.scenes.find import CLEAN, LOG4J, OLD_LOG4J, SearchScene, policy_trusting
 

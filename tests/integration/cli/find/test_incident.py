@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from controller.cli.commands.find.package_values import parse_value, words_in
+from controller.inspection.find.package_values import parse_value, words_in
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, IN_TOTO_VULNS, SPDX, VULN
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.packages import DeniedPackages

@@ -1,0 +1,1 @@
+"""The work behind the commands. Nothing here reads a flag. Start with `evaluation/`."""

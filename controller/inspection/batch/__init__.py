@@ -1,0 +1,1 @@
+"""The verification of `sigward batch`. Start with `runner.py`."""

@@ -1,0 +1,409 @@
+"""Read the state of a Sigward installation for `sigward status`, with the rights of the user's kubeconfig.
+
+Start with `read_overview`. A part that the user may not read is noted in `Overview.unreadable`, and does not stop the rest.
+"""
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import yaml
+from msgspec import Struct
+
+from controller.base.errors import Code, Reason, SigwardError
+from controller.base.net.webhook_ca import read_bundle
+from controller.base.parsing.strict_json import kubernetes_bytes
+from controller.base.settings import Limits
+from controller.inspection.cluster import signing_overview
+from controller.inspection.cluster.installation import (
+    COMPONENT_LABEL,
+    REPLICA_LABELS,
+    SIGWARD_LABEL,
+    Installation,
+    find_installation,
+)
+from controller.kube import resources
+from controller.kube.client import ClusterClient
+from controller.kube.paging import read_all
+from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
+from controller.kube.policies import SIGWARD_RESOURCES
+from controller.kube.resources import ApiResource, checked_name
+from controller.operator.reverification import failing_workloads
+from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
+from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, Difference, find_drift, parse_rendered
+from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
+from controller.operator.webhooks.repairs import with_repairs
+from controller.policy.api.status import READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
+from controller.report.status_models import SigningService
+
+_POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
+_METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)
+_SHORTAGE_METRIC: Final = "sigward_processor_shortage_ratio"
+"""Replicas of earlier versions lack it."""
+_WEBHOOK_RESOURCES: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
+_NOT_FOUND: Final = 404
+_MAX_METRICS_BYTES: Final = 1024 * 1024
+_MAX_PODS: Final = 64
+_DEFAULT_METRICS_PORT: Final = 9090
+
+
+class ResourceState(Struct, frozen=True):
+    """A policy, exception, trusted root or feed with its condition `Ready`. `mode` is empty for kinds without a mode.
+
+    `ready`, `reason` and `message` come from that condition. The reason is "NotSeenYet" if the operator has not checked
+    the current version of the resource.
+    """
+
+    kind: str
+    namespace: str
+    name: str
+    mode: str
+    ready: str
+    reason: str
+    message: str
+    status: Mapping[str, Any]
+
+    @property
+    def evaluated(self) -> bool:
+        """Whether the operator has seen this version and, for a policy, evaluated the running images with it."""
+        if self.reason == "NotSeenYet":
+            return False
+        if not self.mode:  # only policies have a mode
+            return True
+        # After the evaluation, the status has `images`. `LimitExceeded` means that the cluster has too many policies, and
+        # this one is never evaluated. It counts as evaluated, because there is no result to wait for.
+        return "images" in self.status or self.reason == "LimitExceeded"
+
+    @property
+    def outage(self) -> str:
+        """The unavailable registries of a policy's running images, and the consequences; empty if there are none."""
+        return self._condition_message(REGISTRY_UNAVAILABLE)
+
+    @property
+    def warning(self) -> str:
+        """The condition Warning, or why a feed was not refreshed, for this version of the resource; otherwise empty."""
+        return "" if self.reason == "NotSeenYet" else self._condition_message(WARNING) or self._condition_message(REFRESHED)
+
+    def _condition_message(self, kind: str) -> str:
+        for condition in self.status.get("conditions") or ():
+            if condition.get("type") == kind:
+                return str(condition.get("message"))
+        return ""
+
+    @property
+    def healthy(self) -> bool:
+        """Whether the resource is ready for its current version, and reports no registry outage.
+
+        An expired exception and a trusted root that no policy names (`NotUsed`) are healthy too: they have no effect.
+        """
+        if self.kind == "TrustException" and self.reason == "Expired":
+            return True
+        if self.reason == "NotUsed":
+            return True
+        return self.ready == "True" and not self.outage
+
+
+class PodState(Struct, frozen=True):
+    """A Pod of Sigward with its metrics. `metrics` is empty if they could not be read."""
+
+    name: str
+    component: str
+    node: str
+    problem: NotReady | None
+    metrics: Mapping[str, float]
+
+    @property
+    def ready(self) -> bool:
+        """Whether the Pod is ready."""
+        return self.problem is None
+
+
+@dataclass
+class Overview:
+    """The state of an installation.
+
+    Attributes:
+        namespace: Empty if the installation was not found.
+        is_installed: Whether the Deployment of the replicas exists; None if that could not be read.
+        reverifies: False if the settings of the installation turn re-verification off.
+        excluded_namespaces: The namespaces that these settings exclude from re-verification.
+        resources: Policies, exceptions, trusted roots and feeds.
+        pods: The Pods of the replicas and of the operator.
+        replica_count: The replicas that the Deployment asks for and has; None if that is unknown.
+        leader: The Pod that holds the operator's Lease.
+        certificate: The label of the certificate that was read: "serving certificate", "authority in caBundle", or empty.
+        expires: When that certificate expires (POSIX seconds); None if no certificate was read.
+        drift: Differences of the webhook configurations that admit more than the chart does.
+        checked: Whether the installation check ran, which tests that the API server gets an answer from the webhook.
+        failure: Why that check failed.
+        workloads: The operator's list of failing workloads; None if it is missing or unreadable.
+        signing: The signing service; None if it is not installed.
+        unreadable: Parts that could not be read, with their reasons.
+    """
+
+    namespace: str = ""
+    is_installed: bool | None = None
+    reverifies: bool = True
+    excluded_namespaces: tuple[str, ...] = ()
+    resources: list[ResourceState] = field(default_factory=list)
+    pods: list[PodState] = field(default_factory=list)
+    replica_count: ReplicaCount | None = None
+    leader: str = ""
+    certificate: str = ""
+    expires: float | None = None
+    drift: list[Difference] = field(default_factory=list)
+    checked: bool = False
+    failure: Failure | None = None
+    workloads: failing_workloads.WorkloadList | None = None
+    signing: SigningService | None = None
+    unreadable: list[tuple[str, Reason]] = field(default_factory=list)
+
+    @property
+    def replicas(self) -> list[PodState]:
+        """The Pods that answer admission requests."""
+        return [pod for pod in self.pods if pod.component == "webhook"]
+
+    @property
+    def healthy(self) -> bool:
+        """Whether everything that could be read is in order, and all replicas have the same policies."""
+        if self.is_installed is False or self.drift or self.failure is not None:
+            return False
+        if not all(state.healthy for state in self.resources) or not all(pod.ready for pod in self.replicas):
+            return False
+        if self.replica_count is not None and self.replica_count.missing:
+            return False
+        if self.workloads is not None and any(count.cannot_start for count in self.workloads.counts.values()):
+            return False
+        if signing_overview.problems(self.signing):
+            return False
+        # A replica whose metrics could not be read is left out of the comparison.
+        replicas_with_metrics = [pod for pod in self.replicas if pod.metrics.keys() >= set(_METRICS)]
+        policy_hashes = {pod.metrics[_POLICY_HASH_METRIC] for pod in replicas_with_metrics}
+        return len(policy_hashes) <= 1
+
+    @contextmanager
+    def part(self, name: str) -> Iterator[None]:
+        """Note a part that cannot be read, and continue. If the API server does not answer at all, raise the error."""
+        try:
+            yield
+        except SigwardError as error:
+            if error.reason.code is Code.UNREACHABLE:
+                raise
+            self.unreadable.append((name, error.reason))
+
+
+async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -> Overview:
+    """Read everything; `namespace` is that of the installation, or empty to search for it.
+
+    Raises:
+        Undecided: `Unreachable`: the API server does not answer.
+    """
+    overview = Overview()
+    for resource in SIGWARD_RESOURCES:
+        with overview.part(resource.plural):
+            items = await _list_own(client, resource, limits)
+            overview.resources += [_resource_state(resource, item) for item in items]
+
+    # If the user names a namespace but no Deployment is found there, continue with the chart's default names.
+    installation = Installation(namespace) if namespace else None
+    with overview.part("deployments"):
+        deployed = await find_installation(client, limits, namespace)
+        overview.is_installed = deployed is not None
+        if deployed is not None:
+            installation = deployed
+    if installation is None:
+        return overview
+    overview.namespace = installation.namespace
+    overview.replica_count = installation.replicas
+
+    with overview.part("pods"):
+        path, query = resources.PODS.path(installation.namespace), {"labelSelector": SIGWARD_LABEL}
+        pods = await read_all(client, path, query, limits)
+        # Leave out the Pods of the chart's installation check: they are neither replicas nor the operator.
+        pods = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get(COMPONENT_LABEL) != "check"]
+        overview.pods += await asyncio.gather(*(_pod_state(client, installation.namespace, pod) for pod in pods[:_MAX_PODS]))
+    with overview.part("lease"):
+        lease = await _get(client, resources.LEASES.path(installation.namespace, f"{installation.name}-operator"))
+        holder = str((lease.get("spec") or {}).get("holderIdentity") or "")  # "<pod>_<uuid>"
+        overview.leader = holder.partition("_")[0]
+    with overview.part("workloads"):
+        name = failing_workloads.config_map_name(f"{installation.name}-operator")
+        answer = await client.get(resources.CONFIG_MAPS.path(installation.namespace, name), limit=limits.cluster_list_bytes)
+        overview.workloads = None if answer.status == _NOT_FOUND else failing_workloads.decode(answer.json())
+    await _read_certificate(client, installation, overview)
+    await _read_drift(client, installation, overview)
+    overview.signing = await signing_overview.read_signing(
+        client, installation.namespace, installation.name, overview.part, limits
+    )
+    return overview
+
+
+async def _list_own(client: ClusterClient, resource: ApiResource, limits: Limits) -> list[dict[str, Any]]:
+    """List a resource of Sigward. An installation of an earlier version has no definition of feeds, and so no feeds."""
+    try:
+        return await read_all(client, resource.path(), {}, limits)
+    except SigwardError as error:
+        if resource is resources.ADVISORY_FEEDS and error.reason.code is Code.NOT_FOUND:
+            return []
+        raise
+
+
+async def unready_replicas(client: ClusterClient, namespace: str, limits: Limits) -> dict[str, NotReady]:
+    """Return why replicas are not ready, by the name of the Pod.
+
+    Raises:
+        Undecided: The Pods could not be listed.
+    """
+    pods = await read_all(client, resources.PODS.path(namespace), {"labelSelector": REPLICA_LABELS}, limits)
+    problems = {}
+    for pod in pods[:_MAX_PODS]:
+        if problem := not_ready(pod):
+            problems[str(pod["metadata"]["name"])] = problem
+    return problems
+
+
+def _resource_state(resource: ApiResource, value: Mapping[str, Any]) -> ResourceState:
+    """Return the state of an object. Its condition Ready is ignored unless it describes the current generation."""
+    metadata, spec, status = value["metadata"], value.get("spec") or {}, value.get("status") or {}
+    conditions = status.get("conditions") or ()
+    ready: Mapping[str, Any] = next((condition for condition in conditions if condition.get("type") == READY), {})
+    if ready.get("observedGeneration") == metadata.get("generation"):
+        ready_status = str(ready.get("status") or "Unknown")
+        reason = str(ready.get("reason") or "")
+    else:
+        ready_status, reason = "Unknown", "NotSeenYet"
+    default_mode = "Enforce" if "Policy" in resource.kind else ""
+    return ResourceState(
+        kind=resource.kind,
+        namespace=str(metadata.get("namespace") or ""),
+        name=str(metadata["name"]),
+        mode=str(spec.get("mode") or default_mode),
+        ready=ready_status,
+        reason=reason,
+        message=str(ready.get("message") or ""),
+        status=status,
+    )
+
+
+async def _pod_state(client: ClusterClient, namespace: str, pod: Mapping[str, Any]) -> PodState:
+    metadata, spec = pod["metadata"], pod.get("spec") or {}
+    name = str(metadata["name"])
+    labels = metadata.get("labels") or {}
+    return PodState(
+        name=name,
+        component=str(labels.get(COMPONENT_LABEL) or ""),
+        node=str(spec.get("nodeName") or ""),
+        problem=not_ready(pod),
+        metrics=await _read_metrics(client, namespace, name, _metrics_port(spec)),
+    )
+
+
+def _metrics_port(pod_spec: Mapping[str, Any]) -> int:
+    for container in pod_spec.get("containers") or ():
+        for port in container.get("ports") or ():
+            if port.get("name") == "metrics":
+                return int(port["containerPort"])
+    return _DEFAULT_METRICS_PORT
+
+
+async def _read_metrics(client: ClusterClient, namespace: str, pod_name: str, port: int) -> dict[str, float]:
+    """Read a Pod's metrics through the proxy of the API server; empty if that fails."""
+    path = f"{resources.PODS.path(namespace)}/{checked_name(pod_name)}:{port}/proxy/metrics"
+    try:
+        answer = await client.get(path, accept="text/plain", limit=_MAX_METRICS_BYTES)
+    except SigwardError:
+        return {}
+    if not answer.ok:
+        return {}
+    metrics: dict[str, float] = {}
+    for line in answer.body.decode(errors="replace").splitlines():
+        metric, _, value = line.partition(" ")
+        if metric in _METRICS or metric == _SHORTAGE_METRIC:
+            with suppress(ValueError):
+                metrics[metric] = float(value.partition(" ")[0])
+    return metrics
+
+
+async def _read_certificate(client: ClusterClient, installation: Installation, overview: Overview) -> None:
+    """Note in `overview` when the serving certificate expires, or its CA if the user may not read the Secret."""
+    with overview.part("certificate"):
+        secret = await _get(client, resources.SECRETS.path(installation.namespace, installation.tls_secret))
+        certificates = read_bundle(kubernetes_bytes((secret.get("data") or {}).get("tls.crt")) or b"")
+        if certificates:
+            overview.certificate, overview.expires = "serving certificate", certificates[0].expires
+            return
+    # This is reached if the Secret has no certificate, or if it could not be read: `overview.part` suppresses that error.
+    with overview.part("caBundle"):
+        configuration = await _get(client, resources.VALIDATING_WEBHOOKS.path(name=installation.name))
+        for hook in configuration.get("webhooks") or ():
+            authorities = read_bundle(kubernetes_bytes((hook.get("clientConfig") or {}).get("caBundle")) or b"")
+            if authorities:
+                overview.certificate, overview.expires = "authority in caBundle", authorities[0].expires
+                return
+
+
+async def _read_drift(client: ClusterClient, installation: Installation, overview: Overview) -> None:
+    """Note in `overview` where the webhook configurations admit more than the chart's rendered configurations.
+
+    The chart stores its rendered configurations in the installation's ConfigMap. If they cannot be read, the comparison uses
+    `MINIMAL_WEBHOOKS`, which demands only that the API server sends Pods to Sigward.
+
+    The objects that are read here also serve to set `overview.reverifies` and to run the installation check.
+    """
+    expected = MINIMAL_WEBHOOKS
+    with overview.part("configmap"):
+        config_map = await _get(client, resources.CONFIG_MAPS.path(installation.namespace, installation.name))
+        files = config_map.get("data") or {}
+        settings = str(files.get("config.yaml") or "")
+        overview.reverifies = _is_reverification_enabled(settings)
+        overview.excluded_namespaces = _excluded_namespaces(settings)
+        with suppress(ValueError):
+            expected = parse_rendered(str(files.get("webhooks.yaml") or ""))
+    for kind, hooks in expected.items():
+        resource = _WEBHOOK_RESOURCES.get(kind)
+        if resource is not None:
+            with overview.part(resource.plural):
+                answer = await client.get(resource.path(name=installation.name))
+                live = None if answer.status == _NOT_FOUND else answer.json()
+                # `with_repairs` adds to each difference the command or advice that corrects it.
+                overview.drift += with_repairs(find_drift(hooks, live), kind, installation.name, hooks, live)
+                if live is not None and resource is resources.VALIDATING_WEBHOOKS:
+                    await _check_installation(client, installation, live.get("webhooks") or [], overview)
+
+
+def _is_reverification_enabled(settings: str) -> bool:
+    """Read only `reverification.enabled`. Settings of another version of Sigward might fail a full validation."""
+    try:
+        return yaml.safe_load(settings)["reverification"]["enabled"] is not False
+    except (yaml.YAMLError, KeyError, TypeError):
+        return True
+
+
+def _excluded_namespaces(settings: str) -> tuple[str, ...]:
+    try:
+        return tuple(map(str, yaml.safe_load(settings)["reverification"]["excludeNamespaces"]))
+    except (yaml.YAMLError, KeyError, TypeError):
+        return ()
+
+
+async def _check_installation(
+    client: ClusterClient, installation: Installation, hooks: list[dict[str, Any]], overview: Overview
+) -> None:
+    """Note in `overview` whether the webhooks still skip Pods after the first installation, and whether they answer.
+
+    A first installation has an "open start", so that an unreachable webhook cannot stop all new Pods: the match condition
+    `OPEN_START_CONDITION` skips Pods until the API server has reached the webhook. A start that is still open is drift.
+    """
+    if any(entry.get("name") == OPEN_START_CONDITION for hook in hooks for entry in hook.get("matchConditions") or ()):
+        with overview.part("open start"):
+            overview.drift += await OpenStart(client, installation.namespace, installation.name).drift()
+    if any(hook.get("name") == POLICY_WEBHOOK for hook in hooks):
+        with overview.part("installation check"):
+            overview.failure = await check_webhook(client, installation.namespace)
+            overview.checked = True
+
+
+async def _get(client: ClusterClient, path: str) -> dict[str, Any]:
+    return (await client.get(path)).json()

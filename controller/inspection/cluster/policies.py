@@ -1,0 +1,247 @@
+"""Read the policies and settings of a cluster once, with the rights of the user's kubeconfig.
+
+A command reads the cluster policies, the policies of the requested namespaces, and the Secrets and ConfigMaps that these
+policies name. If the user may not read such a Secret, its document holds a `Reason` in place of the public key. The result
+for the signer with that key is then unknown, neither pass nor fail.
+"""
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from controller.base.errors import API_SERVER, Clue, Code, Invalid, Reason, Undecided
+from controller.base.settings import Limits
+from controller.inspection.cluster.installation import find_installation
+from controller.inspection.inputs import left_out
+from controller.kube import resources
+from controller.kube.client import ClusterClient
+from controller.kube.object_limits import ReferencedObject
+from controller.kube.paging import read_page
+from controller.kube.referenced_objects import document_of
+from controller.kube.reflector import METADATA_MEDIA_TYPE
+from controller.kube.resources import ApiResource
+from controller.kube.responses import FORBIDDEN, status_error, unexpected_response
+from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
+from controller.policy.api.files import SECRET, Document
+from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
+from controller.report.output_models import LeftOut, LeftOutKind
+
+_SETTINGS_KEY: Final = "config.yaml"
+_MAX_PAGES: Final = 10_000
+"""The maximum number of pages of a listing, so that a server that always offers another page cannot hang the command."""
+_READS_AT_ONCE: Final = 8
+_NOT_FOUND: Final = 404
+_ALL_NAMESPACES: Final = ""
+_OBJECT_METADATA_TYPE: Final = METADATA_MEDIA_TYPE.format("")
+"""Asks for the metadata of a single object: `PartialObjectMetadata` without the suffix `List`."""
+
+
+class ClusterPolicies(Struct, frozen=True):
+    """Policies with their trust roots, exceptions, feeds, Namespaces, Secrets and ConfigMaps.
+
+    Attributes:
+        documents: The objects.
+        left_out: The parts that could not be read. The result may then differ from the webhook's, but an image that the
+            webhook denies never passes.
+    """
+
+    documents: tuple[Document, ...]
+    left_out: tuple[LeftOut, ...]
+
+
+async def read_policies(client: ClusterClient, namespaces: Collection[str], limits: Limits) -> ClusterPolicies:
+    """Read the cluster policies, and the policies of `namespaces`.
+
+    Raises:
+        Invalid: `InvalidPolicy`: the cluster has no resources of Sigward.
+        Undecided: The policies, or the trust roots that they name, could not be read.
+    """
+    documents: list[Document] = []
+    unreadable: list[LeftOut] = []
+    for resource in (resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS):
+        documents += await _list(client, resource, _ALL_NAMESPACES, limits)
+    for namespace in sorted(namespaces):
+        documents += await _list(client, resources.TRUST_POLICIES, namespace, limits)
+        try:
+            documents.append(await read_namespace(client, namespace))
+        except Undecided as error:
+            unreadable.append(left_out.unreadable_namespace(namespace, error.reason))
+    documents += await _feeds(client, documents, limits, unreadable)
+    documents += await _referenced_objects(client, documents, limits)
+    try:
+        documents += await _list(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
+    except Undecided as error:  # an exception can only admit an image, so it is safe to continue without them
+        unreadable.append(left_out.unreadable("Exceptions", "exceptions", error.reason))
+    return ClusterPolicies(tuple(documents), tuple(unreadable))
+
+
+async def read_namespace(client: ClusterClient, name: str) -> Document:
+    """Return a Namespace with its metadata.
+
+    Raises:
+        Undecided: It could not be read.
+    """
+    answer = await client.get(resources.NAMESPACES.path(name=name), accept=_OBJECT_METADATA_TYPE)
+    metadata = answer.json().get("metadata")
+    if not isinstance(metadata, dict) or metadata.get("name") != name:
+        raise unexpected_response(answer.what, "an object that was not requested")
+    return Document({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+
+
+async def with_cluster_objects(client: ClusterClient, given: Sequence[Document], limits: Limits) -> ClusterPolicies:
+    """Add the cluster's trust roots, exceptions, feeds and keys to policies from files. The files have priority."""
+    documents = list(given)
+    unreadable: list[LeftOut] = []
+    in_files = {(document.kind, document.namespace, document.name) for document in given}
+
+    def add_unless_in_files(cluster_objects: Sequence[Document]) -> None:
+        documents.extend(item for item in cluster_objects if (item.kind, item.namespace, item.name) not in in_files)
+
+    for resource in (resources.TRUST_ROOTS, resources.TRUST_EXCEPTIONS):
+        try:
+            add_unless_in_files(await _list(client, resource, _ALL_NAMESPACES, limits))
+        except Invalid:  # Sigward is not installed yet
+            continue
+        except Undecided as error:
+            what: LeftOutKind = "Exceptions" if resource is resources.TRUST_EXCEPTIONS else "Policies"
+            unreadable.append(left_out.unreadable(what, resource.plural, error.reason))
+    add_unless_in_files(await _feeds(client, documents, limits, unreadable))
+    add_unless_in_files(await _referenced_objects(client, documents, limits))
+    return ClusterPolicies(tuple(documents), tuple(unreadable))
+
+
+async def _feeds(
+    client: ClusterClient, documents: Sequence[Document], limits: Limits, unreadable: list[LeftOut]
+) -> list[Document]:
+    """Return the AdvisoryFeeds if a policy names any. Without them, the requirements that name them are undecided."""
+    if not any(map(_names_feed, documents)):
+        return []
+    try:
+        return await _list(client, resources.ADVISORY_FEEDS, _ALL_NAMESPACES, limits)
+    except Invalid:  # the cluster has no definition of the kind
+        return []
+    except Undecided as error:
+        unreadable.append(left_out.unreadable("Policies", resources.ADVISORY_FEEDS.plural, error.reason))
+        return []
+
+
+def _names_feed(document: Document) -> bool:
+    """Whether a requirement has the field `advisories`. The document is not validated yet."""
+    spec = document.value.get("spec")
+    requirements = spec.get("require") if isinstance(spec, Mapping) else None
+    if not isinstance(requirements, list):
+        return False
+    rules = (rule for requirement in requirements if isinstance(requirement, Mapping) for rule in requirement.values())
+    return any(isinstance(rule, Mapping) and rule.get("advisories") for rule in rules)
+
+
+async def read_settings(client: ClusterClient, limits: Limits) -> str:
+    """Return the text of the webhook's settings file; empty if Sigward is not installed.
+
+    The file is in a ConfigMap. The webhook's Deployment and Service have the same namespace and name as this ConfigMap, so
+    either of them locates it.
+
+    Raises:
+        Undecided: The installation or its settings could not be read, for example without permission.
+    """
+    try:
+        # `always_confirm` checks that the API server calls this Deployment: a tenant can copy Sigward's labels.
+        installation = await find_installation(client, limits, always_confirm=True)
+        location = None if installation is None else (installation.namespace, installation.name)
+    except Undecided as error:
+        if error.reason.code is not Code.UNAUTHORIZED:
+            raise
+        # The user has no permission to list Deployments, so look for the Service.
+        location = await _find_webhook_service(client, limits)
+        if location is None:
+            raise
+    if location is None:
+        return ""
+    namespace, name = location
+    answer = await client.get(resources.CONFIG_MAPS.path(namespace, name))
+    data = answer.json().get("data")
+    return str(data.get(_SETTINGS_KEY) or "") if isinstance(data, dict) else ""
+
+
+async def _find_webhook_service(client: ClusterClient, limits: Limits) -> tuple[str, str] | None:
+    """Return namespace and name of the Service that the webhook configurations name; None unless there is exactly one."""
+    configurations = await _list(client, resources.VALIDATING_WEBHOOKS, _ALL_NAMESPACES, limits)
+    hooks = (hook for configuration in configurations for hook in configuration.value.get("webhooks") or ())
+    services = (hook["clientConfig"].get("service") for hook in hooks if hook["name"] == VALIDATING_WEBHOOK)
+    called = {(service["namespace"], service["name"]) for service in services if service}
+    return called.pop() if len(called) == 1 else None
+
+
+async def _list(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
+    """Return all objects of a resource, page by page."""
+    documents: list[Document] = []
+    token = ""
+    page_size = limits.cluster_page
+    for _ in range(_MAX_PAGES):
+        query = {"continue": token} if token else {}
+        # `read_page` asks for fewer objects if a page is too long, and returns the page size to continue with.
+        answer, page_size = await read_page(
+            client, resource.path(namespace), query, page_size, limits, longest=limits.cluster_page_bytes
+        )
+        if answer.status == _NOT_FOUND:
+            problem = f"Sigward is not installed in the cluster at {client.server}"
+            raise Invalid(Code.INVALID_POLICY, problem, found=f"no resource {resource.plural}")
+        if answer.status == FORBIDDEN and resource in {resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS}:
+            reason = status_error(answer.what, answer.status, answer.message()).reason
+            expected = "the role sigward-explain (an administrator adds you to the chart value rbac.explainers)"
+            raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
+        value = answer.shallow_json()
+        metadata, items = value.get("metadata"), value.get("items") or ()
+        if not isinstance(metadata, dict):
+            raise unexpected_response(answer.what, "no listing")
+        documents += [Document(resources.kept_fields(resource, item)) for item in items]
+        token = str(metadata.get("continue") or "")
+        if not token:
+            return documents
+    raise unexpected_response(f"list {resource.plural}", "a listing without end")
+
+
+async def _referenced_objects(client: ClusterClient, documents: Sequence[Document], limits: Limits) -> list[Document]:
+    """Read the Secrets and ConfigMaps that the documents name. A command reads them by name and never lists them."""
+    references = find_references(documents, limits)
+    # Merge the references of cluster-scoped resources and of all namespaces, so that each object is read once. By object:
+    # the keys of its `data` that any policy names, with the largest length that a policy allows for the key's value.
+    max_lengths: dict[ObjectRef, dict[str, int]] = {}
+    for scope_references in (references.cluster, *references.namespaces.values()):
+        for ref, lengths in scope_references.items():
+            merged = max_lengths.setdefault(ref, {})
+            for key, length in lengths.items():
+                merged[key] = max(length, merged.get(key, 0))
+    at_once = asyncio.Semaphore(_READS_AT_ONCE)
+
+    async def read(ref: ObjectRef) -> Document | None:
+        async with at_once:
+            return await _read_object(client, ref, max_lengths[ref])
+
+    valid_refs = (ref for ref in max_lengths if resources.is_name(ref.name) and resources.is_name(ref.namespace))
+    objects = await asyncio.gather(*map(read, valid_refs))
+    return [document for document in objects if document is not None]
+
+
+async def _read_object(client: ClusterClient, ref: ObjectRef, keys: MaxBytesByKey) -> Document | None:
+    """Return the object with only these keys of its `data`; None if it does not exist.
+
+    If the object cannot be read, the value of every key is a `Reason` that says why.
+    """
+    try:
+        # The `ReferencedObject` is built only to get the API path, which does not depend on its first argument.
+        answer = await client.get(ReferencedObject("", ref, keys).path)
+        if answer.status == _NOT_FOUND:
+            return None
+        return document_of(ref, keep_referenced_texts(answer.shallow_json(), keys, secret=ref.kind == SECRET))
+    except Undecided as error:
+        reason = error.reason
+    if reason.code is Code.UNAUTHORIZED:
+        user = f"a user who may get {ref.kind} {ref.name} in namespace {ref.namespace}"
+        problem = Reason(Code.KEY_UNAVAILABLE, "may not be read by you", f"{user}, as Sigward itself may", reason.found)
+        problem = problem.noting(Clue.NEEDS_PERMITTED_USER, user)
+    else:
+        problem = Reason(Code.KEY_UNAVAILABLE, "could not be read", found=reason.found or reason.message)
+    return document_of(ref, {"data": dict.fromkeys(keys, problem)})

@@ -1,0 +1,1 @@
+"""Runs the gate for the commands that check images. Start with `session.py`."""

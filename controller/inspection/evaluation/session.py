@@ -1,0 +1,212 @@
+"""Evaluate images for a command, with the same policies, registry client and gate as the webhook.
+
+The gate is the component that fetches the evidence of images and evaluates it. A command first compiles its policies into
+a `Snapshot` (`compile_flags` or `compile_files`). Then it calls `open_session`, and `evaluate` with the images (subjects).
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from contextlib import asynccontextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from msgspec import Struct
+
+from controller.base.errors import Code, Invalid
+from controller.base.model.reference import Reference
+from controller.base.model.source import Source
+from controller.base.settings import Limits, Settings
+from controller.gate.admission.subject import Subject, Workload
+from controller.gate.decision.report import Report
+from controller.gate.pipeline.gate import Gate
+from controller.inspection.evaluation.undated_exceptions import with_creation_time
+from controller.inspection.evaluation.unmatched_images import explain_unmatched
+from controller.inspection.inputs.compilation import compile_fetching
+from controller.inspection.inputs.docker_logins import command_credentials
+from controller.inspection.inputs.files import new_namespaces, read_policies, with_line
+from controller.inspection.inputs.flag_policy import FlagPolicy
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.output.notes import note
+from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_ROOT, Document
+from controller.policy.compile import Roots, check_root, compile_policies, compile_policy
+from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.feeds import check_feed
+from controller.policy.compile.roots import ReadBuiltInRoot, ReadTufRoot
+from controller.registry.client import RegistryClient
+from controller.registry.transport import RegistryTransport
+
+
+class Session(Struct, frozen=True):
+    """A gate and a registry client. `time_limit` (seconds) limits a call of `evaluate`."""
+
+    gate: Gate
+    source: Source
+    time_limit: float
+
+    async def evaluate(self, subjects: Sequence[Subject], snapshot: Snapshot) -> tuple[Report, ...]:
+        """Return the reports in the order of the subjects."""
+        deadline = asyncio.get_running_loop().time() + self.time_limit
+        reports = await self.gate.evaluate(subjects, snapshot, self.source, deadline)
+        pairs = zip(reports, subjects, strict=True)
+        return tuple(explain_unmatched(report, subject.workload, snapshot) for report, subject in pairs)
+
+
+@asynccontextmanager
+async def open_session(settings: Settings, time_limit: float, named_registries: AbstractSet[str]) -> AsyncIterator[Session]:
+    """Open a session.
+
+    Args:
+        settings: Registries and limits.
+        time_limit: Seconds for one evaluation.
+        named_registries: Registries that the user or a cluster policy names literally. Only they may have private
+            addresses, so that an image name cannot make Sigward call an internal host (docs/explanation/rules.md, rule 11).
+    """
+    gate = Gate(settings, explains=True)
+    async with RegistryTransport(settings, private_allowed=named_registries.__contains__) as transport:
+        try:
+            yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit)
+        finally:
+            await gate.close()
+
+
+def compile_flags(policy: FlagPolicy, images: Sequence[str], roots: CommandRoots, number: int = 1) -> Snapshot:
+    """Compile the policy that flags describe, for images with these patterns.
+
+    Without `images`, the policy matches every image. `number` identifies the snapshot, as in `compile_all`.
+
+    Raises:
+        Invalid: A flag or its file cannot be used.
+    """
+    documents = [Document(document, "command line") for document in policy.documents(images)]
+    return compile_all(documents, roots.limits, number, roots=roots)
+
+
+def compile_files(
+    paths: Iterable[Path],
+    roots: CommandRoots,
+    namespaces: Iterable[Document] = (),
+    number: int = 1,
+    *,
+    fetches_feeds: bool = True,
+) -> Snapshot:
+    """Compile the policies in files, folders and standard input (`-`).
+
+    `namespaces` are the Namespaces of manifests. A Namespace of the same name in the policy files has priority.
+    `number` and `fetches_feeds` are as in `compile_all`.
+
+    Raises:
+        Invalid: A policy is invalid. The webhook would deny every image that it matches, but here the user can correct it.
+    """
+    documents = list(with_creation_time(read_policies(paths, roots.limits), datetime.now(UTC)))
+    documents = [*documents, *new_namespaces(namespaces, documents)]
+    return compile_all(documents, roots.limits, number, roots=roots, fetches_feeds=fetches_feeds)
+
+
+def compile_all(
+    documents: Sequence[Document],
+    limits: Limits,
+    number: int = 1,
+    *,
+    only: Sequence[Document] | None = None,
+    roots: CommandRoots | None = None,
+    fetches_feeds: bool = True,
+) -> Snapshot:
+    """Compile all policies.
+
+    Args:
+        documents: Policies, TrustRoots, AdvisoryFeeds and Namespaces.
+        limits: Counts and sizes.
+        number: Number of the snapshot. A gate caches reports by it: two snapshots for one gate need different numbers.
+        only: The documents that must be valid; by default all.
+        roots: Fetches the trusted roots, KMS keys and feeds that the policies name. By default nothing is fetched.
+        fetches_feeds: False if the caller needs no verdict, or adds the files of feeds to `documents` itself.
+
+    Raises:
+        Invalid: The first policy that is invalid, with file and line.
+        Undecided: A trusted root that it names could not be fetched.
+    """
+    built_in = roots.built_in if roots else None
+    mirrored = roots.mirrored if roots else None
+    for document, error in invalid_documents(documents, limits, built_in, mirrored):
+        must_be_valid = only is None or document in only
+        if must_be_valid:
+            # A policy also looks invalid if its trusted root could not be fetched. Then report that failure instead.
+            fetch_error = roots.cause_of(error) if roots else None
+            raise fetch_error or error
+    if roots is None:
+        return compile_policies(documents, number, limits)
+    return compile_fetching(documents, number, roots, fetches_feeds=fetches_feeds)
+
+
+def invalid_documents(
+    documents: Sequence[Document],
+    limits: Limits,
+    built_in: ReadBuiltInRoot | None = None,
+    mirrored: ReadTufRoot | None = None,
+) -> Iterator[tuple[Document, Invalid]]:
+    """Yield the invalid policies, trusted roots and feeds with their errors.
+
+    `built_in` looks up a built-in trusted root by name; by default the copy shipped with Sigward is used. `mirrored` looks
+    up the root in a TUF repository; by default no such root is available.
+
+    Raises:
+        Invalid: There is no policy.
+    """
+    if not any(document.kind in POLICY_KINDS for document in documents):
+        raise Invalid(Code.INVALID_POLICY, "found no policy", expected="at least one (folders below are not read)")
+    seen: set[tuple[str, str, str]] = set()
+    roots = Roots.read(documents, limits, built_in, mirrored)
+    for document in documents:
+        try:
+            if document.kind in POLICY_KINDS:
+                compile_policy(document, limits, roots)
+            elif document.kind == TRUST_ROOT:
+                check_root(document, limits)
+            elif document.kind == ADVISORY_FEED:
+                check_feed(document, limits, roots)
+            else:
+                continue
+        except Invalid as error:
+            yield document, with_line(error, document)
+        identity = (document.kind, document.namespace, document.name)
+        if identity in seen:
+            problem = f"{document.origin}: {document.kind} {document.name} occurs twice"
+            yield document, Invalid(Code.INVALID_POLICY, problem)
+        seen.add(identity)
+
+
+def print_skipped_policies(subjects: Sequence[Subject], snapshot: Snapshot, settings: Settings) -> None:
+    """Print the TrustPolicies that match an image of the command line, but do not apply because it has no namespace."""
+    references = [Reference.parse(subject.image) for subject in subjects if not subject.workload.namespace]
+    repositories = [repository for reference in references for repository in settings.matched_repositories(reference)]
+    for policy in snapshot.policies:
+        if not policy.is_cluster and any(map(policy.scope.matches, repositories)):
+            note(f"skipped TrustPolicy {policy.id}, because no namespace is given: add -n {policy.id.namespace}")
+
+
+def subjects_of(images: Sequence[str], namespace: str, labels: Sequence[tuple[str, str]] = ()) -> tuple[Subject, ...]:
+    """Return subjects for images of the command line.
+
+    Raises:
+        Invalid: `InvalidReference`: a wrong name on the command line is wrong usage, and not a denied image.
+    """
+    for image in images:
+        Reference.parse(image)  # only validates
+    return tuple(Subject(image, pointer="", workload=Workload(namespace, dict(labels))) for image in images)
+
+
+def registries_of(images: Iterable[str]) -> frozenset[str]:
+    """Return the registries of valid image names."""
+    return frozenset(Reference.parse(image).repository.registry for image in images)
+
+
+def repositories_of(images: Iterable[str]) -> tuple[str, ...]:
+    """Return the repositories of valid image names, as patterns for a policy."""
+    return tuple(str(Reference.parse(image).repository) for image in images)
+
+
+def namespace_document(name: str, labels: Mapping[str, Any], origin: str) -> Document:
+    """Return a Namespace for policies that select by its labels."""
+    return Document({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": dict(labels)}}, origin)

@@ -1,0 +1,1 @@
+"""The search of `sigward find`. Start with `search.py`."""

@@ -1,0 +1,213 @@
+"""Read the values of `--package` and the lines of `--package-file`, and turn them into entries of `packages.deny`.
+
+A value is a package URL, or a name with or without `@VERSIONS`. A name stands for an entry of every package type, and each
+type reads the versions in its own notation. Anything else is an error with the right form, because an empty result would
+mislead.
+"""
+
+import re
+from collections.abc import Iterable
+from collections.abc import Set as AbstractSet
+from functools import cached_property, lru_cache
+from pathlib import Path
+from typing import Final
+from urllib.parse import unquote
+
+from msgspec import Struct
+
+from controller.base.errors import Code, Invalid
+from controller.base.parsing import text_files
+from controller.base.structs import replace
+from controller.base.units import MIB
+from controller.inspection.inputs.files import read_file, with_origin
+from controller.policy.predicates.sbom import entry_mistakes, go_versions, package_urls
+from controller.policy.predicates.sbom.package_spellings import TYPE_ALIASES
+from controller.policy.predicates.sbom.packages import DeniedPackage
+from controller.policy.predicates.sbom.version_ranges import RangeMistake, VersionRange
+
+_MAX_FILE_BYTES: Final = 16 * MIB
+_MAX_VALUE_LENGTH: Final = 900
+"""It leaves room for a type and a namespace in an entry of a policy, which has at most 1024 characters."""
+_KINDS: Final = tuple(sorted(prefix.removeprefix("pkg:") for prefix in package_urls.REGISTERED_PREFIXES))
+_KIND_BY_WORD: Final = {**TYPE_ALIASES, **{kind: kind for kind in _KINDS}}
+_KIND_WITHOUT_URL: Final = "generic"
+"""Entries of any type match a component without a package URL, so one type must always stay."""
+_ACCEPTED_MISTAKES: Final = (None, RangeMistake.UNORDERED)
+_FORMS: Final = "NAME, NAME@VERSIONS such as lodash@<4.17.21, or a package URL such as pkg:npm/lodash@4.17.20"
+_VULNERABILITY: Final = re.compile(
+    r"cve-[0-9]{4}-[0-9]+|ghsa(-[a-z0-9]{4}){3}|(mal|rustsec|pysec|go)-[0-9]{4}-[0-9]+", re.IGNORECASE
+)
+_IMAGE: Final = re.compile(r"(.*@)?sha(256|512):[0-9a-f]+|[0-9a-f]{64}|[^@]*/[^@]*:[^@/]*|[^@]*:latest", re.IGNORECASE)
+_NAME: Final = re.compile(r"@?[\w*][\w*./:+~-]*")
+_COMMENT: Final = re.compile(r"(^|\s)#.*")
+_WORD: Final = re.compile(r"[a-z0-9_.-]+")
+_SEPARATORS: Final = re.compile(r"[-_.]+")
+_RENAMED_WORDS: Final = frozenset({"std", "stdlib"})
+"""Names that `canonical_name` replaces by another word."""
+
+
+class PackageValue(Struct, frozen=True, dict=True):
+    """A package to find.
+
+    Attributes:
+        text: The value as it was given.
+        name: The name as it was given, with its namespace.
+        versions: The text behind `@` of a value without a type.
+        url_entries: The entries of a package URL; empty for a name.
+    """
+
+    text: str
+    name: str
+    versions: str = ""
+    url_entries: tuple[DeniedPackage, ...] = ()
+
+    @cached_property
+    def entries(self) -> tuple[DeniedPackage, ...]:
+        """The entries that together match the value. A name has dozens, so they are created on demand."""
+        if self.url_entries:
+            return self.url_entries
+        names = [self.name] if self.name.startswith("@") else [self.name, f"*/{self.name}"]  # `@` starts an npm scope
+        urls = [f"pkg:{kind}/{name}" for kind in _KINDS for name in names]
+        entries = [_with_versions(url, self.versions) for url in urls if package_urls.parse_purl(url)]
+        if not self.versions:  # an entry for Go covers further major versions, such as `NAME/v5`, only with `@*`
+            entries += [_with_versions(entry.text, "*") for entry in entries if entry.kind == "golang"]
+        return tuple(entries)
+
+    def entries_among(self, words: AbstractSet[str]) -> list[DeniedPackage]:
+        """Return the entries for a document with these words. Patterns are slow, so only its types get one."""
+        kinds = {_KIND_WITHOUT_URL, *(kind for word, kind in _KIND_BY_WORD.items() if word in words)}
+        return [entry for entry in self.entries if self.url_entries or entry.kind in kinds or "*" not in entry.name]
+
+    @property
+    def short_name(self) -> str:
+        """The name without its namespace, and without the major version of a Go module."""
+        return go_versions.split_path(self.name).base.rpartition("/")[2]
+
+    @cached_property
+    def word(self) -> str:
+        """A word that `words_in` returns for every document with a match; empty if there is no such word."""
+        first_word = _WORD.search(self.short_name.lower())
+        if first_word is None or "*" in self.short_name or first_word[0] in _RENAMED_WORDS:
+            return ""
+        return without_separators(first_word[0].removesuffix(".git"))
+
+
+def words_in(content: str) -> set[str]:
+    """Return the words of a document without separators, and their beginnings: `xz` and `xzutils` for `xz-utils`.
+
+    A search for thousands of values compares only those values with a document whose `word` is among them.
+    """
+    words = {""}
+    for word in set(_WORD.findall(unquote(content).lower())):
+        beginning = ""
+        for part in _SEPARATORS.split(word):
+            beginning += part
+            words.add(beginning)
+    return words
+
+
+def without_separators(name: str) -> str:
+    """Return a name in lower case, and without `-`, `_` and `.`."""
+    return _SEPARATORS.sub("", name.lower())
+
+
+def read_values(flags: Iterable[str], files: Iterable[Path]) -> list[PackageValue]:
+    """Return the distinct values of `--package`, and of the files: one on each line, and `#` starts a comment.
+
+    Raises:
+        Invalid: A value can never match a package, or a file has none. The error names file and line.
+    """
+    values = [parse_value(flag.strip()) for flag in flags]
+    for path in files:
+        raw = read_file(path, "list of packages", limit=_MAX_FILE_BYTES, field="--package-file")
+        lines = [_COMMENT.sub("", line).strip() for line in text_files.decode(raw, str(path), len(raw)).splitlines()]
+        if not any(lines):
+            raise Invalid(Code.INVALID_USAGE, f"{path} names no package", field="--package-file", expected=_FORMS)
+        for number, line in enumerate(lines, start=1):
+            try:
+                values += [parse_value(line)] if line else []
+            except Invalid as error:
+                raise with_origin(error, f"{path}:{number}") from None
+    return list({value.text: value for value in values}.values())
+
+
+def parse_value(text: str) -> PackageValue:
+    """Read a value.
+
+    Raises:
+        Invalid: It can never match a package.
+    """
+    if len(text) > _MAX_VALUE_LENGTH:
+        raise _invalid("is too long", f"at most {_MAX_VALUE_LENGTH} characters", text[:80])
+    if text.lower().startswith("pkg:"):
+        entries = _entries_of_url(text)
+        package = package_urls.parse_purl(text)
+        name = entries[0].name if package is None or package.subpath else package.original_name
+        return PackageValue(text, name, url_entries=entries)
+    _refuse_other_things(text)
+    written_name, at, versions = text[1:].partition("@")  # the first character may be the `@` of an npm scope
+    name, versions = package_urls.with_slashes(text[0] + written_name).strip(), versions.strip()
+    if not _is_name(name) or (at and not versions):
+        raise _invalid("is invalid", _corrected(name) or _FORMS, text)
+    if not any(_read_versions(kind, versions).mistake in _ACCEPTED_MISTAKES for kind in ("npm", *_KINDS)):
+        raise _invalid("has unclear versions", f"a range such as {name}@{_read_versions('npm', versions).correction}", text)
+    return PackageValue(text, name, versions)
+
+
+def _refuse_other_things(text: str) -> None:
+    """Raise an error that names the right flag for a vulnerability, an image, a repository or a file."""
+    prefix, colon, rest = text.partition(":")
+    if _VULNERABILITY.fullmatch(text):
+        raise _invalid("names a vulnerability", "a package, or the flag --vulnerability", text)
+    if "://" in text:
+        raise _invalid("is an address", f"{_FORMS}; for a source repository, the flag --source", text)
+    if _IMAGE.fullmatch(text):
+        raise _invalid("names an image", "a package, or the flag --image", text)
+    if colon and prefix.lower() in _KINDS:
+        raise _invalid("is invalid", f"pkg:{prefix.lower()}/{rest}", text)
+    if text.lower().endswith((".txt", ".csv")) or text.startswith(("./", "../", "/")):
+        raise _invalid("names a file", "a package, or the flag --package-file", text)
+
+
+def _is_name(name: str) -> bool:
+    """Whether a text is the name of a single package, without a version."""
+    if not _NAME.fullmatch(name) or name.endswith("/") or package_urls.parse_purl(f"pkg:generic/{name}") is None:
+        return False
+    return not entry_mistakes.has_version_in_name(DeniedPackage.parse(f"pkg:generic/{name}", "--package"))
+
+
+def _corrected(name: str) -> str:
+    """Return `lodash@4.17.20` for `lodash 4.17.20`, `lodash==4.17.20` and the like; empty if the meaning is unclear."""
+    match = re.fullmatch(r"(@?[\w*./+-]+?)(?:[\s,;/-]+|\s*(?=[<>=!~^]))=*\s*([<>=!~^]*\s*v?\d+\.[^/]*)", name)
+    return f"{match[1]}@{match[2]}" if match else ""
+
+
+@lru_cache(maxsize=4096)
+def _read_versions(kind: str, versions: str) -> VersionRange:
+    return VersionRange.parse(kind, versions)
+
+
+def _with_versions(url: str, versions: str) -> DeniedPackage:
+    """Return the entry for a URL without versions. If its type cannot read them, every version matches, with a remark."""
+    entry = DeniedPackage.parse(url, "--package")
+    version_range = _read_versions(entry.kind, versions)
+    entry_text = f"{url}@{versions}" if versions and version_range.alternatives else url
+    return replace(entry, text=entry_text, versions=version_range)
+
+
+def _entries_of_url(text: str) -> tuple[DeniedPackage, ...]:
+    """Return the entry for a package URL. If it lacks its namespace, add an entry for every namespace."""
+    entry = DeniedPackage.parse(text, "--package")
+    if entry_mistakes.has_mistaken_type(entry):
+        raise _invalid("has an unknown type", f"{entry_mistakes.corrected_name(entry)}, or only the name", text)
+    if entry_mistakes.has_version_in_name(entry):
+        raise _invalid("is invalid", f"one package, with @ before its version: {entry_mistakes.corrected_name(entry)}", text)
+    if entry.versions.mistake not in _ACCEPTED_MISTAKES:
+        raise _invalid("has unclear versions", f"a range such as @{entry.versions.correction}", text)
+    if entry_mistakes.lacks_namespace(entry):
+        return entry, DeniedPackage.parse(entry_mistakes.in_any_namespace(entry), "--package")
+    return (entry,)
+
+
+def _invalid(problem: str, expected: str, text: str) -> Invalid:
+    return Invalid(Code.INVALID_USAGE, problem, field="--package", expected=expected, found=text)

@@ -1,0 +1,84 @@
+"""Compiles the policies of a command with all that they name: trusted roots, keys in a KMS, and feeds of advisories.
+
+Feeds are never cached on disk, so a command judges by the feed that the registry has at present.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING
+
+from controller.base import on_demand
+from controller.base.errors import Reason
+from controller.base.model.source import Source
+from controller.base.settings import Settings
+from controller.gate.feeds.state import recorded_build
+from controller.inspection.inputs.docker_logins import command_credentials
+from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.policy.api.files import ADVISORY_FEED, Document
+from controller.policy.compile import compile_policies
+from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.compiled_feed import LoadedFeed
+from controller.policy.compile.feeds import feed_documents
+from controller.registry.certificate_status import StatusSource
+from controller.registry.client import RegistryClient
+from controller.registry.transport import RegistryTransport
+
+if TYPE_CHECKING:
+    from controller.gate.feeds import fetch
+else:
+    fetch = on_demand.module("controller.gate.feeds.fetch")
+
+
+def compile_fetching(
+    documents: Sequence[Document], number: int, roots: CommandRoots, *, fetches_feeds: bool = True
+) -> Snapshot:
+    """Fetch the trusted roots, KMS keys and feeds that the policies name, and compile all policies, also invalid ones."""
+    documents = roots.kms_keys.add_to(documents)  # the compiler reads each key and each feed from a further document
+    snapshot = compile_policies(documents, number, roots.limits, roots.built_in, roots.mirrored)
+    if not fetches_feeds or not _feeds_to_fetch(snapshot):
+        return snapshot
+    documents += _fetched_feed_documents(snapshot, roots.settings, documents)
+    return compile_policies(documents, number, roots.limits, roots.built_in, roots.mirrored)
+
+
+def _feeds_to_fetch(snapshot: Snapshot) -> list[str]:
+    """Return the names of the valid AdvisoryFeeds that a policy names."""
+    return sorted(snapshot.named_feeds & snapshot.feed_signers.keys())
+
+
+async def fetch_feeds(
+    snapshot: Snapshot,
+    source: Source,
+    settings: Settings,
+    clock: Callable[[], float] = time.time,
+    statuses: Callable[[], StatusSource | None] = lambda: None,
+    documents: Sequence[Document] = (),
+) -> dict[str, LoadedFeed | Reason]:
+    """Fetch and verify the feeds that policies name.
+
+    `statuses` returns a source of certificate statuses for each feed. If an AdvisoryFeed among `documents` comes from a
+    cluster, the newest build in its status counts, as in a replica.
+    """
+    recorded = {document.name: recorded_build(document) for document in documents if document.kind == ADVISORY_FEED}
+    return {
+        name: await fetch.fetch_feed(snapshot, name, source, settings, clock, statuses, recorded.get(name))
+        for name in _feeds_to_fetch(snapshot)
+    }
+
+
+def _fetched_feed_documents(snapshot: Snapshot, settings: Settings, documents: Sequence[Document]) -> list[Document]:
+    """Fetch the feeds that policies name from their registries, and return the documents for the next compilation.
+
+    The call blocks. A feed that cannot be fetched is no error: its `onStale` decides, as in the webhook.
+    """
+
+    async def fetch_all() -> dict[str, LoadedFeed | Reason]:
+        async with RegistryTransport(settings, private_allowed=snapshot.named_registries.__contains__) as transport:
+            source = RegistryClient(transport, command_credentials(settings))
+            return await fetch_feeds(snapshot, source, settings, documents=documents)
+
+    # `asyncio.run` fails in a thread that already runs an event loop, as some callers do. So use another thread.
+    with ThreadPoolExecutor(1) as thread:
+        return feed_documents(thread.submit(lambda: asyncio.run(fetch_all())).result())

@@ -1,0 +1,77 @@
+"""Kustomizations among manifests. Sigward does not build them, so it accepts a Kustomization only if it changes no image.
+
+The fields come from https://github.com/kubernetes-sigs/kustomize/blob/04e51ad9/api/types/kustomization.go. Kustomize
+reads their names in any letter case.
+"""
+
+import shlex
+from collections.abc import Set as AbstractSet
+from pathlib import Path
+from typing import Final
+
+from controller.base.errors import Code, Invalid
+from controller.output.notes import note
+from controller.policy.api.files import KUSTOMIZATION_FILES, Document
+
+_SOURCE_FIELDS: Final = frozenset({"resources", "bases", "components"})
+"""These fields list further files or folders. They are accepted if Sigward was given all of those, too."""
+_SELECTOR_FIELDS: Final = frozenset({"namespace", "labels", "commonlabels"})
+"""These fields change no image, but policies may select by their values."""
+_HARMLESS_FIELDS: Final = frozenset(
+    {
+        "apiversion",
+        "kind",
+        "metadata",
+        "buildmetadata",
+        "commonannotations",
+        "configmapgenerator",
+        "crds",
+        "generatoroptions",
+        "nameprefix",
+        "namesuffix",
+        "openapi",
+        "replicas",
+        "secretgenerator",
+        "sortoptions",
+    }
+)
+"""Fields that affect neither images nor policies. A field in none of these three sets, such as `patches`, is refused."""
+
+
+def check(kustomization: Document, folder: Path, files: AbstractSet[Path]) -> None:
+    """Check that a Kustomization in `folder` neither changes an image nor deploys a file that Sigward does not read.
+
+    `files` are the resolved paths of all manifests that Sigward reads.
+
+    Raises:
+        Invalid: `InvalidManifest`, with the command that checks the images which Kustomize deploys.
+    """
+    command = f"kustomize build {shlex.quote(str(folder))} | sigward verify -f -"
+    for name, value in kustomization.value.items():
+        key, location = str(name).lower(), kustomization.line_of(str(name))
+        if not value or key in _HARMLESS_FIELDS:
+            continue
+        if key in _SELECTOR_FIELDS:
+            note(f"{location}: `{name}` of the Kustomization is not applied; if policies select by it, run: {command}")
+            continue
+        problem = f"`{name}` of the Kustomization may change images"
+        if key in _SOURCE_FIELDS and isinstance(value, list):
+            unread = [entry for entry in value if not _is_among_files(folder, entry, files)]
+            if not unread:
+                continue
+            problem = f"the Kustomization deploys {str(unread[0])[:120]}, which is not among the given files"
+        raise Invalid(Code.INVALID_MANIFEST, f"{problem}; check its result: {command}", field=location)
+
+
+def _is_among_files(folder: Path, entry: object, files: AbstractSet[Path]) -> bool:
+    """Whether an entry of `resources` is in `files`, or is a folder with a Kustomization that is in `files`.
+
+    That Kustomization gets its own call of `check`.
+    """
+    if not isinstance(entry, str):
+        return False
+    try:
+        candidates = (folder / entry, *(folder / entry / name for name in KUSTOMIZATION_FILES))
+        return any(candidate.resolve() in files for candidate in candidates)
+    except (OSError, RuntimeError, ValueError):  # a loop of symbolic links, or no valid path
+        return False

@@ -1,0 +1,137 @@
+"""Read the Kubernetes objects in manifest files and folders, with the Helm template that rendered them."""
+
+import bisect
+import os
+import re
+import shlex
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from controller.base import on_demand
+from controller.base.errors import Code, Invalid
+from controller.base.settings import Limits
+from controller.base.units import MIB
+from controller.inspection.inputs import kustomizations
+from controller.inspection.inputs.files import STANDARD_INPUT, read_file
+from controller.policy.api.files import KUSTOMIZATION_FILES, SUFFIXES, Document, is_kustomization
+
+if TYPE_CHECKING:
+    from controller.inspection.inputs import manifest_text
+else:
+    manifest_text = on_demand.module("controller.inspection.inputs.manifest_text")
+
+
+_MAX_FILES: Final = 10_000
+"""The limit for the number of manifests below a folder."""
+MAX_MANIFEST_BYTES: Final = 64 * MIB
+_MAX_VALUES: Final = 4_000_000
+"""The limit for the number of JSON values in a file. A chart with large CRDs renders to about 100,000."""
+_HELM_SOURCE: Final = re.compile(rb"# Source: (.{1,250})")
+
+
+class _TemplateStart(NamedTuple):
+    """From `line` on, the objects come from `template`. It is empty if Helm names no template for them."""
+
+    line: int
+    template: str
+
+
+def read_objects(paths: Sequence[Path], limits: Limits, contents: Mapping[Path, bytes]) -> Iterator[tuple[Document, str]]:
+    """Yield every object in the files except Kustomizations, with its Helm template or an empty text.
+
+    `contents` has the files that the caller has already read.
+    """
+    file_limits = limits.model_copy(update={"policy_file_bytes": MAX_MANIFEST_BYTES, "policy_file_values": _MAX_VALUES})
+    files = [file for path in paths for file in _list_files(path)]
+    _refuse_charts(paths, files)
+    resolved_files = {Path(os.path.realpath(file)) for file in files}
+    # Kustomizations come first: their patches are incomplete objects, and an error about those would not help.
+    for file in sorted(files, key=lambda manifest: manifest.name not in KUSTOMIZATION_FILES):
+        for document, template in _read_objects_of_file(file, contents.get(file), file_limits):
+            if is_kustomization(document.value, file.name):
+                kustomizations.check(document, file.parent, resolved_files)
+            else:
+                yield document, template
+
+
+def _list_files(path: Path) -> list[Path]:
+    """Return the path itself, or for a folder all manifests below it that are not hidden."""
+    if str(path) == STANDARD_INPUT or not path.is_dir():
+        return [path]
+    files = []
+    for file in path.rglob("*"):
+        has_manifest_name = file.suffix.lower() in SUFFIXES or file.name in KUSTOMIZATION_FILES
+        is_hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
+        if has_manifest_name and file.is_file() and not is_hidden:
+            files.append(file)
+    files.sort()
+    if len(files) > _MAX_FILES:
+        raise Invalid(
+            Code.LIMIT_EXCEEDED, f"{path} holds too many files", expected=f"at most {_MAX_FILES}", found=str(len(files))
+        )
+    return files
+
+
+def _refuse_charts(paths: Sequence[Path], files: Sequence[Path]) -> None:
+    """Raise an error if a Helm chart is given instead of its manifests. The error names the command that renders it."""
+    charts = [file.parent for file in files if file.name == "Chart.yaml"]
+    charts += [path for path in paths if path.suffix == ".tgz"]
+    if charts:
+        command = f"helm template {shlex.quote(str(charts[0]))} | sigward verify -f -"
+        raise Invalid(Code.INVALID_MANIFEST, f"this is a Helm chart; check its result: {command}", field=str(charts[0]))
+
+
+def _read_objects_of_file(file: Path, content: bytes | None, limits: Limits) -> Iterator[tuple[Document, str]]:
+    """Yield the objects of a file with their Helm templates. `content` is the file, if it was already read."""
+    if str(file) == STANDARD_INPUT:
+        name, raw = "stdin", content or sys.stdin.buffer.read(MAX_MANIFEST_BYTES + 1)
+    else:
+        name, raw = str(file), content or read_file(file, limit=MAX_MANIFEST_BYTES)
+    starts = _find_template_starts(raw)
+    start_lines = [start.line for start in starts]
+    for document in manifest_text.read(raw, name, limits):
+        line = document.lines.of(document.value) if document.lines else 1
+        last_start = starts[bisect.bisect(start_lines, line) - 1]  # the last start at or before this line
+        for item in _expand_list(document):
+            yield item, last_start.template
+
+
+def _find_template_starts(raw: bytes) -> list[_TemplateStart]:
+    """Return the lines at which the Helm template changes.
+
+    `helm template` starts an object with `---` and a comment such as `# Source: shop/templates/web.yaml`.
+    """
+    starts = [_TemplateStart(line=0, template="")]  # so that every line has a start at or before it
+    if b"# Source: " not in raw:
+        return starts
+    for number, line in enumerate(raw.splitlines(), 1):
+        if line == b"---":
+            starts.append(_TemplateStart(number, template=""))
+        elif source := _HELM_SOURCE.fullmatch(line):
+            starts.append(_TemplateStart(number, template=source[1].decode(errors="replace")))
+    return starts
+
+
+def _expand_list(document: Document) -> Iterator[Document]:
+    """Yield the object, or the objects of a list. Objects without a kind get the kind of the list."""
+    value: Any = document.value
+    origin = document.origin
+    if not isinstance(value, dict):
+        raise Invalid(Code.INVALID_FILE, f"{origin}: not an object", expected="a mapping with apiVersion and kind")
+    kind, items = value.get("kind"), value.get("items")
+    if not (isinstance(kind, str) and kind.endswith("List") and isinstance(items, list)):
+        yield document
+        return
+    # The items of a `PodList` may omit `apiVersion` and `kind`: they are Pods. A plain `List` gives no such defaults.
+    defaults = {} if kind == "List" else {"apiVersion": value.get("apiVersion"), "kind": kind.removesuffix("List")}
+    for number, item in enumerate(items):
+        item_origin = f"{origin}, item {number}"
+        needs_defaults = isinstance(item, dict) and any(key not in item for key in defaults)
+        if needs_defaults:
+            # Add the defaults to a copy, because a YAML alias may use the same item elsewhere. Line numbers are recorded
+            # by object identity, so the copy has none.
+            yield from _expand_list(Document({**defaults, **item}, item_origin))
+        else:
+            yield from _expand_list(Document(item, item_origin, document.lines))

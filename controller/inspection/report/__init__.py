@@ -1,0 +1,1 @@
+"""The sums of `sigward report`. Start with `document.py`."""

@@ -1,0 +1,1 @@
+"""The survey and the proposals of `sigward suggest`. Start with `survey.py`."""

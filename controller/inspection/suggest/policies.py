@@ -1,0 +1,232 @@
+"""Write the ClusterTrustPolicy for a source of images.
+
+A source (`ImageSource`) is a group of repositories with the same signers and the same kinds of evidence. Its policy is in
+mode Audit, has authorities for these signers, and requires the evidence that they have. For example, if one key has signed
+all images and attested their CycloneDX SBOMs, the policy has one authority and two requirements.
+
+A `Fact` is a verified signature or attestation. Policies are built as plain dictionaries, and printed as YAML.
+"""
+
+import hashlib
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from controller.base.model.document_places import StoredAs
+from controller.base.settings import Limits
+from controller.inspection.evaluation import session
+from controller.inspection.inputs.flag_policy import SIGNED, policy_name
+from controller.inspection.suggest.documented import publisher_names_by_signer
+from controller.inspection.suggest.signers import SIGNATURE, CandidateSigner, Claims, Fact
+from controller.inspection.suggest.sources import ImageSource
+from controller.output.yaml import as_comment, as_yaml
+from controller.policy.api.field_types import API_VERSION, Mode, Platforms, Select, TransparencyLog
+from controller.policy.api.files import TRUST_ROOT, Document
+from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX, VULN
+
+_VERSION_TAG: Final = re.compile(r"@refs/tags/v[0-9][^/@]*")
+_SHORT_NAMES: Final = {uri: name for name, uri in ALIASES.items()}
+_MAX_IDENTITIES: Final = 32
+"""The maximum length of `keyless.identities`."""
+
+
+def policy_name_of(source: ImageSource) -> str:
+    """Return the name of a source's policy. It stays the same when images are added.
+
+    The name begins with the source's `folder`: `ghcr.io/acme` for the repository `ghcr.io/acme/app`. A hash follows, because
+    several sources can share a folder.
+    """
+    parts = (
+        source.folder,
+        [signer.id for signer in source.signers],
+        source.required,
+        source.first_repository_position,  # differs between the parts of a group that was too large for one policy
+        *source.signature_repositories,
+    )
+    readable_prefix = policy_name([source.folder])[-50:].strip("-")
+    unique_suffix = hashlib.sha256(repr(parts).encode()).hexdigest()[:10]
+    return f"{readable_prefix}-{unique_suffix}"
+
+
+def check_compiles(source: ImageSource, limits: Limits) -> None:
+    """Compile the policy.
+
+    Raises:
+        Invalid: The webhook would reject it, for example because a signer's name is too long.
+    """
+    session.compile_all(
+        [Document(resource, "its policy") for resource in (*_trust_root_resources([source]), _policy_resource(source))],
+        limits,
+    )
+
+
+def trial_policy(
+    source: ImageSource, signer: CandidateSigner, documents: Mapping[str, tuple[str, StoredAs]]
+) -> list[Document]:
+    """Return the source's TrustRoots, followed by a policy that probes for SBOMs and provenance by `signer`.
+
+    This policy is never printed. `stored_documents.py` evaluates it: each requirement that passes shows that the image has
+    such a document. `documents` maps the name of a requirement to its predicate type and its value of `storedAs`.
+    The class `Document` in the result is unrelated: it holds a Kubernetes resource.
+    """
+    authorities = [{"name": f"signer-{number}", **fields} for number, fields in enumerate(_authorities(signer, source))]
+    authority_names = [authority["name"] for authority in authorities]
+    require = [
+        {
+            "name": name,
+            "attestation": {"predicateType": predicate_type, "of": authority_names, "storedAs": [stored_as.value]},
+        }
+        for name, (predicate_type, stored_as) in documents.items()
+    ]
+    spec = {
+        "match": {"images": source.repositories},
+        "platforms": Platforms.INDEX_OR_EACH.value,
+        "signatureRepositories": list(source.signature_repositories),
+        "authorities": authorities,
+        "require": require,
+    }
+    return [
+        Document(resource, "its policy")
+        for resource in (*_trust_root_resources([source]), _resource("ClusterTrustPolicy", "trial", spec))
+    ]
+
+
+def as_file(sources: Sequence[ImageSource], warnings: Iterable[str], confirmed_ids: Collection[str]) -> str:
+    """Return the warnings as comments, the TrustRoots that the policies need, and the policies with their comments."""
+    parts = [as_yaml(root) for root in _trust_root_resources(sources)]
+    parts += [as_comment(_policy_comments(source, confirmed_ids)) + as_yaml(_policy_resource(source)) for source in sources]
+    return as_comment(warnings) + "---\n".join(parts)
+
+
+def _policy_comments(source: ImageSource, confirmed_ids: Collection[str]) -> Iterator[str]:
+    """Yield the comments above a policy. `confirmed_ids` are the signers that the user has named with `--signer`."""
+    total = len(source.images)
+    yield f"Covers {total} image{'' if total == 1 else 's'}: {source.covered_count} with the required evidence."
+    publishers = publisher_names_by_signer(source.images)
+    for signer in source.signers:
+        if publisher := publishers.get(signer.id):
+            yield f"The signer is documented by the publisher. `sigward publishers {publisher}` covers all its releases."
+        elif not signer.is_user_key and signer.id not in confirmed_ids:
+            yield "Check that you know this signer. Everybody who may push an image can sign it."
+        exact_values = []
+        for identity in _identities(signer, source):
+            exact_values += [identity["subject"].get("exact", ""), *identity.get("claims", {}).values()]
+        if any("refs/tags/" in value for value in exact_values):
+            yield "An identity names a single Git tag. Widen it, or the next release is refused."
+
+
+def _trust_root_resources(sources: Sequence[ImageSource]) -> list[dict[str, Any]]:
+    """Return a TrustRoot for every root of `--trusted-root` that a signer uses. Built-in roots (no text) need none."""
+    signers = [signer for source in sources for signer in source.signers]
+    custom_roots = dict.fromkeys(signer.root for signer in signers if signer.root and signer.root.text)
+    return [_resource(TRUST_ROOT, root.name, {"inline": root.text}) for root in custom_roots]
+
+
+def _resource(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
+    return {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def _policy_resource(source: ImageSource) -> dict[str, Any]:
+    """Return the ClusterTrustPolicy of a source. If it has several authorities, their names get a number."""
+    unnamed_authorities = [(signer, authority) for signer in source.signers for authority in _authorities(signer, source)]
+    authorities = []
+    signer_by_authority: dict[str, CandidateSigner] = {}
+    for number, (signer, authority) in enumerate(unnamed_authorities, start=1):
+        name = signer.key.name if signer.key else "identity"
+        if len(unnamed_authorities) > 1:
+            name += f"-{number}"
+        authorities.append({"name": name, **authority})
+        signer_by_authority[name] = signer
+
+    require = []
+    for evidence_type in source.required:
+        # A requirement names only the signers of its type: a key that only attests SBOMs must not become able to sign.
+        signers = {fact.signer for fact in _required_facts(source) if fact.has_type(evidence_type)}
+        authority_names = [name for name, signer in signer_by_authority.items() if signer in signers]
+        require.append(_requirement(evidence_type, authority_names, source))
+    spec: dict[str, Any] = {"mode": Mode.AUDIT.value, "match": {"images": source.repositories}}
+    if source.signature_repositories:
+        spec["signatureRepositories"] = list(source.signature_repositories)
+    return _resource("ClusterTrustPolicy", policy_name_of(source), {**spec, "authorities": authorities, "require": require})
+
+
+def _requirement(evidence_type: str, authority_names: list[str], source: ImageSource) -> dict[str, Any]:
+    """Return the requirement for a signature or a predicate type, with the fields that the source's images need."""
+    requirement: dict[str, Any] = {"name": SIGNED if evidence_type == SIGNATURE else _SHORT_NAMES[evidence_type]}
+    # `platform_facts` has the evidence that is on every platform but not on the index. The requirement must look there, too.
+    # `platform_facts` may include signers that were not chosen for the source. `& image.facts` leaves them out.
+    if any(fact.has_type(evidence_type) for image in source.images for fact in image.platform_facts & image.facts):
+        requirement["platforms"] = Platforms.INDEX_OR_EACH.value
+    if evidence_type == SIGNATURE:
+        requirement["signature"] = {"threshold": 1, "of": authority_names}
+    else:
+        requirement["attestation"] = {"predicateType": evidence_type, "of": authority_names}
+        facts = [fact for fact in _required_facts(source) if fact.has_type(evidence_type)]
+        if select := _select(evidence_type, facts):
+            requirement["attestation"]["select"] = select.value
+        storages = {fact.stored_as for fact in facts}
+        if storages != {StoredAs.ATTESTATION}:
+            requirement["attestation"]["storedAs"] = [storage.value for storage in StoredAs if storage in storages]
+    return requirement
+
+
+def _select(predicate_type: str, facts: Iterable[Fact]) -> Select | None:
+    """Return the `select` under which no SBOM or scan outvotes another, once the user adds rules for their content."""
+    if predicate_type == VULN:
+        # Only an authority that requires a transparency log is certain to have a proven time.
+        has_times = all(not fact.signer.key and fact.signer.root and fact.signer.root.has_logs for fact in facts)
+        return Select.NEWEST if has_times else Select.ALL
+    return Select.ALL if predicate_type in {CYCLONEDX, SPDX} else None
+
+
+def _required_facts(source: ImageSource) -> set[Fact]:
+    """Return the signatures and attestations of the source's images, of the types that its policy requires."""
+    return {fact for image in source.images for fact in image.facts if any(map(fact.has_type, source.required))}
+
+
+def _authorities(signer: CandidateSigner, source: ImageSource) -> Iterator[dict[str, Any]]:
+    """Yield the authority for a signer, without its name; several if it has more identities than one authority may list."""
+    if signer.key:
+        yield {"keys": [{"pem": signer.key.pem}]}
+    elif signer.root:
+        identities = _identities(signer, source)
+        for start in range(0, len(identities), _MAX_IDENTITIES):
+            authority: dict[str, Any] = {
+                "keyless": {"trustRoot": signer.root.name, "identities": identities[start : start + _MAX_IDENTITIES]}
+            }
+            if not signer.root.has_logs:
+                authority["transparencyLog"] = TransparencyLog.OPTIONAL.value
+            yield authority
+
+
+def _identities(signer: CandidateSigner, source: ImageSource) -> list[dict[str, Any]]:
+    """Return the entries of `keyless.identities` for a signer: the subjects and ref claims exactly as they were seen.
+
+    Only several version tags of the same workflow become a pattern: `release.yml@refs/tags/v1.0` and
+    `release.yml@refs/tags/v1.1` give `release.yml@refs/tags/v*`. A name that contains `*` stays exact, because as a pattern
+    it would match further signers.
+    """
+    # `fact.ref` is the certificate's claim with the Git ref. It is empty if the subject already ends with that ref.
+    subjects_and_refs = {(fact.subject, fact.ref) for fact in _required_facts(source) if fact.signer == signer}
+    releases = set()
+    for subject, ref_claim in subjects_and_refs:
+        subject_suffix = subject[len(signer.name) :]  # such as `@refs/tags/v1.0`
+        if not ref_claim and _VERSION_TAG.fullmatch(subject_suffix):
+            releases.add((subject, ref_claim))
+    uses_pattern = len(releases) > 1 and "*" not in signer.name
+    if uses_pattern:
+        subjects_and_refs -= releases
+
+    identities = [_identity(signer, {"exact": subject}, ref_claim) for subject, ref_claim in sorted(subjects_and_refs)]
+    if uses_pattern:
+        identities.append(_identity(signer, {"glob": f"{signer.name}@refs/tags/v*"}, ref_claim=()))
+    return identities
+
+
+def _identity(signer: CandidateSigner, subject_pattern: dict[str, str], ref_claim: Claims) -> dict[str, Any]:
+    identity = {"issuer": {"exact": signer.issuer}, "subject": subject_pattern}
+    # Both hold pairs of claim name and value. `signer.repository` is the claim that names the Git repository of a CI run.
+    claims = dict(signer.repository) | dict(ref_claim)
+    if claims:
+        identity["claims"] = claims
+    return identity

@@ -1,0 +1,1 @@
+"""The policy tests of `sigward test`. Start with `run.py`."""

@@ -1,0 +1,1 @@
+"""The attachments that `sigward tree` lists."""

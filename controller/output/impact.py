@@ -1,0 +1,215 @@
+"""The result of `--running` as text, JSON and HTML: the workloads that Enforce would refuse, by owner.
+
+`sigward verify --running` evaluates the workloads of a cluster as if every policy had mode Enforce. The "owner" of a
+workload is its team, taken from a label. A result is Pass, Refused, or Undecided (unknown, as when a registry is down).
+"""
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+
+from msgspec import Struct
+
+from controller.base.errors import Code
+from controller.base.structs import replace
+from controller.gate.decision.report import Report, Verdict
+from controller.kube.running_images import ONLY_NEW_PODS
+from controller.operator.reverification.renamed_images import RenamedImage
+from controller.output import html, json, left_out
+from controller.output.junit import SKIPPED, STATUS_OF_RESULT, JunitCase
+from controller.output.tables import Table
+from controller.output.text import group
+from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
+from controller.report import output_models
+from controller.report.enforcement import describe, enforced_refusal
+from controller.report.findings import short_digests
+from controller.report.sanitize import clean
+
+
+def _enforced_result(report: Report) -> output_models.Result:
+    """Return the result of an image if every mode were Enforce.
+
+    `onUnavailable: Warn` admits an image while its registry is down. That says nothing about the image, so it is Undecided.
+    """
+    finding = enforced_refusal(report)
+    if finding:
+        return "Refused" if finding.is_definite else "Undecided"
+    # No finding refuses the image. An unknown result still makes it Undecided, unless a TrustException applies to it.
+    if report.undecided and not any(policy.exceptions for policy in report.policies):
+        return "Undecided"
+    # `enforced` is the verdict in mode Enforce. If it is a denial that no finding explains, do not report a pass.
+    return "Undecided" if report.enforced is Verdict.DENY else "Pass"
+
+
+def _failure_text(report: Report) -> str:
+    finding = enforced_refusal(report)
+    return describe(finding) if finding else str(report.undecided_reason or "")
+
+
+class EvaluatedWorkload(Struct, frozen=True):
+    """A workload with its team and the distinct reports of its Pods and templates.
+
+    `upcoming` are the `reports` about images that only new Pods would get, while the running Pods have others. `renamed`
+    are the images that have lost the policies of their template.
+    """
+
+    object: output_models.Object
+    owner: str
+    reports: tuple[Report, ...]
+    upcoming: tuple[Report, ...] = ()
+    renamed: tuple[RenamedImage, ...] = ()
+
+    @property
+    def title(self) -> str:
+        """Kind, namespace and name."""
+        return f"{self.object.kind} {self.object.namespace}/{self.object.name}"
+
+    @property
+    def result(self) -> output_models.Result:
+        """The result if every mode were Enforce."""
+        return json.worst(map(_enforced_result, self.reports))
+
+    @property
+    def failing(self) -> tuple[Report, ...]:
+        """The reports that do not pass."""
+        return tuple(report for report in self.reports if _enforced_result(report) != "Pass")
+
+    @property
+    def reasons(self) -> list[tuple[str, str]]:
+        """The images that do not pass, as pairs of image and reason."""
+        reasons = []
+        for report in self.failing:
+            remark = f" ({ONLY_NEW_PODS})" if report in self.upcoming else ""
+            reasons.append((short_digests(report.container_image.image), _failure_text(report) + remark))
+        return list(dict.fromkeys(reasons))
+
+    @property
+    def has_unmatched_image(self) -> bool:
+        """Whether it has an image that no cluster policy matches."""
+        return any(report.reason and report.reason.code is Code.UNMATCHED for report in self.reports)
+
+    def document(self) -> output_models.RunningWorkload:
+        """Return the workload for `--output json`."""
+        return output_models.RunningWorkload(self.object, self.owner, self.result, list(map(json.image, self.reports)))
+
+
+class ClusterImpact(Struct, frozen=True):
+    """The evaluated workloads of a cluster. The `idle` ones are shown, and have no part in the result."""
+
+    cluster: output_models.Cluster
+    workloads: Sequence[EvaluatedWorkload]
+    left_out: Sequence[output_models.LeftOut]
+    idle: Sequence[EvaluatedWorkload] = ()
+
+    def document(self) -> output_models.Impact:
+        """Return the result for `--output json`."""
+        workloads = [workload.document() for workload in self.workloads]
+        passing = (workload for workload in workloads if workload.result == "Pass")
+        warned = sum(any(image.enforced == "Warn" for image in workload.images) for workload in passing)
+        results = [workload.result for workload in workloads]
+        # If a part of the cluster could not be read, the overall result is at best Undecided.
+        gaps = left_out.gaps(self.left_out)
+        overall = json.worst([*results, "Undecided"] if gaps else results)
+        return output_models.Impact(
+            version=json.FORMAT_VERSION,
+            result=overall,
+            exit_code=json.exit_code(overall),
+            summary=json.summary(results, warned),
+            unmatched=self._count_unmatched(),
+            workloads=workloads,
+            idle=[workload.document() for workload in self.idle],
+            gaps=gaps,
+            cluster=self.cluster,
+            left_out=list(self.left_out),
+        )
+
+    def text(self, style: TerminalStyle, *, brief: bool) -> str:
+        """Return a tree per owner, and the totals."""
+        parts = [clean(f"checked the workloads {self._cluster_phrase()}")]
+        for owner, workloads in self._failing_by_owner():
+            children = (_brief_branch(workload) if brief else _detailed_branch(workload) for workload in workloads)
+            parts.append(draw(Branch(owner, children=tuple(children)), style))
+        closing_lines = [*map(clean, self._remarks()), self._headline()]
+        parts.append("\n".join(closing_lines))
+        return "\n\n".join(parts)
+
+    def junit_cases(self) -> list[JunitCase]:
+        """Return a test case per workload, and per part that was left out."""
+        cases = left_out.junit_cases(self.left_out, group="cluster")
+        for workload in self.workloads:
+            details = [f"{image}: {why}" for image, why in workload.reasons]
+            message = details[0] if details else ""
+            cases.append(
+                JunitCase(workload.object.namespace, workload.title, STATUS_OF_RESULT[workload.result], message, details)
+            )
+        for workload in self._failing_idle:
+            details = [f"{image}: {why}" for image, why in workload.reasons]
+            cases.append(JunitCase(workload.object.namespace, f"{workload.title} (idle)", SKIPPED, details[0], details))
+        return cases
+
+    def page(self, now: float) -> str:
+        """Return a table per owner. `now` is in POSIX seconds."""
+        tables = []
+        for owner, workloads in self._failing_by_owner():
+            rows = [
+                (workload.title, workload.result, image, why) for workload in workloads for image, why in workload.reasons
+            ]
+            tables.append(Table(owner, ("Workload", "Result", "Image", "Why"), rows, tone="bad"))
+        return html.tables_page(self._headline(), tables, now, self._cluster_phrase(), remarks=list(self._remarks()))
+
+    def _cluster_phrase(self) -> str:
+        return f"in context {self.cluster.context}" if self.cluster.context else f"at {self.cluster.server}"
+
+    def _failing_by_owner(self) -> Iterator[tuple[str, list[EvaluatedWorkload]]]:
+        """Yield the workloads that do not pass, under a heading per owner. Those without one follow, then the idle."""
+        failing = sorted(
+            (workload for workload in self.workloads if workload.failing),
+            key=lambda workload: (not workload.owner, workload.owner),
+        )
+        for owner, workloads in groupby(failing, key=lambda workload: workload.owner):
+            yield f"Owner {owner}" if owner else "No owner label", list(workloads)
+        if self._failing_idle:
+            yield "Idle: suspended or scaled to zero", self._failing_idle
+
+    @property
+    def _failing_idle(self) -> list[EvaluatedWorkload]:
+        return [workload for workload in self.idle if workload.failing]
+
+    def _count_unmatched(self) -> int:
+        """Count the workloads with an image that no policy matches."""
+        return sum(workload.has_unmatched_image for workload in self.workloads)
+
+    def _remarks(self) -> Iterator[str]:
+        yield from left_out.lines(self.left_out)
+        if count := self._count_unmatched():
+            workloads_have = "workload has" if count == 1 else "workloads have"
+            yield f"{count} {workloads_have} an image that no cluster policy matches"
+
+    def _headline(self) -> str:
+        counts = json.summary([workload.result for workload in self.workloads])
+        verb = "is" if counts.refused == 1 else "are"
+        line = f"If you enforce this, {counts.refused} of {counts.total} workloads {verb} refused"
+        if counts.undecided:
+            line += f"; {counts.undecided} undecided"
+        if self._failing_idle:
+            line += f"; {len(self._failing_idle)} of {len(self.idle)} idle workloads would not pass"
+        return line
+
+
+def _brief_branch(workload: EvaluatedWorkload) -> Branch:
+    fields = []
+    for image, why in workload.reasons:
+        fields += [Field("image", image), Field("why", why)]
+    return Branch(workload.title, _failure_mark(workload), tuple(fields))
+
+
+def _detailed_branch(workload: EvaluatedWorkload) -> Branch:
+    """Return the tree of a workload with all checks of its failing images."""
+    mark = _failure_mark(workload)
+    images = group(workload.title, workload.failing, brief=False).children
+    # Mode Audit admits a failing image, so its branch has a tick. Replace that tick by the mark of the workload.
+    marked_images = (replace(image, mark=mark) if image.mark is Mark.GOOD else image for image in images)
+    return Branch(workload.title, mark, children=tuple(marked_images))
+
+
+def _failure_mark(workload: EvaluatedWorkload) -> Mark:
+    return Mark.BAD if workload.result == "Refused" else Mark.OPEN

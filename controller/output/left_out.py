@@ -1,0 +1,38 @@
+"""Show what a command did not examine, as lines and JUnit cases. `inspection/inputs/left_out.py` has the entries."""
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from controller.output import junit
+from controller.report.output_models import LeftOut
+from controller.report.sanitize import clean
+
+_MAX_LINES: Final = 12
+
+
+def label(omission: LeftOut) -> str:
+    """Return the word before an entry's message."""
+    if omission.what == "Enforcement":
+        return "Enforcement"
+    return "Incomplete" if omission.incomplete else "Left out"
+
+
+def lines(omissions: Sequence[LeftOut], *, with_advice: bool = True) -> list[str]:
+    """Return a line for each of the first entries, and one that counts the rest."""
+    shown = [f"{label(omission)}: {omission if with_advice else omission.message}" for omission in omissions[:_MAX_LINES]]
+    if len(omissions) > _MAX_LINES:
+        shown.append(f"Left out: {len(omissions) - _MAX_LINES} more, which --output json lists")
+    return [clean(line) for line in shown]
+
+
+def gaps(omissions: Iterable[LeftOut]) -> list[str]:
+    """Return the messages of the incomplete entries, for the JSON member `gaps`."""
+    return [omission.message for omission in omissions if omission.incomplete]
+
+
+def junit_cases(omissions: Iterable[LeftOut], group: str) -> list[junit.JunitCase]:
+    """Return an error for each incomplete entry, and a skipped case for each other entry."""
+    return [
+        junit.JunitCase(group, omission.message, junit.UNDECIDED if omission.incomplete else junit.SKIPPED, str(omission))
+        for omission in omissions
+    ]

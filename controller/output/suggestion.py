@@ -1,0 +1,146 @@
+"""The report of `sigward suggest` as text and HTML.
+
+`suggest` finds the signers of the running images, and proposes policies that trust these signers. This module only
+lays out its result, a `Suggestion`, as tables. Tables without rows are left out.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from controller.output import html, left_out
+from controller.output.tables import Table
+from controller.report.findings import short_digests
+from controller.report.suggestion_models import Maturity, Share, Suggestion
+
+_MAX_LISTED_NAMES: Final = 3
+_REACHED_WORDS: Final = {"Reached": "yes", "NotReached": "no", "Unknown": "unknown"}
+
+
+def text(document: Suggestion) -> str:
+    """Return the report without the policies. The summary is last, where a terminal shows it."""
+    tables = [table.text() for table in (*_state_tables(document), *_problem_tables(document)) if table.rows]
+    summary = "\n".join([*left_out.lines(document.left_out), _summary(document)])
+    if document.policies:
+        summary += "\nnext: review the signers, then run `sigward verify --running --policy FILE`"
+    return "\n\n".join([*tables, summary])
+
+
+def page(document: Suggestion, now: float) -> str:
+    """Return the report with the policies. `now` is in POSIX seconds."""
+    tables = [table for table in (*_problem_tables(document), *_state_tables(document)) if table.rows]
+    policies = document.yaml if document.policies else ""
+    return html.tables_page(_summary(document), tables, now, remarks=left_out.lines(document.left_out), policies=policies)
+
+
+def _summary(document: Suggestion) -> str:
+    total = document.total
+    policy_count = len(document.policies)
+    unmatched = total.images - sum(policy.images for policy in document.policies)
+    parts = [
+        f"{total.signed} of {total.images} images have a verified signature",
+        f"{policy_count} {'policy' if policy_count == 1 else 'policies'} suggested",
+        f"{unmatched} image{'' if unmatched == 1 else 's'} without a policy",
+    ]
+    # `unread` includes partly read images, which may show a signature. So check `signed` before claiming that none was read.
+    if total.unread == total.images and not total.signed:
+        parts = [f"none of {total.images} images could be read"]
+    elif total.unread:
+        parts.append(f"{total.unread} not fully read")
+    if total.unverified:
+        parts.append(f"{total.unverified} with evidence that does not verify (add --key or --trusted-root)")
+    if document.unexpected_signers:
+        parts.append("WARNING: images of a known publisher have another signer")
+    return "; ".join(parts)
+
+
+def _state_tables(document: Suggestion) -> list[Table]:
+    """Return the tables about the present state: signed images, maturity, signers and suggested policies."""
+    steps = [(step.name, step.missing, step.next) for step in document.steps if step.missing]
+    signers = []
+    for signer in document.signers:
+        mark = f" [documented by the publisher {signer.documented_by}]" if signer.documented_by else ""
+        signers.append((signer.id, signer.images, "yes" if signer.suggested else "no", signer.name + mark))
+    policies = [
+        (policy.name, f"{policy.passing} of {policy.images}", _first_names(policy.repositories))
+        for policy in document.policies
+    ]
+    warning = "Everybody who may push an image can sign it. Check that you know each suggested signer."
+    return [
+        _evidence_table("Registry", document.registries),
+        _evidence_table("Namespace", document.namespaces),
+        _maturity_table(document.maturity),
+        Table("Next steps for the images that were read", ("Goal", "Images to go", "Step"), steps),
+        Table("Signers", ("ID", "Images", "Suggested", "Signer"), signers, warning),
+        Table("Suggested policies", ("Name", "Images that pass", "Repositories"), policies, tone="good"),
+        _image_table(document, "Unsigned"),
+        _image_table(
+            document, "Unverified", "Their evidence does not verify. If you know the signer, add --key or --trusted-root."
+        ),
+    ]
+
+
+def _maturity_table(maturity: Maturity) -> Table:
+    """Return the table of maturity levels. If images could not be read, the level may be known only as a range."""
+    if maturity.level is None:
+        title = "Maturity: unknown"
+    elif maturity.level < maturity.at_most:
+        title = f"Maturity: at least level {maturity.level}, and at most {maturity.at_most}"
+    else:
+        title = f"Maturity: level {maturity.level} of {len(maturity.levels)}"
+    rows = [
+        (f"{level.level} {level.name}", _REACHED_WORDS[level.state], level.goal, level.observed) for level in maturity.levels
+    ]
+    not_observable = "; ".join(level.not_observable for level in maturity.levels if level.not_observable)
+    return Table(title, ("Level", "Reached", "Goal", "Observed"), rows, f"Sigward cannot observe: {not_observable}.")
+
+
+def _problem_tables(document: Suggestion) -> list[Table]:
+    """Return the tables that need the user's attention: unexpected signers, open choices and unread images."""
+    unexpected = [
+        (short_digests(_first_names(case.images)), case.signer, case.publisher, case.source)
+        for case in document.unexpected_signers
+    ]
+    alarm = "The publisher has changed its signer, or these images are not its releases. Compare with the source."
+    open_choices = [(entry.repository, entry.why, ", ".join(entry.signers)) for entry in document.open_repositories]
+    advice = "These repositories get no policy. Name the signers that you trust with --signer ID or --key FILE."
+    unread = [(short_digests(_first_names(failure.images)), failure.next, failure.problem) for failure in document.unread]
+    return [
+        Table("WARNING: unexpected signers", ("Images", "Signer", "Publisher", "Source"), unexpected, alarm, tone="bad"),
+        Table("Your choice is needed", ("Repository", "Why", "Signers"), open_choices, advice, tone="warn"),
+        Table("Not read", ("What", "Next", "Why"), unread, tone="open"),
+    ]
+
+
+def _evidence_table(heading: str, shares: Sequence[Share]) -> Table:
+    """Return a table with the percentage of images that have evidence, by registry or by namespace (`heading`)."""
+    rows = []
+    for share in shares:
+        counts = (_count_with_percentage(count, share) for count in (share.signed, share.sbom, share.provenance))
+        rows.append((share.name, share.images, *counts, share.unread, share.unverified))
+    columns = (heading, "Images", "Signed", "SBOM", "Provenance", "Not read", "Unverified")
+    return Table(f"Images by {heading.lower()}", columns, rows)
+
+
+def _count_with_percentage(count: int, share: Share) -> str:
+    """Return a number with its percentage, such as `3 (30%)`.
+
+    `share` has the totals of a registry or namespace. Its unread and unverified images may have the evidence too, so the
+    result is then `3 (at least 30%)`. The result is `unknown` if no image was fully read and no evidence was found.
+    """
+    if share.unread == share.images and not count:
+        return "unknown"
+    bound = "at least " if (share.unread or share.unverified) and count < share.images else ""
+    return f"{count} ({bound}{100 * count // share.images}%)"
+
+
+def _image_table(document: Suggestion, state: str, remark: str = "") -> Table:
+    """Return a table of the images in this state, sorted by owner."""
+    images = (image for image in document.images if image.state == state)
+    rows = sorted((", ".join(image.owners), short_digests(image.image), _first_names(image.workloads)) for image in images)
+    return Table(f"{state} images", ("Owner", "Image", "Used by"), rows, remark, tone="bad")
+
+
+def _first_names(names: Sequence[str]) -> str:
+    """Return the first few names: `a, b, c and 4 more`."""
+    more = len(names) - _MAX_LISTED_NAMES
+    return ", ".join(names[:_MAX_LISTED_NAMES]) + (f" and {more} more" if more > 0 else "")

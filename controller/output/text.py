@@ -1,0 +1,266 @@
+"""Reports as trees for a terminal: image, policy, requirement, authority and check.
+
+The functions build a `Branch` per level, and `tree.py` draws them. A check is the result of an authority for a single
+signature or attestation. If an image has a problem, its last branch is the *next step*: advice on how to fix the problem,
+often with a command.
+
+A `Mark` is the sign before a line: `GOOD` is ✓, `BAD` ✗, `WARN` !, `NOTE` a dot, and `OPEN` a ? for an undecided result.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from controller.base.errors import Code, Reason
+from controller.base.model.reference import Reference
+from controller.base.structs import replace
+from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
+from controller.policy.compile.compiled import TrustException
+from controller.policy.compile.effect import Effect
+from controller.report.findings import (
+    Finding,
+    format_expiry,
+    has_definite_refusal,
+    leading_finding,
+    only_names_outcome,
+    pinned_name,
+    shown_outcome,
+)
+
+_VERDICT_MARKS = {Verdict.ALLOW: Mark.GOOD, Verdict.AUDIT: Mark.GOOD, Verdict.WARN: Mark.WARN, Verdict.DENY: Mark.BAD}
+_EFFECT_WORDS = {Effect.IGNORE: "ignored", Effect.AUDIT: "recorded", Effect.WARN: "warned about", Effect.DENY: "refused"}
+_EFFECT_MARKS = {Effect.IGNORE: Mark.GOOD, Effect.AUDIT: Mark.NOTE, Effect.WARN: Mark.WARN, Effect.DENY: Mark.BAD}
+_ENFORCE_WOULD_DENY: Final = "with mode Enforce it would be denied"
+
+
+def explanation(report: Report, style: TerminalStyle, *, brief: bool = False) -> str:
+    """Draw the tree of an image. With `brief`, every requirement that passed has a single line."""
+    return draw(branch(report, brief=brief), style)
+
+
+def branch(report: Report, *, brief: bool = False) -> Branch:
+    """Return the tree of an image."""
+    container_image = report.container_image
+    title = f"{container_image.image} ({container_image.container})" if container_image.container else container_image.image
+    # The location of evidence starts with its repository and a space. For the image's repository, that is not printed.
+    repository_prefix = f"{report.reference.repository} " if report.reference else ""
+    children = [_policy_branch(policy, repository_prefix, brief=brief) for policy in report.policies]
+    if cause := leading_finding(report):
+        children.append(next_branch(report, cause))
+    return Branch(title, _image_mark(report), tuple(_image_fields(report)), tuple(children))
+
+
+def group(title: str, reports: Sequence[Report], *, brief: bool = False) -> Branch:
+    """Return the trees of an object's images under its title."""
+    worst_first = (Mark.BAD, Mark.OPEN, Mark.WARN, Mark.GOOD)
+    marks = {_image_mark(report) for report in reports}
+    worst = next((mark for mark in worst_first if mark in marks), Mark.BAD)  # the default applies only without reports
+    return Branch(title, worst, children=tuple(branch(report, brief=brief) for report in reports))
+
+
+def summary(reports: Sequence[Report]) -> str:
+    """Count the verdicts: `3 images: 1 allowed, 2 refused`."""
+    counts_by_word = {"allowed": 0, "allowed with a warning": 0, "refused": 0, "undecided": 0}
+    for report in reports:
+        counts_by_word[result_word(report)] += 1
+    images = "1 image" if len(reports) == 1 else f"{len(reports)} images"
+    counts = ", ".join(f"{count} {word}" for word, count in counts_by_word.items() if count)
+    return f"{images}: {counts or 'nothing to evaluate'}"
+
+
+def result_word(report: Report) -> str:
+    """Return the result of an image in words: allowed, allowed with a warning, refused or undecided."""
+    match report.verdict:
+        case Verdict.ALLOW | Verdict.AUDIT:
+            return "allowed"
+        case Verdict.WARN:
+            return "allowed with a warning"
+        case Verdict.DENY:
+            return "refused" if has_definite_refusal(report) else "undecided"
+
+
+def _image_mark(report: Report) -> Mark:
+    if report.verdict is Verdict.DENY and not has_definite_refusal(report):
+        return Mark.OPEN
+    return _VERDICT_MARKS[report.verdict]
+
+
+def _image_fields(report: Report) -> Iterator[Field]:
+    """Yield the fields below the name of an image. "means" is its complete name, and "at" its JSON pointer in the object."""
+    remark = " (undecided)" if result_word(report) == "undecided" else ""
+    yield Field("verdict", f"{report.verdict.value}{remark}")
+    if report.reference and (full_name := _full_name(report.reference)) != report.container_image.image:
+        yield Field("means", full_name)
+    if report.digest:
+        yield Field("digest", str(report.digest))
+    if report.container_image.pointer:
+        yield Field("at", report.container_image.pointer)
+    if report.stale:
+        yield Field("stale", "evaluated with earlier evidence, because the registry is unavailable")
+    if report.reason:
+        yield from _reason_fields(report.reason)
+
+
+def _full_name(reference: Reference) -> str:
+    """Return the canonical name with the default tag."""
+    default_tag = f":{reference.wanted_tag}" if reference.wanted_tag and not reference.tag else ""
+    return f"{reference}{default_tag}"
+
+
+def next_branch(report: Report, cause: Finding) -> Branch:
+    """Return the next step. The lines of its command can be copied into a shell."""
+    step, image = cause.command_line_step, pinned_name(report)
+    if cause.reason.code is Code.NOT_RECORDED:
+        # A policy test lacks the stored evidence of this image, and the step is `sigward record`. The test looks up the
+        # evidence by the name as written, so the command must not use the digest.
+        image = report.container_image.image
+    # Break the command with backslashes before the image and before a second cosign command, so that its lines stay short.
+    command = step.command_for("\\\n  " + image).replace(" && cosign ", " \\\n  && cosign ")
+    lines = command.split("\n") if command else []
+    fields = [Field(label="", text=line, no_wrap=True) for line in lines]
+    if step.more:  # a further sentence of advice
+        fields.append(Field(label="", text=step.more))
+    return Branch(step.text, Mark.NEXT, tuple(fields))
+
+
+def _reason_fields(reason: Reason) -> Iterator[Field]:
+    if reason.message:
+        yield Field("why", f"{reason.message} ({reason.code})")
+    if reason.expected:
+        yield Field("expected", reason.expected)
+    if reason.found:
+        yield Field("found", reason.found)
+
+
+def _exception_fields(exception: TrustException | None) -> Iterator[Field]:
+    """Describe the exception that admitted the image: its name, expiry, reason and owner."""
+    if exception is None:
+        return
+    yield Field("exception", f"{exception.name} until {format_expiry(exception)}: {exception.reason}")
+    if exception.owner or exception.ticket:
+        ticket = f"({exception.ticket})" if exception.ticket else ""
+        yield Field("of", " ".join(filter(None, (exception.owner, ticket))))
+
+
+def _policy_branch(result: PolicyResult, repository_prefix: str, *, brief: bool) -> Branch:
+    """Return the branch of a policy. `repository_prefix` is removed from the locations of evidence."""
+    title = f"policy {result.policy} ({result.policy.kind}, {result.mode.value})"
+    undecided = result.outcome is Outcome.UNDECIDED
+    fields = list(_exception_fields(result.exception))
+    if result.reason:
+        fields += _reason_fields(result.reason)
+    if result.note:
+        fields.append(Field("note", result.note))
+    if result.enforced is Effect.DENY and result.effect is not Effect.DENY:
+        fields.append(Field("note", _ENFORCE_WOULD_DENY))
+    if result.effect is not Effect.IGNORE:
+        title += f": {'undecided, ' if undecided else ''}{_EFFECT_WORDS[result.effect]}"
+        fields += help_fields(result)
+    children = []
+    for requirement in result.requirements:
+        children.append(_requirement_branch(requirement, repository_prefix, brief=brief))
+        children += _uncovered_platform_branches(requirement)
+    return Branch(title, _effect_mark(result.effect, undecided=undecided), tuple(fields), tuple(children))
+
+
+def help_fields(result: PolicyResult) -> Iterator[Field]:
+    """Yield the text and the address that the author of a policy has written for its refusals."""
+    if result.help.message:
+        yield Field("help", result.help.message)
+    if result.help.url:
+        yield Field("see", result.help.url, no_wrap=True)
+
+
+def _effect_mark(effect: Effect, *, undecided: bool = False) -> Mark:
+    if undecided and effect is not Effect.IGNORE:
+        return Mark.OPEN
+    return _EFFECT_MARKS[effect]
+
+
+def _requirement_branch(result: RequirementResult, repository_prefix: str, *, brief: bool) -> Branch:
+    """Return the branch of a requirement. With `brief`, a pass names its signers instead of listing its checks."""
+    passed = result.outcome is Outcome.PASS
+    on_platform = f" on {result.platform}" if result.platform else ""
+    title = f"{result.name} ({result.kind}){on_platform}: {shown_outcome(result).value.lower()}"
+    if not passed and result.effect is not Effect.DENY:
+        title += f", {_EFFECT_WORDS[result.effect]}"
+    reason = result.reason
+    # Such a message only repeats the outcome in the title, so show just its code.
+    if reason and only_names_outcome(reason):
+        title += f" ({reason.code})"
+        reason = replace(reason, message="")
+
+    fields = tuple(_exception_fields(result.exception))
+    if reason:
+        fields += tuple(_reason_fields(reason))
+    if result.note:
+        fields += (Field("note", result.note),)
+
+    if not passed and result.effect is Effect.IGNORE:
+        mark = Mark.NOTE  # an ignored failure has the same effect as a pass, but must not get its tick
+    else:
+        mark = _effect_mark(result.effect, undecided=result.outcome is Outcome.UNDECIDED)
+
+    if brief and passed:
+        signers = dict.fromkeys(f"{check.authority} ({check.signer})" for check in result.checks if check.reason is None)
+        if signers:
+            title += f", by {', '.join(signers)}"
+        return Branch(title, mark, fields)
+    children = _authority_branches(result.checks, repository_prefix, requirement_passed=passed)
+    return Branch(title, mark, fields, tuple(children))
+
+
+def _uncovered_platform_branches(result: RequirementResult) -> Iterator[Branch]:
+    """Yield a note per platform of a multi-platform image that no document, such as an SBOM, describes.
+
+    This is only a note, because `platforms: Index` does not demand a document for every platform.
+    """
+    for platform in result.coverage.uncovered:
+        yield Branch(f"{result.name} ({result.kind}) on {platform}: not covered (platforms: Index)", Mark.NOTE)
+
+
+def _authority_branches(checks: Iterable[Check], repository_prefix: str, *, requirement_passed: bool) -> Iterator[Branch]:
+    """Group the checks by authority, in the order of the policy.
+
+    A check with a `reason` rejected its evidence. That is harmless, and only noted, if the authority or the requirement
+    passed with different evidence. A `failing` check is a verified attestation that violates the requirement, such as a
+    scan with a critical finding. That check and its authority are always marked as bad.
+
+    If the requirement passed, an authority does not list the signatures by keys other than its own. Otherwise every
+    signature would appear under every authority.
+    """
+    by_authority: dict[tuple[str, str], list[Check]] = {}
+    for check in checks:
+        by_authority.setdefault((check.authority, check.expected), []).append(check)
+    for (name, expected_signer), authority_checks in by_authority.items():
+        authority_passed = any(check.reason is None for check in authority_checks)
+        failed_mark = Mark.NOTE if requirement_passed or authority_passed else Mark.BAD
+        children = []
+        for check in authority_checks:
+            is_by_other_key = check.reason is not None and check.reason.code is Code.WRONG_KEY
+            if requirement_passed and is_by_other_key:
+                continue
+            children.append(_check_branch(check, repository_prefix, Mark.BAD if check.failing else failed_mark))
+        title = f"{name}: {expected_signer}" if children else f"{name}: {expected_signer}: nothing signed by it"
+        if any(check.failing for check in authority_checks):
+            mark = Mark.BAD
+        elif authority_passed:
+            mark = Mark.GOOD
+        else:
+            mark = failed_mark
+        yield Branch(title, mark, children=tuple(children))
+
+
+def _check_branch(check: Check, repository_prefix: str, failed_mark: Mark) -> Branch:
+    """Return the branch of a signature or attestation: where it is stored, and its signer or why it was rejected."""
+    # The image's own repository is left out. Evidence from another repository keeps its prefix.
+    location = check.evidence.removeprefix(repository_prefix)
+    title = f"{check.format} at {location}" if check.format else location
+    verifiers = (Field("checked by", check.verifiers),) if check.verifiers else ()
+    if check.reason is None:
+        if check.signer != check.expected:
+            title += f": by {check.signer}"
+        return Branch(title, Mark.GOOD, verifiers)
+    # The authority's title already names the expected signer, so do not repeat it in the reason.
+    reason = check.reason if check.reason.expected != check.expected else replace(check.reason, expected="")
+    return Branch(title, failed_mark, (*_reason_fields(reason), *verifiers))
