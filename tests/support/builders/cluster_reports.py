@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.verified import Signer
 from controller.base.structs import replace
-from controller.cli.commands.report.document import ReportScope, cluster_report
-from controller.cli.output.impact import EvaluatedWorkload
 from controller.gate.decision.report import Report, SignedBy, Verdict
+from controller.inspection.report.document import ReportScope, cluster_report
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
+from controller.output.impact import EvaluatedWorkload
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 from controller.report.cluster_report_models import ClusterReport
@@ -29,13 +29,13 @@ def report_of(workloads: Sequence[EvaluatedWorkload], snapshot: Snapshot = _NO_P
     return cluster_report(workloads, snapshot, ReportScope("cluster test", "cluster test"), NOW)
 
 
-def large_cluster(count: int) -> list[EvaluatedWorkload]:
-    """Workloads in 100 namespaces. All have an image of their own and a signed sidecar; two thirds have a problem."""
+def large_cluster(count: int, namespaces: int = 100) -> list[EvaluatedWorkload]:
+    """All workloads have an image of their own and a signed sidecar; two thirds have a problem."""
     signed = reports.image_report(Verdict.ALLOW, reports.policy_result(_SIGNED))
     outcomes = (signed, reports.refused(), reports.warned())
     workloads = []
     for number in range(count):
-        namespace, name = f"department-{number % 100}", f"service-{number}"
+        namespace, name = f"department-{number % namespaces}", f"service-{number}"
         image = f"registry.example.com/{namespace}/{name}:1.4.{number}"
         own = replace(
             outcomes[number % 3],
