@@ -1,8 +1,8 @@
 """Reading a list page by page."""
 
 import asyncio
-from http import HTTPStatus
 from collections.abc import Mapping
+from http import HTTPStatus
 from typing import Any, Final
 
 from controller.base.errors import Code, Undecided

@@ -124,7 +124,9 @@ async def list_objects(
     size = limits.cluster_page
     for _ in range(_MAX_PAGES):
         query = {**selector, "continue": token} if token else selector
-        answer, size = await read_page(client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes, attempts=attempts)
+        answer, size = await read_page(
+            client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes, attempts=attempts
+        )
         # 410 Gone means that the token has expired. The response offers a replacement, which continues in the present state
         # of the cluster. If the replacement itself gets 410, `answer.json()` below raises the error.
         if answer.status == GONE and token != replacement_token:

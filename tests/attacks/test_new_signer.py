@@ -1,12 +1,12 @@
 """`newSigners`: only the policy's own `knownSigners` confirm a signer."""
 
-from controller.operator.reverification.image_results import condensed
 from typing import Any
 
 import pytest
 
 from controller.base.settings import Limits
 from controller.gate.decision.report import Outcome
+from controller.operator.reverification.image_results import condensed
 from controller.operator.reverification.results import Tally
 from controller.report import denial
 from controller.tools.demo.images import ImageBuilder
@@ -136,5 +136,7 @@ def test_a_fingerprint_may_be_in_upper_case_as_gpg_prints_it(confirmed: str, exp
 @pytest.mark.parametrize(("signer", "expected"), [("new", "warn"), ("old", "pass")])
 def test_a_policy_report_shows_the_warning(signer: str, expected: str) -> None:
     tally, pod = Tally(), observed_pod(("shop", "web-1"))
-    tally.add(pod, [condensed(verdict(policy_document(guarded(newSigners="Warn")), signature(signing_key(signer))))], pod.owner)
+    tally.add(
+        pod, [condensed(verdict(policy_document(guarded(newSigners="Warn")), signature(signing_key(signer))))], pod.owner
+    )
     assert [each.result for each in tally.results()] == [expected]

@@ -84,8 +84,12 @@ class ClusterLimits(SettingsPart):
     history_signers: int = Field(default=8, description="Signers in the history of a repository.")
     history_images: int = Field(default=16, description="Images in the history of a repository.")
     scanned_pods: int = Field(default=50_000, description="Running Pods verified again. Further ones are left out.")
-    scanned_images: int = Field(default=16, description="Simultaneous verifications of running images, for each registry and priority.")
-    scan_pause: Seconds = Field(default=0.05, description="Time between two verifications of the regular round, unless it is late.")
+    scanned_images: int = Field(
+        default=16, description="Simultaneous verifications of running images, for each registry and priority."
+    )
+    scan_pause: Seconds = Field(
+        default=0.05, description="Time between two verifications of the regular round, unless it is late."
+    )
     followed_pods: int = Field(
         default=1024,
         description="Has no effect: `scannedPods` also limits the Pods that wait for verification.",

@@ -51,7 +51,8 @@ class ReverificationSettings(SettingsPart):
 
     enabled: bool = Field(default=True, description="Verify the images of running Pods again.")
     interval: Seconds = Field(
-        default=3600.0, description="Time between the starts of two rounds over all Pods. 0 verifies Pods only after a change."
+        default=3600.0,
+        description="Time between the starts of two rounds over all Pods. 0 verifies Pods only after a change.",
     )
     delay: Seconds = Field(
         default=10.0,

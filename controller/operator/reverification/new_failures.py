@@ -82,7 +82,9 @@ class NewFailures:
         for workload, opinion in tally.disagreements:
             if is_new(workload, opinion, opinion.image):
                 self._warnings.disagreement(workload, opinion.as_disagreement())
-        self._keep(namespace, known, {image: value for image, value in inherited.items() if is_pending or image in undecided})
+        self._keep(
+            namespace, known, {image: value for image, value in inherited.items() if is_pending or image in undecided}
+        )
 
     def _keep(self, namespace: str, known: dict[Hashable, _Image], inherited: dict[_Image, bool]) -> None:
         if known:

@@ -1,6 +1,5 @@
 """`status` names an unavailable registry, and its images are verified again when it answers, without a full round."""
 
-from tests.support.drivers.clocks import PATIENT
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +9,7 @@ from controller.base.settings import Settings
 from controller.base.settings.operator import ReverificationSettings
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
+from tests.support.drivers.clocks import PATIENT
 from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, running_pod, webhook_configuration
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy

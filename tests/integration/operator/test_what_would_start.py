@@ -1,7 +1,7 @@
 """Re-verification evaluates the templates of workloads, and the digests that their Pods run."""
 
-import time
 import json
+import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

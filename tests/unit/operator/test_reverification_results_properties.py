@@ -1,12 +1,12 @@
 """After any sequence of created and deleted pods, the totals equal a new count of the existing pods."""
 
-from controller.operator.reverification.totals import Totals
-from controller.base.structs import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, Report, Verdict
 from controller.operator.reverification.results import Tally
+from controller.operator.reverification.totals import Totals
 from tests.support.builders import reports
 from tests.support.builders.cluster_reports import observed_pod
 
