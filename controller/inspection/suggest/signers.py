@@ -19,17 +19,19 @@ from msgspec import Struct
 from controller.base.errors import Invalid, Refused
 from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Claim, Evidence
-from controller.base.model.reference import Digest
+from controller.base.model.reference import Digest, Repository
 from controller.base.model.verified import EvidenceVerifier, Verified
 from controller.base.structs import replace
 from controller.inspection.evaluation import session
 from controller.inspection.inputs.flag_policy import FlagKey, FlagPolicy, Root, parse_key
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.policy.api.predicate_types import matches_type
+from controller.policy.compile.compiled import CompiledPolicy
 from controller.tools.publishers.entries import Publisher
 from controller.verify import roots, second_opinion
 from controller.verify.authorities import identity
 from controller.verify.authorities.keyless import KeylessAuthority
+from controller.verify.authorities.public_keys import KeyedAuthority
 from controller.verify.pki import chain as certificate_chain
 from controller.verify.roots import TrustedRoot
 
@@ -112,6 +114,23 @@ class Fact(Struct, frozen=True):
         return matches_type(self.type, evidence_type)
 
 
+def keys_in_force(policies: Sequence[CompiledPolicy], repositories: Sequence[Repository], now: float) -> list[FlagKey]:
+    """Return the keys that cluster policies trust for an image with these names, unless they are revoked or expired.
+
+    The key of a namespace's own policy is left out, because the suggested policies apply to the whole cluster.
+    """
+    matching = [policy for policy in policies if policy.is_cluster and any(map(policy.scope.matches, repositories))]
+    revoked = {signer for policy in matching for signer in policy.revoked.signers}
+    return [
+        parse_key(named.key.spki, Path(named.name or authority.verifier.name))
+        for policy in matching
+        for authority in policy.authorities
+        if isinstance(authority.verifier, KeyedAuthority)
+        for named in authority.verifier.keys
+        if (named.window.end is None or now < named.window.end) and f"key:sha256:{named.key.spki_sha256}" not in revoked
+    ]
+
+
 class SignerFinder:
     """Verifies evidence with candidate keys, and under trusted roots.
 
@@ -138,12 +157,19 @@ class SignerFinder:
             else:  # a built-in root, which has only a name
                 self._roots[root] = command_roots.require(root.name)
 
-    def facts(self, evidence: Evidence, digest: Digest, now: float, publisher: Publisher | None) -> set[Fact]:
+    def facts(
+        self,
+        evidence: Evidence,
+        digest: Digest,
+        now: float,
+        publisher: Publisher | None,
+        further_keys: Sequence[FlagKey] = (),
+    ) -> set[Fact]:
         """Return the facts about `digest` at `now` (POSIX seconds); nothing if the evidence does not verify.
 
-        `publisher` is the known publisher of the image. Its keys are tried in addition to the user's keys.
+        `publisher` is the known publisher of the image. Its keys and `further_keys` are tried beside the user's keys.
         """
-        if facts := self._verify_with_keys(evidence, digest, now, publisher):
+        if facts := self._verify_with_keys(evidence, digest, now, publisher, further_keys):
             return facts
         for root, parsed_root in self._roots.items():
             with suppress(Refused, Invalid):  # `Invalid`: no policy could name this identity
@@ -151,14 +177,16 @@ class SignerFinder:
                     return {replace(fact, is_documented=_is_documented(fact, publisher)) for fact in facts}
         return set()
 
-    def _verify_with_keys(self, evidence: Evidence, digest: Digest, now: float, publisher: Publisher | None) -> set[Fact]:
-        """Verify the evidence with the user's keys and the publisher's keys, and return the resulting facts."""
+    def _verify_with_keys(
+        self, evidence: Evidence, digest: Digest, now: float, publisher: Publisher | None, further_keys: Sequence[FlagKey]
+    ) -> set[Fact]:
+        """Verify the evidence with all candidate keys, and return the resulting facts."""
         publisher_keys: dict[str, FlagKey] = {}
         if publisher:
             keys = (parse_key(pem.encode(), Path(publisher.name)) for pem in publisher.keys)
             publisher_keys = {key.pem: key for key in keys}
         facts: set[Fact] = set()
-        for pem, key in (publisher_keys | self._user_keys).items():
+        for pem, key in ({key.pem: key for key in further_keys} | publisher_keys | self._user_keys).items():
             verifier = self._verifier(key)
             signer = CandidateSigner(verifier.description, key, is_user_key=pem in self._user_keys)
             with suppress(Refused):

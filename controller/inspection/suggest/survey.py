@@ -23,10 +23,11 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.inspection.evaluation.session import Session
 from controller.inspection.evaluation.workloads import OwnedWorkload
-from controller.inspection.suggest.signers import SIGNATURE, Fact, SignerFinder
+from controller.inspection.suggest.signers import SIGNATURE, Fact, SignerFinder, keys_in_force
 from controller.output.notes import note
 from controller.output.progress import map_parallel
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX
+from controller.policy.compile.compiled import Snapshot
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import discover_all
 from controller.tools.publishers.entries import Publisher, publisher_of
@@ -74,11 +75,19 @@ class ObservedImage(Struct, frozen=True):
 class Survey:
     """Reads images through the registry client of the webhook, with its limits and pauses."""
 
-    def __init__(self, session: Session, finder: SignerFinder, settings: Settings, publishers: Sequence[Publisher]) -> None:
+    def __init__(
+        self,
+        session: Session,
+        finder: SignerFinder,
+        settings: Settings,
+        publishers: Sequence[Publisher],
+        in_force: Snapshot | None,
+    ) -> None:
         self._session = session
         self._finder = finder
         self._settings = settings
         self._publishers = publishers
+        self._policies = in_force.policies if in_force else ()
         self._rate_limits_by_registry: dict[str, Reason] = {}
         self._observed_images: dict[tuple[Repository, Digest], ObservedImage] = {}
         self._locks: dict[tuple[Repository, Digest], asyncio.Lock] = defaultdict(asyncio.Lock)
@@ -171,7 +180,7 @@ class Survey:
         signers = {fact.signer for fact in image.facts} | {fact.signer for fact in shared_facts if fact.type == SIGNATURE}
         # Everybody who may push can add a keyless attestation to each platform. So keep a keyless fact only if its identity
         # has also signed or attested the index, or signed every platform. A fact by a key is always kept, because the only
-        # keys that were tried are the user's and the publisher's.
+        # keys that were tried are the user's, the cluster's and the publisher's.
         shared_facts = frozenset(fact for fact in shared_facts if fact.signer.key or fact.signer in signers)
         platform_signers = {fact.signer for platform in platforms for fact in platform.facts if fact.type == SIGNATURE}
         image = replace(
@@ -222,6 +231,7 @@ class Survey:
     async def _verify(self, reference: Reference, manifest: Manifest, discovery: Discovery) -> ObservedImage:
         """Verify the discovered evidence."""
         publisher = self._publisher(reference)
+        keys = keys_in_force(self._policies, self._settings.matched_repositories(reference), time.time())
         facts: set[Fact] = set()
         unverified_count = 0
         for attachment in discovery.attachments:
@@ -229,7 +239,7 @@ class Survey:
             try:
                 for parsed_evidence in formats.read(attachment, self._settings.limits):
                     evidence = formats.with_image_manifest(parsed_evidence, manifest.raw, manifest.media_type)
-                    new_facts = self._finder.facts(evidence, manifest.digest, time.time(), publisher)
+                    new_facts = self._finder.facts(evidence, manifest.digest, time.time(), publisher, keys)
                     facts.update(new_facts)
                     if not new_facts:
                         unverified_count += 1

@@ -127,6 +127,11 @@ class KeyedAuthority:
         )
 
     @property
+    def keys(self) -> tuple[NamedKey, ...]:
+        """The distinct keys."""
+        return self._keys
+
+    @property
     def trusted(self) -> tuple[TrustedKey, ...]:
         """Return the trusted keys and certificates."""
         return tuple(

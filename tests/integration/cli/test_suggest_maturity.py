@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from controller.tools.demo.signer import Signer
+from controller.verify.keys import parse
 from tests.support.drivers.cluster import VALIDATING, running_pod, webhook_configuration
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
@@ -98,3 +99,18 @@ async def test_policies_state_their_effect_on_unmatched_images(
     ran = await world.suggest(*config)
     assert f"# {expected}" in ran.out
     assert ("unmatchedImages" in ran.out) is (setting != "Allow")
+
+
+@pytest.mark.parametrize("case", ["trusted", "revoked", "for other images"])
+async def test_the_keys_of_the_cluster_are_tried(world: SuggestScene, api: ApiServer, case: str) -> None:
+    image, key = world.image(), signing_key("release")
+    Signer(world.registry).sign(image, key)
+    api.put("namespaces", {"metadata": {"name": "shop"}})
+    api.put("pods", running_pod("web", str(image.reference), ownerReferences=[]))
+    specs: dict[str, Any] = {
+        "revoked": {"revoked": {"keys": [f"sha256:{parse(key.public_pem.encode()).spki_sha256}"]}},
+        "for other images": {"match": {"images": ["other.example.com/**"]}},
+    }
+    put(api, policy(authorities=KEYS, require=ONE_SIGNER, **specs.get(case, {})))
+    flags = ("--kubeconfig", api.kubeconfig(world.folder), "--insecure-registry", world.registry.host)
+    assert len((await sigward("suggest", *flags, "-o", "json")).document["signers"]) == (case == "trusted")

@@ -137,7 +137,7 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     # Other people chose these images, so an image name must not make us call an internal host. No registry counts as named
     # by the user, and only flags and settings can allow a private address.
     async with session.open_session(settings, arguments.timeout, named_registries=frozenset()) as gate_session:
-        survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()))
+        survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()), cluster_policies)
         images = await survey.images(input_workloads.items, arguments.parallel)
         # A source is a group of repositories with their chosen signers. Here it only tells step 3 whose documents to look
         # for. `report.suggestion` groups the images again, with the documents that were found.
