@@ -5,6 +5,8 @@ import sys
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
+from controller.report.sanitize import clean
+
 _BAR_WIDTH: Final = 20
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
@@ -39,6 +41,11 @@ def bar(done: int, total: int) -> str:
     """Return the bar for `done` of `total` items: `[#####---------------]`."""
     filled = "#" * (_BAR_WIDTH * done // max(total, 1))
     return f"[{filled.ljust(_BAR_WIDTH, '-')}]"
+
+
+def show_above_bar(line: str) -> None:
+    """Write a line that stays on the terminal. The bar returns with the next finished item."""
+    _show(f"{clean(line)}\n")
 
 
 def _show(text: str) -> None:

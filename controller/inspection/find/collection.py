@@ -29,6 +29,7 @@ from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
 from controller.inspection.find import unverified
 from controller.inspection.find.coverage import ImageManifests
 from controller.inspection.find.documents import SearchedDocument, TrustedSigners
+from controller.inspection.find.known_statements import KnownStatements
 from controller.inspection.find.locations import SearchLocation
 from controller.inspection.find.queries import PredicateQuery, Query, SignerQuery
 from controller.inspection.find.unsigned_documents import unsigned_layers
@@ -48,6 +49,7 @@ class SearchTools(Struct, frozen=True):
     limits: Limits
     parser: EvidenceParser
     verification: Verification
+    known: KnownStatements | None
 
 
 class DocumentCollection:
@@ -65,7 +67,9 @@ class DocumentCollection:
         self._manifests = manifests
         self._origin = origin
         self._caller = caller
-        self._signers = TrustedSigners(tools.query, policies, tools.limits, ignore_requirements=tools.reads_unverified)
+        self._signers = TrustedSigners(
+            tools.query, policies, tools.limits, tools.known, ignore_requirements=tools.reads_unverified
+        )
         signature_repositories = (repository for policy in policies.evaluated for repository in policy.repositories)
         self._repositories = dict.fromkeys((origin.repository, *signature_repositories))
         platform_digests = [manifest.digest for manifest in manifests.readable.values()]
@@ -146,15 +150,21 @@ class DocumentCollection:
         if location.document_place:
             fetched = await tools.parser.parse_documents(discovery)
         else:
+            if tools.known:
+                wanted = tuple(each for each in discovery.attachments if not tools.known.is_of_other_type(each))
+                discovery = replace(discovery, attachments=wanted)
             image = Reference(location.image_repository, digest=location.digest)
             (fetched,) = await tools.parser.parse_attachments(self._caller.source, location.repository, image, [discovery])
         self.unread += [_gap_reason(gap) for gap in fetched.gaps if not _is_removed_referrer(gap, location)]
         if tools.reads_unverified:
             self.unread += map(_gap_reason, fetched.unreadable)
         verifiers = self._signers.verifiers
+        blobs = {each.piece_ids: each.digests[-1] for each in fetched.parsed if each.digests and not each.defect}
         for evidence in fetched.pieces:
             results = await tools.verification.verify_piece(evidence, location.digest, verifiers, self._caller)
             piece = VerifiedPiece(evidence, results)
+            if tools.known and not evidence.holder and (blob := blobs.get((evidence.id,))):
+                tools.known.keep_type(blob, piece)
             if evidence.defect is None or piece.may_be_trusted(verifiers):
                 self._search_piece(location, piece)
         # `unused_documents` lists stored documents that were seen but not used. Count the unsigned ones in `ignored`.

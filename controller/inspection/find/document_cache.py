@@ -1,25 +1,34 @@
-"""Keep the blobs of registries in the user's cache folder, by their digests.
+"""Keep blobs, manifests and records about them in the user's cache folder (ADR 0084).
 
 A *search* is one run of `sigward find`. It downloads documents such as SBOMs, which the next search probably needs again.
 
-The cache only saves downloads. The registry is always asked which documents an image has, a file is used only if it has the
+The cache holds no verdict. The registry is always asked which documents an image has, a blob is used only if it has the
 digest that the registry lists, and its signature is verified like that of a download. An unusable cache changes no result.
 """
 
 import asyncio
+import hashlib
 import os
 import stat
 import tempfile
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
+import msgspec
+
+from controller.base.errors import Refused
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source
+from controller.base.model.source import Descriptor, Manifest, PartialListing, SignatureStore, Source
+from controller.base.settings import Limits
 from controller.output.notes import note
+from controller.registry.manifests import read_manifest
 
 _ONLY_OWNER: Final = 0o700
+_CHECKSUM_BYTES: Final = 32
+_Record = TypeVar("_Record")
 
 
 class DocumentCache:
@@ -38,8 +47,8 @@ class DocumentCache:
         """
         folder.mkdir(mode=_ONLY_OWNER, parents=True, exist_ok=True)
         status = folder.lstat()
-        if not stat.S_ISDIR(status.st_mode) or (os.name == "posix" and status.st_uid != os.getuid()):
-            raise PermissionError(f"{folder} is a link, or belongs to another user")
+        if not stat.S_ISDIR(status.st_mode) or not _is_private(status):
+            raise PermissionError(f"{folder} is a link, or other users can write to it: remove it")
         folder.chmod(_ONLY_OWNER)
         self._folder = folder
         self._limit = limit
@@ -51,11 +60,34 @@ class DocumentCache:
 
     def read(self, digest: Digest, limit: int) -> bytes | None:
         """Return the content with this digest, if the cache has it and it has at most `limit` bytes."""
-        path = self._path(digest)
+        return self._read(self._path(digest), limit, lambda content: Digest.of(content, digest.algorithm) == digest)
+
+    def write(self, digest: Digest, content: bytes) -> None:
+        """Store the content if there is room for it."""
+        self._write(self._path(digest), content)
+
+    def read_record(self, key: str, shape: type[_Record]) -> _Record | None:
+        """Return the value that `write_record` has stored under a key; None if it is missing or damaged."""
+        content = self._read(
+            self._record_path(key), self._limit, lambda raw: raw.startswith(_checksum(key, raw[_CHECKSUM_BYTES:]))
+        )
         try:
-            with path.open("rb") as file:
-                content = file.read(min(os.fstat(file.fileno()).st_size, limit))
-            if Digest.of(content, digest.algorithm) != digest:
+            return msgspec.msgpack.decode(content[_CHECKSUM_BYTES:], type=shape) if content else None
+        except msgspec.DecodeError:
+            return None
+
+    def write_record(self, key: str, value: object) -> None:
+        """Store a value if there is room for it."""
+        with suppress(UnicodeEncodeError):  # a text with half of a surrogate pair
+            content = msgspec.msgpack.encode(value)
+            self._write(self._record_path(key), _checksum(key, content) + content)
+
+    def _read(self, path: Path, limit: int, is_intact: Callable[[bytes], bool]) -> bytes | None:
+        try:
+            with path.open("rb", buffering=0) as file:
+                status = os.fstat(file.fileno())
+                content = file.read(min(status.st_size, limit))
+            if not _is_private(status) or not is_intact(content):
                 return None
             # The modification time records the last use, by which later searches choose the files to delete.
             os.utime(path)
@@ -65,9 +97,7 @@ class DocumentCache:
             self._unused.pop(path, None)
         return content
 
-    def write(self, digest: Digest, content: bytes) -> None:
-        """Store the content if there is room for it."""
-        path = self._path(digest)
+    def _write(self, path: Path, content: bytes) -> None:
         with self._lock, suppress(OSError):
             if path in self._unused:  # it exists, but `read` has not accepted it: it is damaged
                 self._delete(path)
@@ -97,6 +127,19 @@ class DocumentCache:
     def _path(self, digest: Digest) -> Path:
         return self._folder / f"{digest.algorithm}-{digest.hex}"
 
+    def _record_path(self, key: str) -> Path:
+        return self._folder / f"record-{hashlib.sha256(key.encode()).hexdigest()}"
+
+
+def _checksum(key: str, content: bytes) -> bytes:
+    """Return a hash that reveals a damaged or renamed record."""
+    return hashlib.sha256(key.encode() + content).digest()
+
+
+def _is_private(status: os.stat_result) -> bool:
+    """Whether only this user can write to a file or folder. A forged list of packages could hide a match."""
+    return os.name != "posix" or (status.st_uid == os.getuid() and not status.st_mode & (stat.S_IWGRP | stat.S_IWOTH))
+
 
 def _sizes_by_age(folder: Path) -> dict[Path, int]:
     """Return the sizes of the files. The file that was used longest ago comes first."""
@@ -110,18 +153,20 @@ def _sizes_by_age(folder: Path) -> dict[Path, int]:
 
 
 class CachingSource:
-    """A `Source` that reads blobs from the cache. It passes the remaining requests on."""
+    """A `Source` that reads blobs and manifests by digest from the cache. It passes tags and listings on."""
 
-    def __init__(self, source: Source, cache: DocumentCache) -> None:
+    def __init__(self, source: Source, cache: DocumentCache, limits: Limits) -> None:
         self._source = source
         self._cache = cache
+        self._limits = limits
+        self._in_fallback_tags: set[Digest] = set()  # such a tag still lists a referrer after its deletion
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return a blob from the cache, or download and store it."""
         # The descriptor has the content inline, so there is no download to save.
         if descriptor.data is not None:
             return await self._source.blob(repository, descriptor, limit=limit)
-        content = await asyncio.to_thread(self._cache.read, descriptor.digest, limit)
+        content = self._cache.read(descriptor.digest, limit)
         if content is None:
             content = await self._source.blob(repository, descriptor, limit=limit)
             await asyncio.to_thread(self._cache.write, descriptor.digest, content)
@@ -137,32 +182,60 @@ class CachingSource:
         return self._source.scope_of(repository)
 
     async def resolve(self, reference: Reference) -> Manifest:
-        """Ask the registry for the manifest of an image."""
-        return await self._source.resolve(reference)
+        """Return the manifest of an image."""
+        repository = reference.repository
+        if reference.digest is None:
+            return await self._source.resolve(reference)
+        return self._kept(repository, reference.digest) or self._keep(repository, await self._source.resolve(reference))
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
         """Ask the registry for the digest of a tag."""
         return await self._source.resolve_tag(reference)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
-        """Ask the registry for a manifest."""
-        return await self._source.manifest(repository, name)
+        """Return a manifest that may hold evidence."""
+        if isinstance(name, str) or name in self._in_fallback_tags:
+            return await self._source.manifest(repository, name)
+        if kept := self._kept(repository, name):
+            return kept
+        manifest = await self._source.manifest(repository, name)
+        return self._keep(repository, manifest) if manifest else None
+
+    def _kept(self, repository: Repository, digest: Digest) -> Manifest | None:
+        if record := self._cache.read_record(f"manifest {repository}@{digest}", tuple[str, bytes]):
+            media_type, raw = record
+            with suppress(Refused):
+                return read_manifest(raw, self._limits, content_type=media_type, expected=digest)
+        return None
+
+    def _keep(self, repository: Repository, manifest: Manifest) -> Manifest:
+        self._cache.write_record(f"manifest {repository}@{manifest.digest}", (manifest.media_type, manifest.raw))
+        return manifest
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """Ask the registry for the referrers of an image."""
-        return await self._source.referrers(repository, digest)
+        listed: tuple[Descriptor, ...] = ()
+        try:
+            listed = await self._source.referrers(repository, digest)
+        except PartialListing as error:
+            listed = error.listed
+            raise
+        finally:
+            self._in_fallback_tags.update(each.digest for each in listed if each.in_fallback_tag)
+        return listed
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores of OpenPGP signatures."""
         return self._source.signature_stores(repository)
 
 
-def with_cache(source: Source, limit: int) -> Source:
-    """Return the source with a cache of `limit` bytes. If the folder cannot be used, say so and return the source."""
+def open_cache(limit: int) -> DocumentCache | None:
+    """Return a cache of `limit` bytes; None for 0. If the folder cannot be used, say so and return None."""
     try:
         configured = Path(os.environ.get("XDG_CACHE_HOME", ""))
         base = configured if configured.is_absolute() else Path.home() / ".cache"
-        return CachingSource(source, DocumentCache(base / "sigward" / "documents", limit))
+        cache = DocumentCache(base / "sigward" / "documents", limit)
     except (OSError, RuntimeError) as error:  # `RuntimeError`: the user has no home folder
         note(f"documents are not cached: {error}")
-        return source
+        return None
+    return cache if limit else None

@@ -21,6 +21,7 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, authority_results
 from controller.gate.decision.matching import MatchedPolicies
+from controller.inspection.find.known_statements import KnownStatements
 from controller.inspection.find.queries import (
     PredicateQuery,
     Query,
@@ -91,7 +92,15 @@ class _AuthorityWithStages(DocumentAuthority):
 class TrustedSigners:
     """The authorities of the policies that match an image. They also search the documents that they verify."""
 
-    def __init__(self, query: Query, policies: MatchedPolicies, limits: Limits, *, ignore_requirements: bool) -> None:
+    def __init__(
+        self,
+        query: Query,
+        policies: MatchedPolicies,
+        limits: Limits,
+        known: KnownStatements | None,
+        *,
+        ignore_requirements: bool,
+    ) -> None:
         """With `ignore_requirements`, every trusted document can prove absence, even if no requirement accepts it."""
         self._query = query
         self._authorities: list[tuple[CompiledPolicy, CompiledAuthority]] = []
@@ -99,7 +108,7 @@ class TrustedSigners:
         # nothing matches. If the set stays empty, every trusted document does.
         self._accepted_by_requirements: set[DocumentTrust] = set()
         for policy in policies.evaluated:
-            self._authorities += [(policy, _with_query(authority, query, limits)) for authority in policy.authorities]
+            self._authorities += [(policy, _with_query(authority, query, limits, known)) for authority in policy.authorities]
             if isinstance(query, PredicateQuery) and not ignore_requirements:
                 self._accepted_by_requirements.update(_accepted_trust(query, policy))
         # Only the revocations of cluster policies apply to all policies. As in admission, a namespace's own policy must
@@ -177,11 +186,14 @@ def _as_unread(reason: Reason) -> Reason:
     return replace(reason, code=Code.MALFORMED) if is_inconclusive(reason) else reason
 
 
-def _with_query(authority: CompiledAuthority, query: Query, limits: Limits) -> CompiledAuthority:
+def _with_query(
+    authority: CompiledAuthority, query: Query, limits: Limits, known: KnownStatements | None
+) -> CompiledAuthority:
     """Return a copy of the authority that accepts every `storedAs`, and runs the query on the verified documents."""
     if isinstance(query, SignerQuery):
         return authority
-    any_storage = _AuthorityWithStages(authority.verifier, frozenset(StoredAs), limits)
+    verifier = known.with_package_lists(authority.verifier) if known else authority.verifier
+    any_storage = _AuthorityWithStages(verifier, frozenset(StoredAs), limits)
     return replace(authority, verifier=ContentAuthority(any_storage, query.types, rules=(), max_age=None, reader=query))
 
 

@@ -11,6 +11,7 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.settings import Settings
 from controller.inspection.find.coverage import WHOLE_IMAGE, ImageManifests, SearchedImage, UnknownPart
 from controller.inspection.find.documents import SearchedDocument
+from controller.inspection.find.package_values import VULNERABILITY
 from controller.inspection.find.queries import Hit, QueryAnswer
 from controller.inspection.find.targets import SearchTarget
 
@@ -63,13 +64,21 @@ class ImageQuery:
         self.digests: dict[Digest, list[Repository]] = {}
         self._names: set[_ImageName] = set()
         for value in map(str.strip, values):
+            if VULNERABILITY.fullmatch(value):
+                raise Invalid(
+                    Code.INVALID_USAGE,
+                    "names a vulnerability",
+                    field="--image",
+                    expected="the flag --vulnerability",
+                    found=value,
+                )
             try:
                 self._add(value)
             except Invalid:
                 raise Invalid(Code.INVALID_USAGE, "is invalid", field="--image", expected=_FORMS, found=value) from None
 
     def _add(self, value: str) -> None:
-        name = value.rpartition("://")[2]  # as in the `imageID` of a Pod
+        name = re.sub(r"^(docker(-pullable)?|containerd|cri-o|oci|https?)://", "", value)  # as in the `imageID` of a Pod
         if re.fullmatch(r"(?i)(sha256[:-])?[0-9a-f]{12,}", name):  # a shortened digest is an error, and not a repository
             self.digests.setdefault(Digest.parse(f"sha256:{re.split('[:-]', name)[-1].lower()}"), [])
             return
@@ -80,6 +89,24 @@ class ImageQuery:
             has_tag = ":" in name.rpartition("/")[2]  # otherwise `reference.tag` may be the default
             typed = name.rpartition(":")[0] if has_tag else name
             self._names.add(_ImageName(str(reference.repository), reference.tag if has_tag else None, typed))
+
+    def check_arguments(self, images: Sequence[str]) -> None:
+        """Refuse `--image A B`, which searches for A in B. Its answer would seem to say that neither runs.
+
+        Raises:
+            Invalid: The query has only names, and none of them matches an argument.
+        """
+        if self.digests or not images:
+            return
+        for written in map(Reference.parse, images):
+            repositories = {str(each.repository) for each in (written, self._settings.origin(written))}
+            if any(
+                name.tag in {None, written.tag or "latest"} and any(map(name.matches, repositories)) for name in self._names
+            ):
+                return
+        problem = "would be searched instead of the workloads, and --image does not match it"
+        expected = " ".join(["the flag before each image:", *(f"--image {image}" for image in images)])
+        raise Invalid(Code.INVALID_USAGE, problem, field="IMAGE", expected=expected)
 
     def read_names(self, target: SearchTarget) -> SearchedImage:
         """Compare the name in the workload, and the digests that it and its node state. The registry may lack the image."""
@@ -102,6 +129,9 @@ class ImageQuery:
             image.unknown.append(UnknownPart(WHOLE_IMAGE, _ONLY_DIGEST))
         short_names = {name.repository.rpartition("/")[2] for name in self._names}
         is_similar = any(short_name in name.rpartition("/")[2] for short_name in short_names for name in names)
+        # The value may be a registry, with or without its port, or a folder of repositories.
+        folders = (f"/{name.typed}{end}" for name in self._names for end in "/:")
+        is_similar = is_similar or any(folder in f"/{name}" for folder in folders for name in names)
         similar = (f"{written.repository}:{tag}" if tag else str(written.repository),) if is_similar else ()
         note = _OTHER_TAG if same_repository and tag and not hits else ""
         image.documents.append((WHOLE_IMAGE, SearchedDocument(QueryAnswer(tuple(hits), note, similar=similar))))

@@ -46,8 +46,18 @@ def named_entries(sbom: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, A
 
 def component(name: str, entry: Mapping[str, Any]) -> Component:
     """Read a result of `named_entries`."""
-    version = _first_text(entry, "version", "versionInfo", "software_packageVersion")
-    return Component(name, version, _purls(entry), tuple(_licences(entry)))
+    return Component(name, _version(entry), _purls(entry), tuple(_licences(entry)))
+
+
+def description(name: str, entry: Mapping[str, Any]) -> str:
+    """Describe a result of `named_entries`, without the qualifiers of its package URL."""
+    purl = text(entry.get("purl"))
+    purls = (purl,) if purl.startswith("pkg:") else _purls(entry)
+    return str(Component(name, "" if purls else _version(entry), purls)).partition("?")[0]
+
+
+def _version(entry: Mapping[str, Any]) -> str:
+    return _first_text(entry, "version", "versionInfo", "software_packageVersion")
 
 
 def _purls(entry: Mapping[str, Any]) -> tuple[str, ...]:

@@ -34,12 +34,24 @@ _KIND_WITHOUT_URL: Final = "generic"
 """Entries of any type match a component without a package URL, so one type must always stay."""
 _ACCEPTED_MISTAKES: Final = (None, RangeMistake.UNORDERED)
 _FORMS: Final = "NAME, NAME@VERSIONS such as lodash@<4.17.21, or a package URL such as pkg:npm/lodash@4.17.20"
-_VULNERABILITY: Final = re.compile(
+VULNERABILITY: Final = re.compile(
     r"cve-[0-9]{4}-[0-9]+|ghsa(-[a-z0-9]{4}){3}|(mal|rustsec|pysec|go)-[0-9]{4}-[0-9]+", re.IGNORECASE
 )
 _IMAGE: Final = re.compile(r"(.*@)?sha(256|512):[0-9a-f]+|[0-9a-f]{64}|[^@]*/[^@]*:[^@/]*|[^@]*:latest", re.IGNORECASE)
+_CPE: Final = re.compile(r"cpe:(?:2\.3:|/)[aoh]:[^:]*:(?P<product>[\w.-]+)(?::(?P<version>\d[\w.-]*))?", re.IGNORECASE)
 _NAME: Final = re.compile(r"@?[\w*][\w*./:+~-]*")
 _COMMENT: Final = re.compile(r"(^|\s)#.*")
+_COLUMNS: Final = re.compile(
+    r"(?P<name>(?:pkg:\w+/)?@?[\w*%./:+-]+)(?:\s*==\s*|[\s,;|]+)(?!\s*\d{4}-\d\d-\d\d)(?P<versions>(?:[<>=!~^\[(\s]*v?\d|\*).*)"
+)
+_HEADER: Final = re.compile(
+    r"[\W_]*(?:[a-z]+[ _])?(?:package|name|component|library|module)[^\d@]{0,20}[\s,;|][^\d@]{0,80}version[^\d@]*",
+    re.IGNORECASE,
+)
+_SCOPE: Final = re.compile(r"@[a-z][\w.-]*/?")
+_TABLE_RULE: Final = re.compile(r"[-|:\s]+")
+_OPEN_END: Final = re.compile(r"(.+@)\s*(v?\d[\w.-]*)\+")
+_SEVERAL: Final = re.compile(r".+@.*[\s,;|]\S+@")
 _WORD: Final = re.compile(r"[a-z0-9_.-]+")
 _SEPARATORS: Final = re.compile(r"[-_.]+")
 _RENAMED_WORDS: Final = frozenset({"std", "stdlib"})
@@ -121,14 +133,25 @@ def read_values(flags: Iterable[str], files: Iterable[Path]) -> list[PackageValu
     for path in files:
         raw = read_file(path, "list of packages", limit=_MAX_FILE_BYTES, field="--package-file")
         lines = [_COMMENT.sub("", line).strip() for line in text_files.decode(raw, str(path), len(raw)).splitlines()]
-        if not any(lines):
+        rows = [(number, line) for number, line in enumerate(lines, start=1) if line]
+        if rows and _HEADER.fullmatch(rows[0][1]):
+            del rows[0]
+        rows = [(number, line) for number, line in rows if not _TABLE_RULE.fullmatch(line)]
+        if not rows:
             raise Invalid(Code.INVALID_USAGE, f"{path} names no package", field="--package-file", expected=_FORMS)
-        for number, line in enumerate(lines, start=1):
+        for number, line in rows:
             try:
-                values += [parse_value(line)] if line else []
+                values.append(parse_value(_joined_columns(line)))
             except Invalid as error:
                 raise with_origin(error, f"{path}:{number}") from None
     return list({value.text: value for value in values}.values())
+
+
+def _joined_columns(line: str) -> str:
+    """Return `NAME@VERSIONS` for a row of a table, or a line of `pip freeze`. Other lines stay as they are."""
+    row = re.sub(r'["`]', "", line).strip(" \t|,;")
+    columns = _COLUMNS.fullmatch(row) if len(row) <= _MAX_VALUE_LENGTH else None
+    return f"{columns['name']}@{columns['versions']}" if columns else row or line
 
 
 def parse_value(text: str) -> PackageValue:
@@ -139,6 +162,12 @@ def parse_value(text: str) -> PackageValue:
     """
     if len(text) > _MAX_VALUE_LENGTH:
         raise _invalid("is too long", f"at most {_MAX_VALUE_LENGTH} characters", text[:80])
+    if _SEVERAL.match(text):
+        raise _invalid("names several packages", "one package for each value or line", text)
+    if _SCOPE.fullmatch(text):
+        return parse_value(f"{text.rstrip('/')}/*")
+    if open_end := _OPEN_END.fullmatch(text):
+        raise _invalid("has unclear versions", f"a range such as {open_end[1]}>={open_end[2]}", text)
     if text.lower().startswith("pkg:"):
         entries = _entries_of_url(text)
         package = package_urls.parse_purl(text)
@@ -157,8 +186,15 @@ def parse_value(text: str) -> PackageValue:
 def _refuse_other_things(text: str) -> None:
     """Raise an error that names the right flag for a vulnerability, an image, a repository or a file."""
     prefix, colon, rest = text.partition(":")
-    if _VULNERABILITY.fullmatch(text):
+    if VULNERABILITY.fullmatch(text):
         raise _invalid("names a vulnerability", "a package, or the flag --vulnerability", text)
+    if cpe := _CPE.match(text):
+        version = f"@{cpe['version']}" if cpe["version"] else ""
+        raise _invalid(
+            "is a CPE, whose product may differ from the package", f"a name such as *{cpe['product']}*{version}", text
+        )
+    if colon and prefix.lower() in {"cpe", "arn", "key", "sha256"} and not _IMAGE.fullmatch(text):
+        raise _invalid("names no package", _FORMS, text)
     if "://" in text:
         raise _invalid("is an address", f"{_FORMS}; for a source repository, the flag --source", text)
     if _IMAGE.fullmatch(text):

@@ -24,6 +24,7 @@ from controller.base.model.verified import Signer
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.inspection.find import listed
+from controller.inspection.find.package_values import VULNERABILITY
 from controller.policy.api.predicate_types import matches_type
 from controller.policy.compile.requirements import CompiledAttestation, CompiledProvenance, CompiledVulnerabilities
 from controller.policy.predicates.fields import member
@@ -39,6 +40,13 @@ _IDENTIFIER: Final = re.compile(r"[A-Za-z][A-Za-z0-9]*[-_:][\w.:-]+", re.ASCII)
 _CVE: Final = re.compile(r"cve-[0-9]{4}-[0-9]{4,}")
 _WITH_YEAR: Final = re.compile(r"(?:cve|go|mal|pysec|rustsec|rhsa|alsa|elsa|rlsa)-(?P<year>20[0-9]{2})[-:].+")
 _KEY_FILE: Final = re.compile(r"[^@]*\.(pub|pem|crt)")
+_KEY_REFERENCE: Final = re.compile(
+    r"(awskms|gcpkms|azurekms|hashivault|openbao|k8s|env|gitlab)://|pkcs11:|arn:[\w-]+:kms:|alias/|projects/.*/cryptokeys/"
+    r"|\S*\.(vault|managedhsm)\.azure\.net/|-----begin"
+)
+_NO_SIGNER: Final = re.compile(r"pkg:|cpe:|\S+@sha256:")
+_NO_VULNERABILITY: Final = re.compile(r"(cwe|cpe|pkg|sha256)[-:]|.*[-_:]v?\d+\.\d+\.|(?!ghsa-)\D*$")
+"""A weakness, a digest, or a package with or without its version."""
 _GITHUB_REPOSITORY: Final = re.compile(r"github\.com/[^/]+/[^/]+")
 _SCHEME_AND_USER: Final = re.compile(r"([a-z+]+://)?([^/@]+@)?")
 
@@ -142,7 +150,7 @@ class VulnerabilityQuery(PredicateQuery):
         self._latest_year = 0
         for value in values:
             is_malformed_cve = value.lower().startswith("cve") and not _CVE.fullmatch(value.lower())
-            if is_malformed_cve or not _IDENTIFIER.fullmatch(value):
+            if is_malformed_cve or _NO_VULNERABILITY.match(value.lower()) or not _IDENTIFIER.fullmatch(value):
                 expected = "an identifier such as CVE-2024-3094 or GHSA-jfh8-c2jp-5v3q"
                 raise Invalid(Code.INVALID_USAGE, "is invalid", field="--vulnerability", expected=expected, found=value)
             if dated := _WITH_YEAR.fullmatch(value.lower()):
@@ -199,7 +207,7 @@ class SourceQuery(PredicateQuery):
         self._patterns = [_host_and_path(value) for value in values]
         for value, pattern in zip(values, self._patterns, strict=True):
             # HOST/PATH, where the host has a dot, a port or a `*`, and the path has no ref, fragment or query.
-            if not re.fullmatch(r"[^\s/]*[.:*][^\s/]*/[^\s@#?]+", pattern):
+            if _KEY_REFERENCE.match(value) or not re.fullmatch(r"[^\s/]*[.:*][^\s/]*/[^\s@#?:]+", pattern):
                 expected = "the address of a repository without a ref, such as https://github.com/acme/shop"
                 raise Invalid(Code.INVALID_USAGE, "is invalid", field="--source", expected=expected, found=value)
             if pattern.startswith("github.com/") and "*" not in pattern and not _GITHUB_REPOSITORY.fullmatch(pattern):
@@ -218,7 +226,9 @@ class SourceQuery(PredicateQuery):
             return ReadResult(problem or inconclusive_reason(f"the provenance names no source: {source[:200]}"))
         repository = _host_and_path(source.repository)
         if not any(matches_wildcard(pattern, repository) for pattern in self._patterns):
-            return ReadResult(problem)
+            # The value may be a group of repositories, or a page in a repository.
+            is_near = any(repository.startswith(f"{each}/") or each.startswith(f"{repository}/") for each in self._patterns)
+            return ReadResult(problem, content=(QueryAnswer(similar=(source.repository,) if is_near else ()),))
         hit = Hit(f"{source.repository} {source.ref}".strip())
         return ReadResult(problem, content=(QueryAnswer(hits=(hit,)),))
 
@@ -258,6 +268,14 @@ class SignerQuery:
             if _KEY_FILE.fullmatch(term):
                 expected = "a fingerprint as `sigward verify --key FILE` prints it, an identity or an authority's name"
                 raise Invalid(Code.INVALID_USAGE, "names a file", field="--signer", expected=expected, found=term)
+            if _KEY_REFERENCE.match(term):
+                expected = "the key's fingerprint as `sigward verify` prints it, or the name of its authority"
+                raise Invalid(
+                    Code.INVALID_USAGE, "is not in signatures", field="--signer", expected=expected, found=term[:26]
+                )
+            if _NO_SIGNER.match(term) or VULNERABILITY.fullmatch(term):
+                expected = "a signer, or the flag --package, --image or --vulnerability"
+                raise Invalid(Code.INVALID_USAGE, "names no signer", field="--signer", expected=expected, found=term)
 
     def read(self, name: str, *other_names: str) -> QueryAnswer:
         """Return a hit if any name of a signer contains one of the values, in which `*` stands for any text."""

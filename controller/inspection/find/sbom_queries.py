@@ -4,30 +4,30 @@
 rule says whether an SBOM violates it. If so, `_list_hits` goes through the SBOM again, and lists the components.
 """
 
-import difflib
 import shlex
 from abc import abstractmethod
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
 from itertools import chain
 from typing import Any, ClassVar, Final
 
 import msgspec
 
-from controller.base.errors import Code, Reason, Refused, Trait
+from controller.base.errors import Code, Invalid, Reason, Refused, Trait
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.inspection.find import listed
 from controller.inspection.find.package_values import PackageValue, without_separators, words_in
 from controller.inspection.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
+from controller.inspection.find.sbom_packages import SbomPackages
+from controller.inspection.find.similar_names import PackageNames
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.compile.requirements import CompiledSbom
 from controller.policy.predicates.fields import text
 from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.reading import ReadContext, ReadResult
-from controller.policy.predicates.sbom import generators, go_versions, package_urls, spdx
+from controller.policy.predicates.sbom import generators, spdx
 from controller.policy.predicates.sbom.check import SbomRule, components, read_sbom
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
@@ -38,14 +38,6 @@ _DENIAL_CODES: Final = frozenset({Code.PACKAGE_DENIED, Code.LICENSE_DENIED})
 _FEW_VALUES: Final = 16
 """Up to this number, all values are compared with every SBOM, and other spellings of their names are looked for."""
 _MAX_DENY_ENTRIES: Final = 256
-_MAX_SIMILAR: Final = 20
-"""Similar names per document."""
-_MIN_SIMILARITY: Final = 0.8
-_MIN_CONTAINED_LENGTH: Final = 3
-_REMEMBERED_NAMES: Final = 100_000
-"""The images of a cluster share most packages, so the work on a name is cached."""
-_MAX_NAME_LENGTH: Final = 256
-"""Only so many characters at the end of a name are compared for similarity. That bounds the memory of the caches."""
 
 
 class SbomQuery(PredicateQuery):
@@ -137,6 +129,21 @@ class PackageQuery(SbomQuery):
         for package in packages:
             self._by_word[package.word].append(package)
         self._short_names = {without_separators(package.short_name.replace("*", "")) for package in packages} - {""}
+        self._groups = [package.name for package in packages if not package.versions or len(packages) <= _FEW_VALUES][
+            :_FEW_VALUES
+        ]
+
+    def read(self, predicate: Any, context: ReadContext) -> ReadResult:
+        """Search an SBOM, or the `SbomPackages` that stand for it."""
+        if not isinstance(predicate, SbomPackages):
+            return super().read(predicate, context)
+        rule = self._rule_for({"": (predicate.names, predicate.purls, predicate.further_purls, predicate.sources)})
+        candidates = predicate.candidates(DeniedPackages(rule.denied))
+        hits = tuple(dict.fromkeys(self._hits_among(rule, candidates, knows_groups=predicate.knows_groups)))
+        answer = QueryAnswer(hits, similar=() if hits else self._similar_among(predicate.shown), title=predicate.title)
+        return ReadResult(
+            content=(answer,), subject_digests=predicate.subject_digests, platform_digests=predicate.platform_digests
+        )
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:
         """Return the list `packages.deny` for `--print-policy`: the entries with a hit, and the complete package URLs.
@@ -175,6 +182,9 @@ class PackageQuery(SbomQuery):
             knows_groups = generators.knows_groups(sbom)
         except Refused:
             knows_groups = False
+        return self._hits_among(rule, candidates, knows_groups=knows_groups)
+
+    def _hits_among(self, rule: SbomRule, candidates: Iterable[Component], *, knows_groups: bool) -> Iterator[Hit]:
         for component in candidates:
             entries = rule.denied
             if len(self._packages) > _FEW_VALUES:
@@ -186,29 +196,11 @@ class PackageQuery(SbomQuery):
                 yield Hit(hit_text, deny_entry=next(matching).text)
 
     def _similar(self, document: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the packages with the same name in another version or type, and then those with a similar name."""
-        by_name: dict[str, tuple[str, Mapping[str, Any]]] = {}
-        for name, entry in listed.named_entries(document):
-            if not name.startswith(("/", ".")):  # a file
-                by_name.setdefault(_short_name(name[-_MAX_NAME_LENGTH:]), (name, entry))
-        names = sorted(by_name.keys() & self._short_names)
-        for wanted in sorted(self._short_names) if len(self._packages) <= _FEW_VALUES else ():
-            if len(wanted) >= _MIN_CONTAINED_LENGTH:
-                names += sorted((name for name in by_name if wanted in name), key=len)
-            close_names = [name for name in by_name if _is_close(wanted, name)]
-            names += difflib.get_close_matches(wanted, close_names, cutoff=_MIN_SIMILARITY)
-        chosen = list(dict.fromkeys(names))[:_MAX_SIMILAR]
-        return tuple(str(listed.component(*by_name[name])).partition("?")[0] for name in chosen)
+        return self._similar_among(PackageNames.of(document))
 
-
-@lru_cache(maxsize=_REMEMBERED_NAMES)
-def _short_name(name: str) -> str:
-    return without_separators(go_versions.split_path(package_urls.with_slashes(name)).base.rpartition("/")[2])
-
-
-@lru_cache(maxsize=_REMEMBERED_NAMES)
-def _is_close(wanted: str, name: str) -> bool:
-    return bool(difflib.get_close_matches(wanted, [name], cutoff=_MIN_SIMILARITY))
+    def _similar_among(self, names: PackageNames) -> tuple[str, ...]:
+        is_few = len(self._packages) <= _FEW_VALUES
+        return names.similar(self._short_names, self._groups, other_spellings=is_few)
 
 
 class LicenseQuery(SbomQuery):
@@ -217,6 +209,10 @@ class LicenseQuery(SbomQuery):
     field = "licenses"
 
     def __init__(self, values: Sequence[str], limits: Limits) -> None:
+        if other := next((value for value in values if value.lower().startswith(("cpe:", "pkg:"))), None):
+            raise Invalid(
+                Code.INVALID_USAGE, "names a package", field="--license", expected="the flag --package", found=other
+            )
         denied = tuple(name for value in values for name in parse_list_entry(value, "--license"))
         super().__init__(
             values,

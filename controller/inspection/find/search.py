@@ -26,8 +26,10 @@ from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
 from controller.inspection.find.collection import DocumentCollection, SearchTools
 from controller.inspection.find.coverage import WHOLE_IMAGE, ImageManifests, SearchedImage, UnknownPart, assess_coverage
+from controller.inspection.find.document_cache import CachingSource, DocumentCache
 from controller.inspection.find.image_query import DigestLookup, ImageQuery
-from controller.inspection.find.queries import Query, SignerQuery
+from controller.inspection.find.known_statements import KnownStatements
+from controller.inspection.find.queries import PredicateQuery, Query, SignerQuery
 from controller.inspection.find.targets import SearchTarget
 from controller.kube.running_images import RunningImage
 from controller.output import progress
@@ -41,17 +43,28 @@ class ImageSearch:
     """Answers a query for images. `time_limit` (seconds) applies per image."""
 
     def __init__(
-        self, query: Query | ImageQuery, source: Source, settings: Settings, time_limit: float, *, unverified: bool
+        self,
+        query: Query | ImageQuery,
+        source: Source,
+        settings: Settings,
+        time_limit: float,
+        cache: DocumentCache | None,
+        *,
+        unverified: bool,
     ) -> None:
         self._query = query
-        self._source = source
+        cache = None if isinstance(query, ImageQuery) else cache  # its answer depends on which manifests still exist
+        self._source = CachingSource(source, cache, settings.limits) if cache else source
         self._settings = settings
         self._time_limit = time_limit
         # The lambda stands in for the webhook's metrics, which a command does not record.
         self._digests = DigestResolver(settings, time.time, lambda _cache, _result: None)
         document_query = SignerQuery(()) if isinstance(query, ImageQuery) else query  # `--image` reads no documents
         parser = EvidenceParser(settings.limits)
-        self._tools = SearchTools(document_query, unverified, settings.limits, parser, Verification(settings, time.time))
+        known = KnownStatements(cache, query, settings.limits) if cache and isinstance(query, PredicateQuery) else None
+        self._tools = SearchTools(
+            document_query, unverified, settings.limits, parser, Verification(settings, time.time), known
+        )
         self._searches: dict[object, asyncio.Task[SearchedImage]] = {}
         self._rate_limited: dict[str, Reason] = {}
         self._digest_lookups: dict[Digest, DigestLookup] = {}

@@ -15,6 +15,7 @@ import gc
 import sys
 import time
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -28,13 +29,14 @@ from controller.cli.evaluation.inventory import Inventory, add_inventory, read_i
 from controller.cli.inputs import options
 from controller.inspection.evaluation import session
 from controller.inspection.find.advisory_query import AdvisoryQuery, Records, read_records
-from controller.inspection.find.document_cache import with_cache
+from controller.inspection.find.coverage import SearchedImage
+from controller.inspection.find.document_cache import open_cache
 from controller.inspection.find.image_query import ImageQuery
 from controller.inspection.find.package_values import PackageValue, read_values
 from controller.inspection.find.queries import Query, SignerQuery, SourceQuery, VulnerabilityQuery
 from controller.inspection.find.sbom_queries import LicenseQuery, PackageQuery, SbomQuery
 from controller.inspection.find.search import ImageSearch
-from controller.inspection.find.targets import find_targets
+from controller.inspection.find.targets import SearchTarget, find_targets
 from controller.output import json, progress
 from controller.output.notes import note
 from controller.output.tree import write
@@ -142,6 +144,8 @@ def run(arguments: argparse.Namespace) -> int:
     osv_paths = arguments.osv or arguments.public_osv
     records = read_records(osv_paths, is_public=not arguments.osv) if osv_paths else None
     query = _build_query(arguments, packages, records, Settings())
+    if isinstance(query, ImageQuery) and not arguments.filename:
+        query.check_arguments(arguments.images)
     if arguments.print_policy and not isinstance(query, SbomQuery):
         raise Invalid(Code.INVALID_USAGE, "has nothing to deny", field="--print-policy", expected="--package or --license")
     if arguments.print_policy and arguments.output != "text":
@@ -196,11 +200,13 @@ async def _search(query: Query | ImageQuery, inventory: Inventory, arguments: ar
     if isinstance(query, ImageQuery):
         named_registries |= {repository.registry for named in query.digests.values() for repository in named}
     async with session.open_session(settings, arguments.timeout, named_registries) as gate_session:
-        source = with_cache(gate_session.source, arguments.cache_size * MIB)
-        search = ImageSearch(query, source, settings, arguments.timeout, unverified=arguments.unverified)
+        cache = open_cache(arguments.cache_size * MIB)
+        search = ImageSearch(query, gate_session.source, settings, arguments.timeout, cache, unverified=arguments.unverified)
         try:
             await search.look_up_digests(targets, arguments.parallel)
-            images = await progress.map_parallel(search.answer, targets, arguments.parallel, "images")
+            images = await progress.map_parallel(
+                partial(_answer_and_show, search, set()), targets, arguments.parallel, "images"
+            )
         finally:
             await search.close()
     return [TargetAnswer(target, image) for target, image in zip(targets, images, strict=True)]
@@ -227,3 +233,20 @@ def _print_policies(answers: list[TargetAnswer], query: SbomQuery, inventory: In
         note(f"warning: {policies.UNMATCHED_WARNING}")
     else:
         note("no policy is printed, because no trusted SBOM of an image itself has a match")
+
+
+async def _answer_and_show(search: ImageSearch, shown: set[str], target: SearchTarget) -> SearchedImage:
+    """Search an image, and show its first match at once. A template and its Pods share a line."""
+    image = await search.answer(target)
+    matches = (
+        hit.text if document.trust or not hit.needs_signer else f"{hit.text} (unverified)"
+        for _, document in image.documents
+        for hit in document.answer.hits
+    )
+    if match := next(matches, ""):
+        first, *others = target.workloads
+        line = f"found {match} in {target.image.partition('@')[0]}: {first.title}"
+        if line not in shown:
+            shown.add(line)
+            progress.show_above_bar(f"{line} and {len(others)} more" if others else line)
+    return image

@@ -345,9 +345,12 @@ class DeniedPackages:
         keys = _search_keys(purls)
         positions: set[int] = set()
         searches = {(f"pkg:{entry.kind}/", entry.search_text) for entry in self._wildcard_entries}
+        prefixes = {key.partition("/")[0] for key in keys}
         for prefix, search_text in searches:
+            if prefix.partition("/")[0] not in prefixes:
+                continue
             positions |= {position for position, key in enumerate(keys) if key.startswith(prefix) and search_text in key}
-        unregistered_prefixes = {key.partition("/")[0] for key in keys} - REGISTERED_PREFIXES
+        unregistered_prefixes = prefixes - REGISTERED_PREFIXES
         if unregistered_prefixes:  # `hits` compares the plain name of such a component with all wildcard entries
             positions |= {position for position, key in enumerate(keys) if key.partition("/")[0] in unregistered_prefixes}
         return positions

@@ -90,7 +90,7 @@ async def test_a_file_with_thousands_of_packages(scene: SearchScene) -> None:
     file.write_text("\r\n".join(lines), encoding="utf-8-sig")
     assert await scene.answer("--package-file", file) == (1, ["java", "node"], [])
 
-    for content, message in (("left-pad\nlodash 4.17.20\n", "list:2"), ("# nothing\n", "names no package")):
+    for content, message in (("left-pad\nlodash and chalk\n", "list:2"), ("# nothing\n", "names no package")):
         file.write_text(content, encoding="utf-8")
         ran = await scene.find("--package-file", file)
         assert (ran.code, message in ran.err) == (2, True)
