@@ -171,6 +171,14 @@ class ReportedExpiry(_ReportShape, frozen=True):
     days: int
 
 
+class ReportedFeed(_ReportShape, frozen=True):
+    """An advisory feed that a policy names. `built` is null if its file could not be fetched."""
+
+    name: str
+    built: str | None
+    stale: bool
+
+
 class FrequentReason(_ReportShape, frozen=True):
     """A reason code for a kind of requirement, with its most frequent text."""
 
@@ -204,3 +212,4 @@ class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterRep
     gaps: list[str]
     notes: list[str]
     left_out: list[LeftOut]
+    feeds: list[ReportedFeed]

@@ -171,6 +171,7 @@ LeftOutKind = Literal[
     "CustomWorkload",
     "Kind",
     "Placeholder",
+    "NamedImage",
     "Namespaces",
     "Policies",
     "Exceptions",

@@ -170,7 +170,7 @@ class EvaluatedRequest(Struct, frozen=True):
         skipped = self.request.images.skipped
         if skipped:
             kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
-            note(f"skipped objects that may run images; add their kinds to imagePaths in the settings: {kinds}")
+            note(f"skipped objects that may run images: {kinds}")
         unmatched = [report for report in self.reports if report.reason and report.reason.code is Code.UNMATCHED]
         allowed = [report for report in unmatched if report.verdict is Verdict.ALLOW]
         if allowed:

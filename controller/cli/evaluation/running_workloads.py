@@ -16,6 +16,7 @@ from controller.gate.admission.pods import ImageTable
 from controller.inspection.cluster.policies import read_namespace
 from controller.inspection.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
 from controller.inspection.inputs import left_out
+from controller.inspection.inputs.named_images import in_containers
 from controller.kube import resources, running_pods, waiting_workloads
 from controller.kube.events import Regarding
 from controller.kube.owners import Owners, controller_of
@@ -36,6 +37,7 @@ class _Listing(Struct):
         left_out: Descriptions of everything that is left out.
         unread_kinds: The kinds of workloads that may not be listed.
         unread_owners: The owners of the further Pods and templates that were not read.
+        named_images: The images in arguments and variables, by the owner of their Pod or template.
     """
 
     pods: list[Pod] = field(default_factory=list)
@@ -43,6 +45,7 @@ class _Listing(Struct):
     left_out: list[LeftOut] = field(default_factory=list)
     unread_kinds: set[str] = field(default_factory=set)
     unread_owners: set[Regarding] = field(default_factory=set)
+    named_images: dict[Regarding, dict[str, None]] = field(default_factory=dict)
 
     def add(self, resource: resources.ApiResource, document: Document, table: ImageTable) -> None:
         """Read a Pod, or the template of a workload."""
@@ -52,6 +55,8 @@ class _Listing(Struct):
             pod = waiting_workloads.template_of(resource, document.value, table)
         if pod:
             self.pods.append(pod)
+            if named := in_containers(document.value, pod.subjects):
+                self.named_images.setdefault(pod.owner, {}).update(dict.fromkeys(named))
         else:
             title = f"{resource.kind} {document.namespace}/{document.name}"
             self.skip(resource, document, table, f"the images of {title} could not be read")
@@ -97,6 +102,11 @@ async def read_running(
         if pod.subjects:
             owner = await owners.of(pod.owner)  # follows the owners upwards, such as from a ReplicaSet to its Deployment
             pods_by_owner[pod.namespace, owner.kind, owner.name].append(pod)
+    naming = [(await owners.of(owner), tuple(images)) for owner, images in listing.named_images.items()]
+    omissions += left_out.named_images(
+        ((f"{owner.kind} {owner.namespace}/{owner.name}", "", images) for owner, images in naming),
+        examined={name for pod in pods for each in pod.subjects for name in (each.image, each.image.partition("@")[0])},
+    )
     nothing_runs = None
     if not pods_by_owner and not any(omission.incomplete for omission in omissions):
         scope = f"namespace {', '.join(namespaces)}" if namespaces else f"the cluster at {cluster.client.server}"
@@ -143,6 +153,7 @@ async def _read_pods(
 ) -> _Listing:
     listing = _Listing()
     skipped_namespaces: set[str] = set()
+    own_namespace = ""
     limit = cluster.settings.limits.scanned_pods  # as in the operator, it applies to each kind
     for resource in (resources.PODS, *waiting_workloads.RESOURCES):
         is_pod = resource is resources.PODS
@@ -155,6 +166,8 @@ async def _read_pods(
                     continue
                 if not namespaces and document.namespace in excluded:
                     skipped_namespaces.add(document.namespace)
+                    is_own = (api_object["metadata"].get("labels") or {}).get("app.kubernetes.io/name") == "sigward"
+                    own_namespace = document.namespace if is_own else own_namespace
                     continue
                 if is_idle:
                     listing.add_idle(resource, document, table, limit)
@@ -171,7 +184,7 @@ async def _read_pods(
             listing.unread_kinds.add(resource.kind)
             listing.left_out.append(left_out.workloads(f"the templates of {resource.kind}s are left out: {error.reason}"))
     if skipped_namespaces:
-        listing.left_out.append(left_out.excluded_namespaces(skipped_namespaces))
+        listing.left_out.append(left_out.excluded_namespaces(skipped_namespaces, own_namespace))
     return listing
 
 

@@ -120,7 +120,7 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings, settin
         for text in parsed.notes:
             note(text)
         if parsed.skipped:
-            note(f"skipped kinds that may run images; add them to imagePaths in the settings: {', '.join(parsed.skipped)}")
+            note(f"skipped kinds that may run images: {', '.join(parsed.skipped)}")
     if not items:
         raise Invalid(Code.INVALID_MANIFEST, "no file names an image", expected="manifests, or an image on each line")
     return Workloads(items, namespaces, skipped)

@@ -9,29 +9,58 @@ import json
 import re
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import islice
 from typing import Any, Final
 
-from controller.base.settings import ImagePath
+from controller.base.errors import SigwardError
+from controller.base.settings import ImagePath, Limits
 from controller.gate.admission.image_paths import EACH, FieldPath
+from controller.gate.admission.pods import ImageTable, is_placeholder
 from controller.gate.admission.review import GroupKind
+from controller.inspection.inputs.named_images import is_valid
+from controller.policy.api.files import Document
 
 _MIN_SIMILARITY: Final = 0.85
 """The lowest `difflib` ratio at which a name counts as a typo. It keeps the kinds `Pipeline` and `PipelineRun` apart."""
 _IMAGE_MEMBER: Final = re.compile(r"image(Name|Ref)?$|[a-z]Image(Name|Ref)?$")
-_MAX_PROBABLE_ENTRIES: Final = 4
+_MAX_PROBABLE_ENTRIES: Final = 16
 _MAX_VISITED_VALUES: Final = 10_000
 
 
-def probable_entries(kind: GroupKind, document: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return entries of `imagePaths` (YAML) for the members of an object that look like Pod templates or images."""
-    group, name = kind
+def probable_places(document: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
+    """Return the members of an object that look like Pod templates or images: the field of an entry, and its path."""
     content = {member: value for member, value in document.items() if member not in {"metadata", "status"}}
-    places = dict.fromkeys(_probable_places(content))
-    return tuple(
-        f"{{group: {_scalar(group)}, kind: {_scalar(name)}, {field}: {_scalar(pointer)}}}"
-        for field, pointer in islice(places, _MAX_PROBABLE_ENTRIES)
-    )
+    return tuple(dict.fromkeys(_probable_places(content)))
+
+
+def working_entries(kind: GroupKind, documents: Sequence[Mapping[str, Any]], limits: Limits) -> tuple[list[str], list[str]]:
+    """Return entries of `imagePaths` (YAML) that can read all these objects of a kind, and the paths without one."""
+    group, name = kind
+    entries, unreadable = [], []
+    places = dict.fromkeys(place for document in documents for place in probable_places(document))
+    for number, (field, pointer) in enumerate(places):
+        members = {"group": group, "kind": name, field: pointer}
+        written = ", ".join(f"{member}: {_scalar(value)}" for member, value in members.items())
+        if number >= _MAX_PROBABLE_ENTRIES or not _reads_all({**members, "optional": True}, documents, limits):
+            unreadable.append(pointer)
+        else:
+            entries.append(f"{{{written}}}" if _reads_all(members, documents, limits) else f"{{{written}, optional: true}}")
+    return entries, unreadable
+
+
+def _reads_all(entry: Mapping[str, Any], documents: Sequence[Mapping[str, Any]], limits: Limits) -> bool:
+    kind = entry["group"], entry["kind"]
+    try:
+        table = ImageTable([ImagePath.model_validate(entry)], limits)
+        subjects = [
+            subject for document in documents for subject in table.image_fields(kind, document, _namespace(document))
+        ]
+    except (SigwardError, ValueError):
+        return False
+    return all(is_placeholder(kind, subject) or is_valid(subject.image) for subject in subjects)
+
+
+def _namespace(document: Mapping[str, Any]) -> str:
+    return Document(document, "").namespace or "default"
 
 
 def _probable_places(content: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -6,7 +6,8 @@ a skipped kind makes a search incomplete, but not a report. So a command raises 
 """
 
 import time
-from collections.abc import Collection, Iterable, Iterator
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import Reason
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from controller.policy.compile.compiled import Snapshot
 
 _MAX_LISTED_NAMES: Final = 8
+_SYSTEM_NAMESPACES_ADVICE: Final = "the chart excludes them by default; name one of them with -n"
 
 
 def entry(what: LeftOutKind, message: str, advice: str = "", *, file: str = "", incomplete: bool = False) -> LeftOut:
@@ -51,9 +53,15 @@ def workloads(message: str) -> LeftOut:
     return entry("Workloads", message, incomplete=True)
 
 
-def excluded_namespaces(names: Collection[str]) -> LeftOut:
+def is_usual(omission: LeftOut) -> bool:
+    """Whether a cluster with a default installation has such an entry, so that a report needs no banner for it."""
+    return omission.what == "NamedImage" or omission.next == _SYSTEM_NAMESPACES_ADVICE
+
+
+def excluded_namespaces(names: Collection[str], own_namespace: str = "") -> LeftOut:
     """Describe the namespaces with workloads that `reverification.excludeNamespaces` lists."""
-    return entry("Namespaces", f"the settings exclude these namespaces: {listed(names)}", "name one of them with -n")
+    advice = _SYSTEM_NAMESPACES_ADVICE if set(names) <= {own_namespace, "kube-system"} else "name one of them with -n"
+    return entry("Namespaces", f"the settings exclude these namespaces: {listed(names)}", advice)
 
 
 def custom_kinds_in_cluster(kinds: Collection[str]) -> LeftOut:
@@ -84,29 +92,56 @@ def invalid_exceptions(policies: "Snapshot") -> Iterator[LeftOut]:
         yield entry("InvalidException", f"exception {name} is invalid and has no effect: {reason}")
 
 
+def named_images(workloads: Iterable[tuple[str, str, Sequence[str]]], examined: Collection[str]) -> Iterator[LeftOut]:
+    """Describe the images in arguments and variables. A workload is given as its title, its file and these images."""
+    files_by_title: dict[tuple[str, ...], dict[str, str]] = {}
+    for title, file, images in workloads:
+        if further := tuple(image for image in images if image not in examined):
+            files_by_title.setdefault(further, {})[title] = file
+    for images, files in files_by_title.items():
+        message = f"arguments or variables of {listed(files)} name images that may start later: {', '.join(images)}"
+        advice = "list them in a file for -f. They need a policy before unmatched images are denied"
+        yield entry("NamedImage", message, advice, file=next(iter(files.values())))
+
+
+def _of_skipped(objects: "Sequence[SkippedObject]", settings_file_effects: str) -> LeftOut:
+    first = objects[0]
+    title = f"{first.kind} {listed([f'{each.name} ({each.file})' for each in objects])}"
+    if first.mistake:
+        message = f"skipped images of {title}: {first.mistake}"
+        return entry("CustomWorkload", message, "correct imagePaths in the settings", file=first.file)
+    if not first.names_images:
+        counts = sorted(Counter(each.kind for each in objects).items())
+        kinds = ", ".join(f"{count} {kind}" for kind, count in counts)
+        message = f"skipped {kinds}: {'the' if len(counts) == 1 else 'each'} kind may run images"
+        message += "" if first.advice else ", but imagePaths in the settings does not name it"
+        return entry("Kind", message, first.advice, file=first.file)
+    advice = first.advice
+    problem = f"{'it' if len(objects) == 1 else 'each'} seems to name images"
+    if images := dict.fromkeys(image for each in objects for image in each.images):
+        problem = f"the values name the images {', '.join(images)}"
+        advice += ". The images need a policy before unmatched images are denied"
+    elif first.needs_setting:
+        problem += ", but imagePaths in the settings does not name its kind"
+        advice += f". {settings_file_effects}" if settings_file_effects else ""
+    return entry("CustomWorkload", f"skipped {len(objects)} {title}: {problem}", advice, file=first.file)
+
+
 def of_manifests(manifests: "Manifests", settings_file_effects: str) -> list[LeftOut]:
     """Describe the objects with unchecked images: unknown kinds, and placeholders that a program fills in later.
 
-    Most unknown kinds run nothing. So an object has an entry of its own only if it seems to name an image.
-    `settings_file_effects` follows the advice to add a setting.
+    Objects of which the same is said share an entry. `settings_file_effects` follows the advice to add a setting.
     """
-    omissions = []
-    without_images: dict[str, list[SkippedObject]] = {}
+    alike: dict[tuple[str, str, str], list[SkippedObject]] = {}
     for skipped in manifests.skipped_objects:
-        title = f"{skipped.kind} {skipped.name} ({skipped.file})"
-        if skipped.mistake:
-            message = f"skipped images of {title}: {skipped.mistake}"
-            omissions.append(entry("CustomWorkload", message, "correct imagePaths in the settings", file=skipped.file))
-        elif skipped.entries:
-            message = f"skipped 1 {title}: it seems to name images, but imagePaths in the settings does not name its kind"
-            advice = f"add `imagePaths: [{', '.join(skipped.entries)}]` to the settings file (--config)"
-            advice += f". {settings_file_effects}" if settings_file_effects else ""
-            omissions.append(entry("CustomWorkload", message, advice, file=skipped.file))
-        else:
-            without_images.setdefault(skipped.kind, []).append(skipped)
-    for kind, objects in sorted(without_images.items()):
-        message = f"skipped {len(objects)} {kind}: the kind may run images, but imagePaths in the settings does not name it"
-        omissions.append(entry("Kind", message, file=objects[0].file))
+        kind = skipped.kind if skipped.mistake or skipped.names_images else ""
+        alike.setdefault((kind, skipped.mistake, skipped.advice), []).append(skipped)
+    groups = sorted(alike.items(), key=lambda group: not group[0][0])
+    omissions = [_of_skipped(objects, settings_file_effects) for _, objects in groups]
+    omissions += named_images(
+        ((f"{each.kind} {each.namespace}/{each.name}", each.file, each.named_images) for each in manifests.workloads),
+        examined={subject.image for workload in manifests.workloads for subject in workload.subjects},
+    )
     for workload in manifests.workloads:
         for pointer in workload.placeholders:
             message = f"skipped the placeholder in {pointer} of {workload.kind} {workload.namespace}/{workload.name}"

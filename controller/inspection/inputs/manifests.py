@@ -1,7 +1,7 @@
 """Find the images in Kubernetes manifests, such as the output of `helm template` and `kustomize build`."""
 
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
@@ -14,37 +14,11 @@ from controller.base.structs import replace
 from controller.gate.admission.pods import ImageTable, is_placeholder
 from controller.gate.admission.review import GroupKind
 from controller.gate.admission.subject import Subject
-from controller.inspection.inputs import image_path_hints
+from controller.inspection.inputs import image_path_hints, named_images
+from controller.inspection.inputs.known_kinds import may_run_images
 from controller.inspection.inputs.manifest_files import read_objects
 from controller.policy.api.files import Document
 
-_CORE_KINDS_WITHOUT_PODS: Final = frozenset(
-    {
-        "ConfigMap",
-        "Endpoints",
-        "LimitRange",
-        "PersistentVolume",
-        "PersistentVolumeClaim",
-        "ResourceQuota",
-        "Secret",
-        "Service",
-        "ServiceAccount",
-    }
-)
-_GROUPS_WITHOUT_PODS: Final = frozenset(
-    {
-        "admissionregistration.k8s.io",
-        "apiextensions.k8s.io",
-        "apiregistration.k8s.io",
-        "autoscaling",
-        "networking.k8s.io",
-        "policy",
-        "rbac.authorization.k8s.io",
-        "scheduling.k8s.io",
-        "sigward.dev",
-        "storage.k8s.io",
-    }
-)
 _DEFAULT_NAMESPACE: Final = "default"
 _NAMESPACE_KIND: Final = ("", "Namespace")
 
@@ -55,7 +29,7 @@ class ManifestWorkload:
 
     `subjects` are the images to verify. `placeholders` are the JSON pointers of further images, which are not verified
     because another program sets them later. `origins` has file and line of every subject, by its JSON pointer. `template` is
-    the chart's file from which `helm template` rendered the object.
+    the chart's file from which `helm template` rendered the object. `named_images` are in its arguments and variables.
     """
 
     file: str
@@ -66,6 +40,7 @@ class ManifestWorkload:
     placeholders: tuple[str, ...] = ()
     origins: Mapping[str, str] = field(default_factory=dict, compare=False)
     template: str = ""
+    named_images: tuple[str, ...] = ()
 
 
 class SkippedObject(Struct, frozen=True):
@@ -75,14 +50,20 @@ class SkippedObject(Struct, frozen=True):
         kind: Kind and group, such as `Rollout.argoproj.io`.
         name: Namespace and name.
         file: Its file and line.
-        entries: Entries for `imagePaths` (YAML) for the members that look like Pod templates or images.
+        names_images: Whether it has members that look like Pod templates or images.
+        images: The images in the values of a HelmRelease.
+        advice: How to check the images of its kind; empty if that is unknown.
+        needs_setting: Whether the advice is to change the settings.
         mistake: A probable mistake in an entry of `imagePaths` that is meant for the object.
     """
 
     kind: str
     name: str
     file: str
-    entries: tuple[str, ...] = ()
+    names_images: bool = False
+    images: tuple[str, ...] = ()
+    advice: str = ""
+    needs_setting: bool = False
     mistake: str = ""
 
 
@@ -127,7 +108,7 @@ def read(
     unknown_kinds: Counter[GroupKind] = Counter()
     present_kinds: set[GroupKind] = set()
     notes: list[str] = []
-    unknown_objects: dict[GroupKind, list[SkippedObject]] = defaultdict(list)
+    unknown_objects: dict[GroupKind, list[tuple[SkippedObject, Document]]] = defaultdict(list)
     skipped_objects: list[SkippedObject] = []
     for document, template in read_objects(paths, limits, contents or {}):
         group_kind = _group_and_kind(document)
@@ -143,9 +124,8 @@ def read(
             if error.reason.code is not Code.UNKNOWN_KIND:
                 raise
             unknown_kinds[group_kind] += 1
-            if _may_run_images(group_kind):
-                entries = image_path_hints.probable_entries(group_kind, document.value)
-                unknown_objects[group_kind].append(replace(as_skipped, entries=entries))
+            if may_run_images(group_kind):
+                unknown_objects[group_kind].append((as_skipped, document))
             continue
         except Invalid as error:
             origin = f"{document.line_of(error.field)}: {kind} {document.name}".rstrip()
@@ -157,23 +137,49 @@ def read(
         subjects = tuple(subject for subject in fields if not is_placeholder(group_kind, subject))
         placeholders = tuple(subject.pointer for subject in fields if is_placeholder(group_kind, subject))
         origins = {subject.pointer: document.line_of(subject.pointer) for subject in subjects}
+        named = named_images.in_containers(document.value, fields)
         workloads.append(
             ManifestWorkload(
-                document.origin, kind, object_namespace, document.name, subjects, placeholders, origins, template
+                document.origin, kind, object_namespace, document.name, subjects, placeholders, origins, template, named
             )
         )
     skipped, typo_notes = _classify_unknown_kinds(unknown_kinds, table, present_kinds)
     notes += typo_notes
     for unknown, objects in unknown_objects.items():
         mistake = image_path_hints.hint_for_unknown_kind(unknown, table.entries, present_kinds)
-        skipped_objects += [replace(skipped_object, mistake=mistake) for skipped_object in objects]
+        skipped_objects += [
+            replace(skipped_object, mistake=mistake) for skipped_object in _with_advice(unknown, objects, limits)
+        ]
     if not workloads:
         kind_counts = [
             f"{unknown_kinds[unknown]} {_qualified_name(unknown)}" for unknown in sorted(unknown_kinds, key=_qualified_name)
         ]
         found = "; ".join([", ".join(kind_counts) or "nothing", *notes])
-        raise Invalid(Code.INVALID_MANIFEST, "no object names an image", expected="at least one workload", found=found)
+        advice = "; ".join(dict.fromkeys(each.advice for each in skipped_objects if each.advice and not each.mistake))
+        problem = "no object of a known kind names an image" if advice else "no object names an image"
+        found += f". Next: {advice}" if advice else ""
+        raise Invalid(Code.INVALID_MANIFEST, problem, expected="at least one workload", found=found)
     return Manifests(tuple(workloads), tuple(namespaces), skipped, tuple(notes), tuple(skipped_objects))
+
+
+def _with_advice(
+    kind: GroupKind, objects: Sequence[tuple[SkippedObject, Document]], limits: Limits
+) -> Iterator[SkippedObject]:
+    """Describe the objects of an unknown kind. A setting applies to all of them, so they share their advice."""
+    is_release = kind == named_images.HELM_RELEASE
+    entries, unreadable = (
+        ([], []) if is_release else image_path_hints.working_entries(kind, [each.value for _, each in objects], limits)
+    )
+    steps = ["render the chart with `helm template`, and pass the result with -f"] if is_release else []
+    if entries:
+        steps.append(f"add `imagePaths: [{', '.join(entries)}]` to the settings file (--config)")
+    if unreadable:
+        steps.append(f"list the images at {', '.join(unreadable)} in a file for -f")
+    for skipped, document in objects:
+        images = named_images.in_values(document.value) if is_release else ()
+        names_images = bool(images or image_path_hints.probable_places(document.value))
+        advice = ", and ".join(steps) if names_images or is_release else ""
+        yield replace(skipped, names_images=names_images, images=images, advice=advice, needs_setting=bool(entries))
 
 
 def _group_and_kind(document: Document) -> GroupKind:
@@ -195,19 +201,12 @@ def _classify_unknown_kinds(
     """
     skipped: dict[str, int] = {}
     notes: list[str] = []
-    for kind in filter(_may_run_images, counts):
+    for kind in filter(may_run_images, counts):
         if hint := image_path_hints.hint_for_unknown_kind(kind, table.entries, present_kinds):
             notes.append(f"skipped {counts[kind]} {_qualified_name(kind)}: {hint}")
         else:
             skipped[_qualified_name(kind)] = counts[kind]
     return skipped, notes
-
-
-def _may_run_images(kind: GroupKind) -> bool:
-    group, name = kind
-    if group:
-        return group not in _GROUPS_WITHOUT_PODS
-    return name not in _CORE_KINDS_WITHOUT_PODS
 
 
 def _qualified_name(kind: GroupKind) -> str:

@@ -15,6 +15,7 @@ from controller.policy.compile.compiled import Snapshot
 from controller.report.cluster_report_models import (
     ClusterReport,
     FrequentReason,
+    ReportedFeed,
     ReportedWorkload,
     ReportState,
     StateCounts,
@@ -72,6 +73,11 @@ def cluster_report(
         signers=evidence.signers(reports),
         policies=reported_policies,
         expiries=policies.expiries(snapshot, now),
+        feeds=[
+            ReportedFeed(name, format_time(feed.build.built_at) if feed.loaded else None, feed.is_stale(now))
+            for name in sorted(snapshot.named_feeds)
+            if (feed := snapshot.feeds.get(name))
+        ],
         reasons=_frequent_reasons(workloads),
         workloads=workloads,
         gaps=gaps,

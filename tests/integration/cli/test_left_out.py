@@ -142,7 +142,7 @@ def rollout(image: str) -> dict[str, Any]:
 
 
 async def test_a_skipped_kind_is_in_every_format_of_verify(scene: SearchScene) -> None:
-    certificate = {"apiVersion": "cert-manager.io/v1", "kind": "Certificate", "metadata": {"name": "tls"}}
+    certificate = {"apiVersion": "pki.example.com/v1", "kind": "Certificate", "metadata": {"name": "tls"}}
     file = scene.write("custom.yaml", certificate, rollout(str(scene.image("legacy").reference)))
     del scene.deployments["legacy"]
     command = ("verify", *scene.flags(), "-f", file)

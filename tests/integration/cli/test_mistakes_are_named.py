@@ -75,7 +75,7 @@ def test_correct_entries_are_not_blamed(tmp_path: Path) -> None:
     entries = [ENTRY, ENTRY | {"image": "/spec/backup/image"}, ENTRY | {"kind": "Pooler"}]
     _, text = verify(tmp_path, entries, CLUSTER, CLUSTER | {"kind": "Backup"}, CLUSTER | {"apiVersion": "example.com/v1"})
     assert "imagePaths[" not in text
-    assert "add their kinds to imagePaths in the settings: 1 Backup.postgresql.cnpg.io, 1 Cluster.example.com" in text
+    assert "may run images: 1 Backup.postgresql.cnpg.io, 1 Cluster.example.com" in text
 
 
 @pytest.mark.parametrize(

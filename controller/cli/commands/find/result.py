@@ -227,7 +227,8 @@ def summary_lines(result: SearchResult, document_kind: str, *, show_unknown: boo
         if not show_unknown:
             lines += _frequent_causes(result)
     elif not result.gaps:
-        lines.append("Every image was searched.")
+        has_further = any(omission.what == "NamedImage" for omission in result.left_out)
+        lines.append("Images in arguments and variables were not searched." if has_further else "Every image was searched.")
     lines += [f"Unknown: {omission}." for omission in result.left_out if omission.incomplete]
     if result.similar:
         lines.append(f"Similar names that occur: {', '.join(result.similar)}.")

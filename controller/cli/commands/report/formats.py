@@ -1,12 +1,14 @@
 """A report as HTML, JSON, CSV and Markdown, and the words and measures that its templates use."""
 
 import math
+import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec import Struct
 
 from controller.cli.commands.report.topics import topics_of_workloads
+from controller.inspection.inputs.left_out import is_usual
 from controller.output import json, left_out, templating
 from controller.output.csv import csv_text
 from controller.report.cluster_report_models import ClusterReport, ReportState
@@ -42,6 +44,8 @@ _MIN_SEGMENT_SHARE: Final = 0.01
 """The least share of a bar that a segment takes, so that one refused workload among thousands stays visible."""
 _TICKS: Final = {"today": 0, "1 week": 7, "1 month": 30, "1 year": 365, "10 years": 3650}
 """The labels on the timeline of expiry dates, with their number of days from now."""
+_BETWEEN_BLOCKS: Final = re.compile(r">\s+<(?=/?(?:td|th|ul|li|svg|rect)\b|/tr>)")
+"""A browser makes a node of each such space, and the time to open a long report grows with the nodes."""
 _CSV_HEADINGS: Final = (
     *("namespace", "kind", "name", "owner", "state", "denied"),
     *("image", "digest", "imageState", "signers", "codes", "why", "next"),
@@ -53,7 +57,8 @@ _CSV_BOOLEANS: Final = {True: "true", False: "false", None: ""}
 def page(report: ClusterReport) -> str:
     """Return the report as a self-contained page."""
     values = {**_template_values(report), "topics": topics_of_workloads(report)}
-    return templating.page("report/page.html", styles=("report/page.css",), script="report/page.js", **values)
+    text = templating.page("report/page.html", styles=("report/page.css",), script="report/page.js", **values)
+    return _BETWEEN_BLOCKS.sub("><", text)
 
 
 def markdown(report: ClusterReport) -> str:
@@ -94,6 +99,7 @@ def _template_values(report: ClusterReport) -> dict[str, Any]:
     return {
         "report": report,
         "looks": LOOKS,
+        "warnings": [omission for omission in report.left_out if not is_usual(omission)],
         "headline": _headline(report),
         "consequences": _consequences(report),
         "left_out_label": left_out.label,

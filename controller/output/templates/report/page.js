@@ -17,7 +17,7 @@ const searchTexts = new Map();
 
 function searchText(row) {
   if (!searchTexts.has(row)) {
-    searchTexts.set(row, row.textContent.toLowerCase());
+    searchTexts.set(row, [...row.cells].map((cell) => cell.textContent).join(" ").toLowerCase());
   }
   return searchTexts.get(row);
 }
