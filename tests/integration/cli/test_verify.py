@@ -284,7 +284,7 @@ async def test_every_document_of_every_manifest_file_is_evaluated(world: World) 
         ("Pod", "p", "/spec/volumes/0/image/reference", "Pass"),
         ("Deployment", "three", "/spec/template/spec/containers/0/image", "Refused"),
     ]
-    assert ran.err.rstrip().endswith("to imagePaths in the settings: 1 Rollout.argoproj.io")
+    assert ran.err.rstrip().endswith("may run images: 1 Rollout.argoproj.io")
     assert ran.document["images"][1]["object"]["file"].endswith("a.yaml:28")
 
 
