@@ -14,6 +14,8 @@ const collator = new Intl.Collator("en", { numeric: true });
 // In the order of the file, which has the worst state first.
 const rows = [...body.rows];
 const searchTexts = new Map();
+const moreRows = document.getElementById("more-rows");
+let rowLimit = Number(table.dataset.rows);
 
 function searchText(row) {
   if (!searchTexts.has(row)) {
@@ -25,7 +27,7 @@ function searchText(row) {
 function filter() {
   const words = search.value.toLowerCase().split(/\s+/).filter(Boolean);
   let shown = 0;
-  for (const row of rows) {
+  for (const row of [...body.rows]) {
     const matches =
       (!state.value || row.dataset.state === state.value) &&
       (!namespace.value || row.cells[NAMESPACE_COLUMN].textContent === namespace.value) &&
@@ -33,9 +35,13 @@ function filter() {
       words.every((word) => searchText(row).includes(word));
     row.hidden = !matches;
     shown += matches ? 1 : 0;
+    row.classList.toggle("later", shown > rowLimit);
   }
+  moreRows.hidden = shown <= rowLimit;
   const count = (number) => number.toLocaleString("en");
-  document.getElementById("shown").textContent = `Showing ${count(shown)} of ${count(rows.length)}`;
+  document.getElementById("shown").textContent = moreRows.hidden
+    ? `Showing ${count(shown)} of ${count(rows.length)}`
+    : `Showing the first ${count(rowLimit)} of ${count(shown)}`;
 }
 
 function sortBy(heading) {
@@ -53,6 +59,7 @@ function sortBy(heading) {
   }
   body.replaceChildren();
   sorted.forEach(({ row }) => body.append(row));
+  filter();
 }
 
 // The summary of a row opens it by itself. Here the other cells do the same, unless the user selects text.
@@ -85,4 +92,11 @@ for (const link of document.querySelectorAll("a.filter")) {
   link.addEventListener("click", () => follow(link));
 }
 body.addEventListener("click", toggleRow);
+moreRows.addEventListener("click", () => {
+  rowLimit *= 2;
+  filter();
+});
+if (rows.length > rowLimit) {
+  filter();
+}
 document.querySelector(".filters").hidden = false;
