@@ -178,6 +178,9 @@ async def test_three_thousand_workloads_stay_below_five_megabytes(tmp_path: Path
     assert len(text.encode()) < 5_000_000
     (tmp_path / "report.html").write_text(text, encoding="ascii")
     async with opened(tmp_path / "report.html") as page:
+        assert len(await names(page)) == 500
+        await page.value("document.getElementById('more-rows').click()")
+        assert len(await names(page)) == 1000
         await page.click("#filter-text")
         await page.call("Input.insertText", text="service-2999")
         assert await names(page) == ["service-2999"]
