@@ -49,8 +49,9 @@ _HEADER: Final = re.compile(
     re.IGNORECASE,
 )
 _SCOPE: Final = re.compile(r"@[a-z][\w.-]*/?")
-_TABLE_RULE: Final = re.compile(r"[-|:\s]+")
+_TABLE_RULE: Final = re.compile(r"[-|:,;\s]+")
 _OPEN_END: Final = re.compile(r"(.+@)\s*(v?\d[\w.-]*)\+")
+_ONLY_VERSION: Final = re.compile(r"v?\d+(\.\d+)+")
 _SEVERAL: Final = re.compile(r".+@.*[\s,;|]\S+@")
 _WORD: Final = re.compile(r"[a-z0-9_.-]+")
 _SEPARATORS: Final = re.compile(r"[-_.]+")
@@ -195,6 +196,8 @@ def _refuse_other_things(text: str) -> None:
         )
     if colon and prefix.lower() in {"cpe", "arn", "key", "sha256"} and not _IMAGE.fullmatch(text):
         raise _invalid("names no package", _FORMS, text)
+    if _ONLY_VERSION.fullmatch(text):
+        raise _invalid("is a version without a name", _FORMS, text)
     if "://" in text:
         raise _invalid("is an address", f"{_FORMS}; for a source repository, the flag --source", text)
     if _IMAGE.fullmatch(text):

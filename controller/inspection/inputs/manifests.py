@@ -19,6 +19,7 @@ from controller.inspection.inputs.known_kinds import may_run_images
 from controller.inspection.inputs.manifest_files import read_objects
 from controller.policy.api.files import Document
 
+_KEEP_DENYING: Final = ". With that file, unmatched images are denied only if it has `unmatchedImages: Deny`"
 _DEFAULT_NAMESPACE: Final = "default"
 _NAMESPACE_KIND: Final = ("", "Namespace")
 
@@ -158,8 +159,7 @@ def read(
         advice = "; ".join(dict.fromkeys(each.advice for each in skipped_objects if each.advice and not each.mistake))
         problem = "no object of a known kind names an image" if advice else "no object names an image"
         found += f". Next: {advice}" if advice else ""
-        if advice and any(each.needs_setting for each in skipped_objects):
-            found += ". With that file, unmatched images are denied only if it has `unmatchedImages: Deny`"
+        found += _KEEP_DENYING if advice and any(each.needs_setting for each in skipped_objects) else ""
         raise Invalid(Code.INVALID_MANIFEST, problem, expected="at least one workload", found=found)
     return Manifests(tuple(workloads), tuple(namespaces), skipped, tuple(notes), tuple(skipped_objects))
 

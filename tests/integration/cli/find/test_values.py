@@ -32,6 +32,7 @@ async def test_a_list_may_have_two_columns(scene: SearchScene, row: str) -> None
         "widget,4.1.1,2026-01-05",
         "widget,4.1.1,critical",
         "npm,widget,4.1.1",
+        "widget,4.1.0\n,4.1.1",
         "widget,2026-01-05",
         "widget 4.1.0 4.1.1",
         "widget,= 4.1.0 || = 4.1.1",
