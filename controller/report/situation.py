@@ -43,7 +43,7 @@ _REMOVE_SHARED: Final = (
     "only when every platform has its own, its signer must delete it from the registry"
 )
 """Follows the advice to attest one document per platform; "these documents" are those new documents."""
-_PUSH_TO_REGISTRY: Final = "GitHub's actions for attestations need push-to-registry: true"
+_PUSH_TO_REGISTRY: Final = "GitHub needs push-to-registry: true"
 _SHOWN_REFERENCES: Final = 2
 _TRUST_ISSUER: Final = Step(
     "if this issuer is an intermediate CA of your company, ask the platform team to add it to stores.ca, "
