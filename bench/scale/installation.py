@@ -88,6 +88,8 @@ class Cost:
     seconds: float
     processor_seconds: float
     mebibytes: float
+    single_requests: int = 0
+    """API requests for one object or one namespace."""
 
 
 @dataclass(frozen=True)
@@ -245,6 +247,26 @@ class Installation:
         output = (self._folder / f"{name}.log").read_text(encoding="utf-8")
         return process.returncode, output, self._cost(started, used, peak)
 
+    async def first_progress(self, name: str, *arguments: str) -> float:
+        """Return the seconds until a command shows its progress on a terminal, and stop the command."""
+        screen, terminal = os.openpty()
+        os.set_blocking(screen, False)
+        started, shown = time.monotonic(), b""
+        try:
+            with self._process(name, *arguments, terminal=terminal) as process:
+                async with asyncio.timeout(self._options.patience):
+                    while b"\x1b[K" not in shown:
+                        has_ended = process.poll() is not None
+                        await asyncio.sleep(0.01)
+                        try:
+                            shown += os.read(screen, 4096)
+                        except BlockingIOError:
+                            assert not has_ended, f"{name} showed no progress: {shown!r}"
+                return time.monotonic() - started
+        finally:
+            os.close(screen)
+            os.close(terminal)
+
     async def _until_stored(self, operator: Server) -> None:
         """Wait until a round has ended, and the Secrets are written."""
         async with asyncio.timeout(self._options.patience):
@@ -306,10 +328,13 @@ class Installation:
         requests = [(path, is_write) for path, is_write in self._api.take_requests() if path != _LEASE]
         writes = Counter(path for path, is_write in requests if is_write and "/secrets/sigward-evidence" in path)
         seconds = time.monotonic() - started
-        return Cost(self._registry.take_traffic(), len(requests), writes, seconds, processor_seconds, mebibytes)
+        singles = sum(not re.fullmatch(r"/(api|apis/[^/]+)/[^/]+/[^/]+", path) for path, _ in requests)
+        return Cost(self._registry.take_traffic(), len(requests), writes, seconds, processor_seconds, mebibytes, singles)
 
     @contextmanager
-    def _process(self, name: str, *arguments: object, **variables: str) -> Iterator[subprocess.Popen[bytes]]:
+    def _process(
+        self, name: str, *arguments: object, terminal: int | None = None, **variables: str
+    ) -> Iterator[subprocess.Popen[bytes]]:
         """Run a command of Sigward inside the block, without the user's credentials. Its output goes to `<name>.log`."""
         folder, options = self._folder, self._options
         words = [options.python, "-P", Path(__file__).with_name("shifted_clock.py"), folder / "clock", name, *arguments]
@@ -319,7 +344,9 @@ class Installation:
         environment = os.environ | homes | {"PYTHONPATH": paths, "SIGWARD_OFFLINE": "1", "MALLOC_ARENA_MAX": "2"} | variables
         with (
             (folder / f"{name}.log").open("wb") as log,
-            subprocess.Popen(list(map(str, words)), stdout=log, stderr=log, env=environment, cwd=folder) as process,
+            subprocess.Popen(
+                list(map(str, words)), stdout=log, stderr=terminal or log, env=environment, cwd=folder
+            ) as process,
         ):
             try:
                 yield process

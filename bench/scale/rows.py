@@ -22,6 +22,9 @@ ROWS: Final = {
     "valkey": "an outage with Valkey, all enforced",
     "replica": "a replica after cache.evidenceTtl",
     "commands": "status, find, report and suggest",
+    "listing": "find --image, which reads only the cluster",
+    "find": "find --package: requests, memory, first progress",
+    "report": "report: requests, memory, first progress",
 }
 PROCESSOR_TIME: Final = "second round against the first: processor time"
 
@@ -32,6 +35,11 @@ _COMMANDS: Final = (
     ("report",),
     ("suggest", "--trusted-root", TRUSTED_ROOT),
 )
+_READERS: Final = {
+    "listing": ("find", "--image", "registry.example.com/absent"),
+    "find": ("find", "--package", COMMON_PACKAGE),
+    "report": ("report",),
+}
 
 
 async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncIterator[Row]:
@@ -62,6 +70,26 @@ async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncI
             for words in _COMMANDS:
                 status, _, cost = await sigward.command(*words)
                 yield Row(f"`{words[0]}`", f"exit status {status}; {_shown(cost)}", "", None)
+    for name in sorted(_READERS.keys() & set(chosen)):
+        for row in await _reader_rows(name, bed, folder):
+            yield row
+
+
+async def _reader_rows(name: str, bed: Testbed, folder: Path) -> list[Row]:
+    async with bed.installed(folder) as sigward:
+        seconds = await sigward.first_progress(*_READERS[name])
+        status, _, cost = await sigward.command(*_READERS[name])
+    return [
+        Row(name, f"exit status {status}; {_shown(cost)}", "a result", status in {0, 1, 3}),
+        Row(
+            f"{name}: API requests beyond lists of the cluster",
+            str(cost.single_requests),
+            "<= 30",
+            cost.single_requests <= 30,
+        ),
+        Row(f"{name}: peak memory", f"{cost.mebibytes:.0f} MiB", "<= 500 MiB", cost.mebibytes <= 500),
+        Row(f"{name}: first progress", f"{seconds:.1f} s", "<= 2 s", seconds <= 2),
+    ]
 
 
 async def _with_secrets(bed: Testbed, folder: Path, chosen: set[str]) -> AsyncIterator[Row]:

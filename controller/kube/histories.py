@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from controller.base.settings import Limits
 from controller.kube.client import ClusterClient
-from controller.kube.paging import read_page
+from controller.kube.paging import read_items
 from controller.kube.resources import ApiResource
 from controller.policy.api.field_types import GROUP, VERSION
 from controller.policy.api.history import NAME, HistorySpec
@@ -26,16 +26,10 @@ async def read_histories(client: ClusterClient, limits: Limits, namespace: str =
     histories: dict[str, HistorySpec | None] = {}
     path = SIGNER_HISTORIES.path(namespace)
     query = {"fieldSelector": f"metadata.name={NAME}"}
-    page_size = limits.cluster_page
-    while True:
-        answer, page_size = await read_page(client, path, query, page_size, limits, longest=limits.cluster_object_bytes)
-        page = answer.json()
-        for item in page.get("items") or ():
-            try:
-                spec = HistorySpec.model_validate(item.get("spec"))
-            except ValidationError:
-                spec = None
-            histories[item["metadata"]["namespace"]] = spec
-        query["continue"] = page.get("metadata", {}).get("continue", "")
-        if not query["continue"]:
-            return histories
+    async for item in read_items(client, path, query, limits, longest=limits.cluster_object_bytes):
+        try:
+            spec = HistorySpec.model_validate(item.get("spec"))
+        except ValidationError:
+            spec = None
+        histories[item["metadata"]["namespace"]] = spec
+    return histories

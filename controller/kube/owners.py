@@ -55,13 +55,22 @@ class Owners:
         self._client = client
         self._table = table
         self._cache: OrderedDict[Regarding, Regarding] = OrderedDict()
+        self._listed: dict[Regarding, Regarding] = {}
+
+    def add_listed(self, resource: ApiResource, metadata: Mapping[str, Any]) -> None:
+        """Keep the owner of an object from a list, so that `of` needs no request for it. Nothing is ever forgotten."""
+        if resource.kind in _INTERMEDIATE:
+            itself = Regarding(
+                resource.api_version, resource.kind, metadata["name"], metadata["namespace"], metadata.get("uid", "")
+            )
+            self._listed[itself] = controller_of(metadata, itself, self._table)
 
     async def of(self, regarding: Regarding) -> Regarding:
         """Return the owner of a ReplicaSet or Job, or else the object itself."""
         resource = _INTERMEDIATE.get(regarding.kind)
         if resource is None or regarding.api_version != resource.api_version or not regarding.namespace:
             return regarding
-        owner = self._cache.get(regarding)
+        owner = self._listed.get(regarding) or self._cache.get(regarding)
         if owner is None:
             try:
                 answer = await self._client.get(resource.path(regarding.namespace, regarding.name))

@@ -1,6 +1,6 @@
 """Reading a list page by page."""
 
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Any, Final
 
 from controller.base.errors import Code, Undecided
@@ -51,22 +51,38 @@ async def read_page(
             return answer, min(size * 2, limits.cluster_page)  # after a success, a halved size grows again
 
 
-async def read_all(client: ClusterClient, path: str, query: Mapping[str, str], limits: Limits) -> list[dict[str, Any]]:
-    """Return the objects on all pages of a list.
+async def read_items(
+    client: ClusterClient,
+    path: str,
+    query: Mapping[str, str],
+    limits: Limits,
+    *,
+    longest: int,
+    accept: str = "application/json",
+    parse: Callable[[ApiResponse], Mapping[str, Any]] = ApiResponse.json,
+) -> AsyncIterator[Any]:
+    """Yield the objects on all pages of a list. `parse` returns the page of a response. See `read_page` for the rest.
 
     Raises:
         Undecided: A page cannot be read, or the list has no end.
     """
-    objects: list[dict[str, Any]] = []
     size = limits.cluster_page
     for _ in range(_MAX_PAGES):
-        answer, size = await read_page(client, path, query, size, limits, longest=limits.cluster_list_bytes)
-        page = answer.json()
-        items = page.get("items")
-        if isinstance(items, list):
-            objects += [item for item in items if isinstance(item, dict)]
+        answer, size = await read_page(client, path, query, size, limits, longest=longest, accept=accept)
+        page = parse(answer)
+        items = page.get("items") or []
+        if not isinstance(items, list):
+            raise unexpected_response(answer.what, "no listing")
+        for item in items:
+            yield item
         token = (page.get("metadata") or {}).get("continue")
         if not token:
-            return objects
+            return
         query = {**query, "continue": str(token)}
     raise unexpected_response(f"list {path}", "a listing without end")
+
+
+async def read_all(client: ClusterClient, path: str, query: Mapping[str, str], limits: Limits) -> list[dict[str, Any]]:
+    """Return the objects on all pages of a list. See `read_items` for errors."""
+    items = read_items(client, path, query, limits, longest=limits.cluster_list_bytes)
+    return [item async for item in items if isinstance(item, dict)]

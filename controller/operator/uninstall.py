@@ -18,7 +18,7 @@ from controller.base.settings import Limits
 from controller.base.telemetry import Telemetry
 from controller.kube import resources
 from controller.kube.client import ClusterClient
-from controller.kube.paging import read_page
+from controller.kube.paging import read_items
 from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.reflector import METADATA_MEDIA_TYPE, Reflector, WatchedObjects
 from controller.kube.resources import ApiResource
@@ -175,23 +175,17 @@ class Uninstall:
 
     async def _list(self, resource: ApiResource, query: Mapping[str, str]) -> list[Metadata]:
         """Return the metadata of all objects that match the query, from all pages."""
-        all_metadata: list[Metadata] = []
-        limits = self._limits
-        accept = METADATA_MEDIA_TYPE.format("List")
-        page_size = limits.cluster_page
-        while True:
-            # `read_page` adapts the page size to the size of the objects, and returns the size to ask for next.
-            answer, page_size = await read_page(
-                self._client, resource.path(), query, page_size, limits, longest=limits.cluster_page_bytes, accept=accept
-            )
-            if answer.status == NOT_FOUND:  # the kind is not installed
-                return all_metadata
-            page = answer.json()
-            # `policy_fields` works for any kind. It drops the large parts of the metadata, such as annotations.
-            all_metadata += [resources.policy_fields(resource, item)["metadata"] for item in page.get("items") or ()]
-            if not (token := page["metadata"].get("continue")):
-                return all_metadata
-            query = {**query, "continue": token}
+        items = read_items(
+            self._client,
+            resource.path(),
+            query,
+            self._limits,
+            longest=self._limits.cluster_page_bytes,
+            accept=METADATA_MEDIA_TYPE.format("List"),
+            parse=lambda answer: {} if answer.status == NOT_FOUND else answer.json(),  # the kind may not be installed
+        )
+        # `policy_fields` works for any kind. It drops the large parts of the metadata, such as annotations.
+        return [resources.policy_fields(resource, item)["metadata"] async for item in items]
 
     async def _mark_uninstalled(self, resource: ApiResource, metadata: Metadata) -> None:
         """Replace the status with `Uninstalled`. Server-side apply removes all other fields that the operator wrote."""

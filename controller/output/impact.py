@@ -57,6 +57,7 @@ class EvaluatedWorkload(Struct, frozen=True):
     reports: tuple[Report, ...]
     upcoming: tuple[Report, ...] = ()
     renamed: tuple[RenamedImage, ...] = ()
+    is_idle: bool = False
 
     @property
     def title(self) -> str:

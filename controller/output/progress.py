@@ -2,11 +2,13 @@
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, TypeVar
 
 from controller.report.sanitize import clean
 
+_COUNT_STEP: Final = 100
 _BAR_WIDTH: Final = 20
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
@@ -41,6 +43,24 @@ def bar(done: int, total: int) -> str:
     """Return the bar for `done` of `total` items: `[#####---------------]`."""
     filled = "#" * (_BAR_WIDTH * done // max(total, 1))
     return f"[{filled.ljust(_BAR_WIDTH, '-')}]"
+
+
+@contextmanager
+def counting(activity: str) -> Iterator[Callable[[], None]]:
+    """Show an activity whose total is unknown. The block gets a function that counts one item."""
+    done = 0
+
+    def count() -> None:
+        nonlocal done
+        done += 1
+        if done % _COUNT_STEP == 0:
+            _show(f"{activity}: {done:,}")
+
+    _show(activity)
+    try:
+        yield count
+    finally:
+        _show("")
 
 
 def show_above_bar(line: str) -> None:

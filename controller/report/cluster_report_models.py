@@ -68,6 +68,8 @@ class ReportedWorkload(_ReportShape, frozen=True):
     # Whether the API server sends its Pods to the webhook. Null if that is unknown, or the policies come from files.
     enforced: bool | None
     policies: list[MatchingPolicy]
+    # Whether the workload is suspended or scaled to zero, and has no Pods.
+    idle: bool
 
 
 class WorkloadsByState(TypedDict):

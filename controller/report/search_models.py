@@ -14,6 +14,8 @@ class SearchRow(Shape, frozen=True):
     image: str
     digest: str
     platform: str
+    # Whether the workload is suspended or scaled to zero, and has no Pods.
+    idle: bool
 
 
 class SearchMatch(SearchRow, frozen=True):

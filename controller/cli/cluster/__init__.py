@@ -1,1 +1,1 @@
-"""Reads policies and the state of an installation with the caller's kubeconfig."""
+"""Reads the flags that name a cluster."""

@@ -23,7 +23,7 @@ from controller.cli.inputs import options, trust_flags
 from controller.cli.messages import print_result
 from controller.inspection.batch.file_signature import WHOLE_FILE_BYTES
 from controller.inspection.inputs.files import file_errors, read_file, read_root_documents, read_whole
-from controller.inspection.inputs.flag_policy import read_keys
+from controller.inspection.inputs.flag_policy import IDENTITY, ISSUER, read_keys
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.output import exit_codes
 from controller.output.notes import note
@@ -146,8 +146,8 @@ def _build_authority(arguments: argparse.Namespace, root: TrustedRoot, limits: L
         keys = [NamedKey(key.name, parse(key.pem.encode())) for key in read_keys(arguments.key)]
         return KeyedAuthority("command-line", keys, root=root, limits=limits)
     if not subject or not issuer:
-        missing = trust_flags.ISSUER if subject else trust_flags.IDENTITY
-        expected = f"{trust_flags.IDENTITY} and {trust_flags.ISSUER}, or --key"
+        missing = ISSUER if subject else IDENTITY
+        expected = f"{IDENTITY} and {ISSUER}, or --key"
         raise Invalid(Code.INVALID_POLICY, "is missing", field=missing, expected=expected)
     identity = TrustedIdentity(_identity_pattern(issuer), _identity_pattern(subject))
     return KeylessAuthority("command-line", root, [identity], log_required=bool(root.logs), limits=limits)

@@ -24,25 +24,26 @@ from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Reference
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.cli.cluster import connection as live_cluster
 from controller.cli.evaluation import running
-from controller.cli.evaluation.requested_images import RequestedImages, read_images, workload_title
+from controller.cli.evaluation.sources import read_trust_sources
 from controller.cli.inputs import options, trust_flags
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Outcome, Report, Verdict
+from controller.inspection.cluster import connection as live_cluster
 from controller.inspection.evaluation import session
 from controller.inspection.evaluation.attached_sboms import mention_attached_sboms
-from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
+from controller.inspection.evaluation.inventory import Inventory, Purpose, read_inventory
+from controller.inspection.evaluation.workloads import Workloads, workload_title
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.flag_policy import SIGNED
 from controller.inspection.inputs.manifests import ManifestWorkload
-from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.output import json, junit, many_images
 from controller.output.left_out import junit_cases, lines
 from controller.output.notes import note
 from controller.output.text import branch, group, summary
 from controller.output.tree import TerminalStyle, draw
 from controller.output.waiting import waiting_notice
+from controller.policy.api.files import SUFFIXES
 from controller.policy.compile.compiled import Snapshot, TrustException
 from controller.report import output_models
 from controller.report.enforcement import describe
@@ -62,29 +63,6 @@ _FAILING_KINDS: Final[Mapping[str | None, tuple[output_models.LeftOutKind, ...]]
 """The skipped objects that lead to exit status 3, by the value of `--fail-on-skipped`."""
 
 
-class EvaluationRequest(Struct, frozen=True):
-    """Images, and everything that they are evaluated with.
-
-    Attributes:
-        images: The images.
-        settings: The settings.
-        policies: The policies.
-        cluster: The cluster of the policies; None if flags name them.
-        denies_unmatched_by_default: Whether images that no cluster policy matches are denied only by default: there is no
-            `--unmatched`, no `--config`, and no settings from a cluster.
-        subfolders: The policies that are not read because they are in subfolders of `--policy`.
-        left_out: Everything that is not examined.
-    """
-
-    images: RequestedImages
-    settings: Settings
-    policies: Snapshot
-    cluster: output_models.Cluster | None
-    denies_unmatched_by_default: bool
-    subfolders: SubfolderPolicies
-    left_out: tuple[output_models.LeftOut, ...]
-
-
 class EvaluatedRequest(Struct, frozen=True):
     """The reports for a request.
 
@@ -92,8 +70,9 @@ class EvaluatedRequest(Struct, frozen=True):
     only by name. The groups are in the order of the input.
     """
 
-    request: EvaluationRequest
+    request: Inventory
     groups: tuple[tuple[ManifestWorkload | None, tuple[Report, ...]], ...]
+    denies_unmatched_by_default: bool
 
     @property
     def reports(self) -> tuple[Report, ...]:
@@ -167,7 +146,7 @@ class EvaluatedRequest(Struct, frozen=True):
 
     def print_notes(self) -> None:
         """Print notes about skipped objects and unmatched images that the user may not expect."""
-        skipped = self.request.images.skipped
+        skipped = self.request.workloads.parsed.skipped if self.request.workloads.parsed else {}
         if skipped:
             kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
             note(f"skipped objects that may run images: {kinds}")
@@ -175,7 +154,7 @@ class EvaluatedRequest(Struct, frozen=True):
         allowed = [report for report in unmatched if report.verdict is Verdict.ALLOW]
         if allowed:
             note(f"allowed images that no cluster policy matches: {len(allowed)} of {len(self.reports)} (see --unmatched)")
-        if unmatched and self.request.denies_unmatched_by_default:
+        if unmatched and self.denies_unmatched_by_default:
             note(
                 "images that no cluster policy matches are denied by default. In the cluster the setting unmatchedImages "
                 "applies: add --config FILE or --unmatched"
@@ -225,12 +204,9 @@ def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
         raise Invalid(Code.INVALID_REFERENCE, problem, expected="either IMAGE or -f")
     if arguments.label and arguments.filename:
         raise Invalid(Code.INVALID_USAGE, "does not work with -f", field="--label", expected="labels in the manifests")
-    if arguments.policy or trust_flags.names_signer(arguments):
-        request = _request_by_flags(arguments)
-    else:
-        request = asyncio.run(_request_by_cluster(arguments))
+    request = _read_request(arguments)
 
-    with waiting_notice(_describe_registries(request.images.subjects)):
+    with waiting_notice(_describe_registries(request.workloads.subjects)):
         evaluation = asyncio.run(_evaluate_request(request, arguments))
 
     # Explain two differences from cosign: an attestation does not replace the signature, and a regexp must match in full.
@@ -241,64 +217,31 @@ def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
     return evaluation
 
 
-def evaluate_again(request: EvaluationRequest, arguments: argparse.Namespace) -> EvaluatedRequest:
+def evaluate_again(request: Inventory, arguments: argparse.Namespace) -> EvaluatedRequest:
     """Evaluate a changed copy of a request, without reading its files again."""
     return asyncio.run(_evaluate_request(request, arguments))
 
 
-def _request_by_flags(arguments: argparse.Namespace) -> EvaluationRequest:
-    settings = options.settings(arguments)
-    images = read_images(arguments, settings, arguments.namespace)
-    flag_policy = trust_flags.read_flag_policy(arguments, settings.limits)
-    if flag_policy:
-        # Flags such as `--key` describe the signer, and a policy is generated from them. A registry that a policy names may
-        # have a private IP address. The author of a manifest must not gain that access, so the policy names only the
-        # repositories of the IMAGE arguments. With `-f` there are none, and the policy matches every image.
-        typed_repositories = session.repositories_of(arguments.image)
-        policies = session.compile_flags(flag_policy, typed_repositories, CommandRoots(settings))
-    else:
-        policies = session.compile_files(arguments.policy, CommandRoots(settings), images.namespaces)
-        session.print_skipped_policies(images.subjects, policies, settings)
-        _print_unused_exceptions(images.subjects, policies, settings)
-    return _request(arguments, images, settings, policies)
-
-
-async def _request_by_cluster(arguments: argparse.Namespace) -> EvaluationRequest:
-    async with live_cluster.open_cluster(arguments) as cluster:
-        images = read_images(arguments, cluster.settings, arguments.namespace or cluster.namespace)
-        namespaces = {subject.workload.namespace for subject in images.subjects} - {""}
-        policies = await cluster.policies(namespaces, images.namespaces)
-        _print_unused_exceptions(images.subjects, policies, cluster.settings)
-        request = _request(arguments, images, cluster.settings, policies, has_installed=cluster.has_settings)
-        enforcement = await cluster.enforcement(policies)
-        omissions = left_out.in_order([*request.left_out, *cluster.left_out, *enforcement.left_out(images.subjects)])
-        return replace(request, cluster=cluster.document(namespaces), left_out=omissions)
-
-
-def _request(
-    arguments: argparse.Namespace,
-    images: RequestedImages,
-    settings: Settings,
-    policies: Snapshot,
-    *,
-    has_installed: bool = False,
-) -> EvaluationRequest:
-    """Return a request without a cluster. `has_installed` says that the settings are those of an installation."""
-    subfolders = SubfolderPolicies(arguments.policy or (), policies, settings)
-    omissions = subfolders.left_out(images.subjects)
-    if images.manifests:
-        effects = options.settings_file_effects(arguments, has_installed=has_installed)
-        failing_kinds = _FAILING_KINDS.get(getattr(arguments, "fail_on_skipped", None), ())
-        omissions += left_out.as_incomplete(left_out.of_manifests(images.manifests, effects), *failing_kinds)
-    return EvaluationRequest(
-        images,
-        settings,
-        policies,
-        cluster=None,
-        denies_unmatched_by_default=not (arguments.config or arguments.unmatched or has_installed),
-        subfolders=subfolders,
-        left_out=left_out.in_order(omissions),
+def _read_request(arguments: argparse.Namespace) -> Inventory:
+    for image in arguments.image:
+        _reject_manifest_path(image)
+    sources = replace(
+        read_trust_sources(arguments), files=arguments.filename or (), images=arguments.image, labels=arguments.label
     )
+    inventory = read_inventory(sources, Purpose.VERIFY)
+    subjects = inventory.workloads.subjects
+    if sources.policy_files:
+        session.print_skipped_policies(subjects, inventory.policies, inventory.settings)
+    _print_unused_exceptions(subjects, inventory.policies, inventory.settings)
+    failing_kinds = _FAILING_KINDS.get(getattr(arguments, "fail_on_skipped", None), ())
+    return replace(inventory, left_out=left_out.in_order(left_out.as_incomplete(inventory.left_out, *failing_kinds)))
+
+
+def _image_groups(workloads: Workloads) -> Iterator[tuple[ManifestWorkload | None, tuple[Subject, ...]]]:
+    """Yield the images of each object in the manifests, and then those of lists and arguments."""
+    if workloads.parsed:
+        yield from ((workload, workload.subjects) for workload in workloads.parsed.workloads if workload.subjects)
+    yield from ((None, workload.subjects) for workload in workloads.items if not workload.kind)
 
 
 def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot, settings: Settings) -> None:
@@ -332,21 +275,37 @@ def _describe_registries(subjects: Sequence[Subject]) -> str:
     return ", ".join(sorted(names)) if len(names) <= _MAX_LISTED_REGISTRIES else f"{len(names)} registries"
 
 
-async def _evaluate_request(request: EvaluationRequest, arguments: argparse.Namespace) -> EvaluatedRequest:
+async def _evaluate_request(request: Inventory, arguments: argparse.Namespace) -> EvaluatedRequest:
     """Evaluate all images at once, and group the reports as the images are grouped."""
+    image_groups = list(_image_groups(request.workloads))
+    images = [subject for _, subjects in image_groups for subject in subjects]
     # These registries may have a private IP address: those of the IMAGE arguments, and those that a policy names.
     named_registries = session.registries_of(arguments.image) | request.policies.named_registries
     async with session.open_session(request.settings, arguments.timeout, named_registries) as gate_session:
-        evaluated = await gate_session.evaluate(request.images.subjects, request.policies)
+        evaluated = await gate_session.evaluate(images, request.policies)
         evaluated = await mention_attached_sboms(evaluated, gate_session, request.settings)
-    reports = map(request.subfolders.added_to, evaluated, request.images.subjects)
+    reports = map(request.subfolders.added_to, evaluated, images)
     groups = []
-    for workload, subjects in request.images.groups:  # there is a report for each subject, in the same order
+    for workload, subjects in image_groups:  # there is a report for each subject, in the same order
         groups.append((workload, tuple(islice(reports, len(subjects)))))
-    return EvaluatedRequest(request, tuple(groups))
+    return EvaluatedRequest(
+        request, tuple(groups), denies_unmatched_by_default=not (request.has_settings or arguments.unmatched)
+    )
 
 
 def _lacks_only_the_signature(report: Report) -> bool:
     """Whether the only requirement that did not pass is the image's signature, which the flags' policy names `SIGNED`."""
     requirements = (requirement for policy in report.policies for requirement in policy.requirements)
     return [result.name for result in requirements if result.outcome is not Outcome.PASS] == [SIGNED]
+
+
+def _reject_manifest_path(image: str) -> None:
+    """Raise an error if the user forgot `-f`. The path of a manifest would be read as an image on Docker Hub."""
+    path, kind = Path(image), ""
+    with contextlib.suppress(OSError):  # the name is too long for a file
+        if image.endswith("/") and path.is_dir():
+            kind = "folder"
+        elif path.suffix.lower() in SUFFIXES and path.is_file():
+            kind = "file"
+    if kind:
+        raise Invalid(Code.INVALID_USAGE, f"this is a {kind}; did you mean -f {image}?", field="IMAGE", found=image)

@@ -212,17 +212,6 @@ def settings(arguments: argparse.Namespace, installed: Settings | None = None) -
     return with_verification_flags(given.model_copy(update=changes), arguments)
 
 
-def settings_file_effects(arguments: argparse.Namespace, *, has_installed: bool = False) -> str:
-    """Say what else changes for `verify` if `--config` is added; empty if nothing does. It follows from `settings`."""
-    if arguments.config:
-        return ""
-    if has_installed:
-        return "A settings file replaces all settings of the installation"
-    if getattr(arguments, "unmatched", None):
-        return ""
-    return "Also write `unmatchedImages: Deny`: with a settings file, images that no policy matches are allowed by default"
-
-
 def _update_registry(registries: dict[str, RegistrySettings], name: str, **updates: bool) -> None:
     """Change or add the entry of a registry. `name` is canonical, but a key of `registries` may be spelt differently."""
     for key, registry in registries.items():

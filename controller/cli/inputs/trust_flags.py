@@ -7,18 +7,22 @@ a policy. An "identity" is a keyless signer: the subject and the OIDC issuer of 
 import argparse
 from collections.abc import Collection
 from pathlib import Path
-from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits
 from controller.cli.inputs.options import add_kubeconfig
-from controller.inspection.inputs.flag_policy import FlagIdentity, FlagPolicy, built_in_root, read_key_flags, read_roots
+from controller.inspection.inputs.flag_policy import (
+    IDENTITY,
+    ISSUER,
+    NO_SIGNER,
+    FlagIdentity,
+    FlagPolicy,
+    built_in_root,
+    read_key_flags,
+    read_roots,
+)
 from controller.output.notes import note
 from controller.verify import roots
-
-IDENTITY: Final = "--certificate-identity"
-ISSUER: Final = "--certificate-oidc-issuer"
-NO_SIGNER: Final = "no trusted signer is given"
 
 
 def add_trust(parser: argparse.ArgumentParser) -> None:

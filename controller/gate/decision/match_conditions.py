@@ -107,7 +107,7 @@ def _workload_values(workload: Workload, snapshot: Snapshot, now: float | None) 
     """Return the variables that are the same for all images of a workload."""
     values: dict[str, Any] = {} if now is None else {"now": Timestamp.of(now)}
     if workload.object is not None:
-        values["object"] = workload.object
+        values["object"] = dict(workload.object)  # a command keeps the object compressed until here
     if workload.namespace:
         values["namespace.name"] = workload.namespace
         if namespace := snapshot.namespaces.get(workload.namespace):

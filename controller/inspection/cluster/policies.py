@@ -7,7 +7,8 @@ for the signer with that key is then unknown, neither pass nor fail.
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
-from typing import Final
+from contextlib import suppress
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -18,19 +19,19 @@ from controller.inspection.inputs import left_out
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import ReferencedObject
-from controller.kube.paging import read_page
+from controller.kube.paging import read_items
 from controller.kube.referenced_objects import document_of
 from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
-from controller.kube.responses import FORBIDDEN, status_error, unexpected_response
+from controller.kube.responses import FORBIDDEN, ApiResponse, status_error, unexpected_response
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
 from controller.report.output_models import LeftOut, LeftOutKind
 
 _SETTINGS_KEY: Final = "config.yaml"
-_MAX_PAGES: Final = 10_000
-"""The maximum number of pages of a listing, so that a server that always offers another page cannot hang the command."""
+_FEW_NAMESPACES: Final = 5
+"""Up to this many namespaces are read one by one. For more, a list of the whole cluster is tried first."""
 _READS_AT_ONCE: Final = 8
 _NOT_FOUND: Final = 404
 _ALL_NAMESPACES: Final = ""
@@ -51,23 +52,21 @@ class ClusterPolicies(Struct, frozen=True):
     left_out: tuple[LeftOut, ...]
 
 
-async def read_policies(client: ClusterClient, namespaces: Collection[str], limits: Limits) -> ClusterPolicies:
-    """Read the cluster policies, and the policies of `namespaces`.
+async def read_policies(
+    client: ClusterClient, namespaces: Collection[str], limits: Limits, known: Mapping[str, Document]
+) -> ClusterPolicies:
+    """Read the cluster policies, and the policies of `namespaces`. `known` has Namespaces that were already read.
 
     Raises:
         Invalid: `InvalidPolicy`: the cluster has no resources of Sigward.
         Undecided: The policies, or the trust roots that they name, could not be read.
     """
     documents: list[Document] = []
-    unreadable: list[LeftOut] = []
     for resource in (resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS):
         documents += await _list(client, resource, _ALL_NAMESPACES, limits)
-    for namespace in sorted(namespaces):
-        documents += await _list(client, resources.TRUST_POLICIES, namespace, limits)
-        try:
-            documents.append(await read_namespace(client, namespace))
-        except Undecided as error:
-            unreadable.append(left_out.unreadable_namespace(namespace, error.reason))
+    documents += await _tenant_policies(client, namespaces, limits)
+    further, unreadable = await read_namespaces(client, set(namespaces) - known.keys(), limits)
+    documents += [document for name, document in {**known, **further}.items() if name in namespaces]
     documents += await _feeds(client, documents, limits, unreadable)
     documents += await _referenced_objects(client, documents, limits)
     try:
@@ -77,7 +76,36 @@ async def read_policies(client: ClusterClient, namespaces: Collection[str], limi
     return ClusterPolicies(tuple(documents), tuple(unreadable))
 
 
-async def read_namespace(client: ClusterClient, name: str) -> Document:
+async def _tenant_policies(client: ClusterClient, namespaces: Collection[str], limits: Limits) -> list[Document]:
+    if len(namespaces) > _FEW_NAMESPACES:
+        with suppress(Undecided):  # the user may have rights only in these namespaces
+            listed = await _list(client, resources.TRUST_POLICIES, _ALL_NAMESPACES, limits)
+            return [policy for policy in listed if policy.namespace in namespaces]
+    return [policy for name in sorted(namespaces) for policy in await _list(client, resources.TRUST_POLICIES, name, limits)]
+
+
+async def read_namespaces(
+    client: ClusterClient, names: Collection[str], limits: Limits
+) -> tuple[dict[str, Document], list[LeftOut]]:
+    """Return the Namespaces with their metadata by name, and an entry for each that could not be read."""
+    found: dict[str, Document] = {}
+    if len(names) > _FEW_NAMESPACES:
+        path, accept = resources.NAMESPACES.path(), METADATA_MEDIA_TYPE.format("List")
+        with suppress(Undecided):  # the user may have rights only for these Namespaces
+            async for item in read_items(client, path, {}, limits, longest=limits.cluster_page_bytes, accept=accept):
+                document = Document({"apiVersion": "v1", "kind": "Namespace", "metadata": item.get("metadata")})
+                if document.name in names:
+                    found[document.name] = document
+    unreadable = []
+    for name in sorted(set(names) - found.keys()):
+        try:
+            found[name] = await _read_namespace(client, name)
+        except Undecided as error:  # go on: only a policy that needs the labels gives an unknown result
+            unreadable.append(left_out.unreadable_namespace(name, error.reason))
+    return found, unreadable
+
+
+async def _read_namespace(client: ClusterClient, name: str) -> Document:
     """Return a Namespace with its metadata.
 
     Raises:
@@ -176,15 +204,8 @@ async def _find_webhook_service(client: ClusterClient, limits: Limits) -> tuple[
 
 async def _list(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
     """Return all objects of a resource, page by page."""
-    documents: list[Document] = []
-    token = ""
-    page_size = limits.cluster_page
-    for _ in range(_MAX_PAGES):
-        query = {"continue": token} if token else {}
-        # `read_page` asks for fewer objects if a page is too long, and returns the page size to continue with.
-        answer, page_size = await read_page(
-            client, resource.path(namespace), query, page_size, limits, longest=limits.cluster_page_bytes
-        )
+
+    def parse(answer: ApiResponse) -> Mapping[str, Any]:
         if answer.status == _NOT_FOUND:
             problem = f"Sigward is not installed in the cluster at {client.server}"
             raise Invalid(Code.INVALID_POLICY, problem, found=f"no resource {resource.plural}")
@@ -193,14 +214,12 @@ async def _list(client: ClusterClient, resource: ApiResource, namespace: str, li
             expected = "the role sigward-explain (an administrator adds you to the chart value rbac.explainers)"
             raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
         value = answer.shallow_json()
-        metadata, items = value.get("metadata"), value.get("items") or ()
-        if not isinstance(metadata, dict):
+        if not isinstance(value.get("metadata"), dict):
             raise unexpected_response(answer.what, "no listing")
-        documents += [Document(resources.kept_fields(resource, item)) for item in items]
-        token = str(metadata.get("continue") or "")
-        if not token:
-            return documents
-    raise unexpected_response(f"list {resource.plural}", "a listing without end")
+        return value
+
+    items = read_items(client, resource.path(namespace), {}, limits, longest=limits.cluster_page_bytes, parse=parse)
+    return [Document(resources.kept_fields(resource, item)) async for item in items]
 
 
 async def _referenced_objects(client: ClusterClient, documents: Sequence[Document], limits: Limits) -> list[Document]:

@@ -1,1 +1,1 @@
-"""Runs the gate for the commands that check images. Start with `session.py`."""
+"""Runs the gate for the commands that check images. Start with `inventory.py` and `session.py`."""

@@ -17,7 +17,7 @@ from controller.inspection.inputs import image_lists, left_out, manifests
 from controller.inspection.inputs.files import STANDARD_INPUT, file_errors, read_file
 from controller.inspection.inputs.manifest_files import MAX_MANIFEST_BYTES
 from controller.output.notes import note
-from controller.policy.api.files import Document
+from controller.policy.api.files import SUFFIXES, Document
 from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
@@ -25,10 +25,11 @@ if TYPE_CHECKING:
 
 
 class OwnedWorkload(Struct, frozen=True):
-    """An object with the images of all its Pods. `owner` is its team. An image list has no kind and no namespace.
+    """An object with the images of all its Pods. `owner` is its team. An image list has no kind.
 
     A workload of a cluster also has the `pods` that its `subjects` come from. `is_partial` says that a Pod or a
-    template of it could not be read, so that it may have further images.
+    template of it could not be read, so that it may have further images. `is_idle` says that it is suspended or
+    scaled to zero, and has no Pods.
     """
 
     namespace: str
@@ -38,6 +39,7 @@ class OwnedWorkload(Struct, frozen=True):
     subjects: tuple[Subject, ...]
     pods: "tuple[Pod, ...]" = ()
     is_partial: bool = False
+    is_idle: bool = False
 
     @property
     def title(self) -> str:
@@ -49,7 +51,8 @@ class Workloads(Struct, frozen=True):
     """Workloads and their Namespaces.
 
     `left_out` describes the objects whose images are unknown. `idle` are the templates of suspended workloads and of those
-    without replicas, if they were asked for. If there are only these, the caller names them and raises `nothing_runs`.
+    without replicas, if they are kept apart. If there are only these, the caller names them and raises `nothing_runs`.
+    `parsed` has the objects of manifests with their files and lines.
     """
 
     items: Sequence[OwnedWorkload]
@@ -57,6 +60,17 @@ class Workloads(Struct, frozen=True):
     left_out: Sequence[LeftOut] = ()
     idle: Sequence[OwnedWorkload] = ()
     nothing_runs: Invalid | None = None
+    parsed: manifests.Manifests | None = None
+
+    @property
+    def subjects(self) -> list[Subject]:
+        """The images of all `items`."""
+        return [subject for workload in self.items for subject in workload.subjects]
+
+    @property
+    def namespace_names(self) -> set[str]:
+        """The namespaces of all workloads."""
+        return {subject.workload.namespace for workload in (*self.items, *self.idle) for subject in workload.subjects} - {""}
 
 
 def labels_of(namespaces: Iterable[Document]) -> dict[str, Mapping[str, str]]:
@@ -92,22 +106,20 @@ def unconfirmed_images(items: Iterable[OwnedWorkload]) -> list[LeftOut]:
     return [left_out.entry("Workloads", message)] if names else []
 
 
-def read_files(paths: Sequence[Path], namespace: str, settings: Settings, settings_file_effects: str = "") -> Workloads:
+def read_files(
+    paths: Sequence[Path], namespace: str, settings: Settings, settings_file_effects: str = "", *, is_strict: bool = False
+) -> Workloads:
     """Read manifests and image lists, which are told apart by their content. Folders hold manifests.
 
-    `settings_file_effects` follows the advice to add a setting.
+    `settings_file_effects` follows the advice to add a setting. `is_strict` is for a command whose exit status releases a
+    deployment: a file with the ending of a manifest or a chart is then never a list, and a list needs a `/` or `:`.
 
     Raises:
         Invalid: A file cannot be used, or no file names an image.
     """
-    contents = {path: read_content(path) for path in dict.fromkeys(paths) if not path.is_dir()}
-    lists: dict[Path, OwnedWorkload] = {}
-    for path, raw in contents.items():
-        if image_list := _parse_image_list(path, raw):
-            lists[path] = image_list
+    lists, contents = _read_lists(paths, namespace, is_strict=is_strict)
     items = [image_list for image_list in lists.values() if image_list.subjects]
-    namespaces: Sequence[Document] = ()
-    skipped: list[LeftOut] = []
+    result = Workloads(items)
     if manifest_paths := [path for path in paths if path not in lists]:
         table = ImageTable(settings.image_paths, settings.limits)
         parsed = manifests.read(manifest_paths, namespace, table, settings.limits, contents=contents)
@@ -116,17 +128,60 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings, settin
             if workload.subjects:
                 owner = owner_of(workload.subjects[0], labels, settings)
                 items.append(OwnedWorkload(workload.namespace, workload.kind, workload.name, owner, workload.subjects))
-        namespaces, skipped = parsed.namespaces, left_out.of_manifests(parsed, settings_file_effects)
+        result = Workloads(items, parsed.namespaces, left_out.of_manifests(parsed, settings_file_effects), parsed=parsed)
         for text in parsed.notes:
             note(text)
-        if parsed.skipped:
+        if is_strict:
+            _require_image(parsed)
+        elif parsed.skipped:
             note(f"skipped kinds that may run images: {', '.join(parsed.skipped)}")
     if not items:
         raise Invalid(Code.INVALID_MANIFEST, "no file names an image", expected="manifests, or an image on each line")
-    return Workloads(items, namespaces, skipped)
+    return result
 
 
-def with_images(workloads: Workloads, images: Sequence[str], namespace: str) -> Workloads:
+def _read_lists(
+    paths: Sequence[Path], namespace: str, *, is_strict: bool
+) -> tuple[dict[Path, OwnedWorkload], dict[Path, bytes]]:
+    """Return the lists of images as workloads, and the content of the files, because a pipe can be read only once."""
+    contents: dict[Path, bytes] = {}
+    lists: dict[Path, OwnedWorkload] = {}
+    for path in dict.fromkeys(paths):
+        if path.is_dir() or (is_strict and path.suffix.lower() in (*SUFFIXES, ".tgz")):
+            continue
+        contents[path] = _read_content(path, "leave out -f" if is_strict else "echo IMAGE | sigward suggest -")
+        name = "stdin" if str(path) == STANDARD_INPUT else str(path)
+        images = image_lists.read(contents[path], name)
+        # A failed step of a pipeline may print just `null`, which must not be checked as an image on Docker Hub.
+        if images is not None and (not is_strict or any("/" in image or ":" in image for image in images)):
+            lists[path] = OwnedWorkload(namespace, "", name, "", session.subjects_of(images, namespace))
+    return lists, contents
+
+
+def _require_image(parsed: manifests.Manifests) -> None:
+    """Print the placeholders, and raise `Invalid` if the manifests have no other image."""
+    for workload in parsed.workloads:
+        for pointer in workload.placeholders:
+            note(
+                f"{workload_title(workload)}: skipped the placeholder in {pointer}; the webhook checks the image in the Pod"
+            )
+    if not any(workload.subjects for workload in parsed.workloads):  # an empty check must not look like a pass
+        # There is at least one workload, because `manifests.read` raises otherwise.
+        if all(workload.placeholders for workload in parsed.workloads):
+            found = "only workloads whose images are set later; the webhook admits them"
+        else:
+            found = "objects in which no path of imagePaths matched"
+        raise Invalid(Code.INVALID_MANIFEST, "no object names an image", expected="an image to check", found=found)
+
+
+def workload_title(workload: manifests.ManifestWorkload) -> str:
+    """Return a title such as `Deployment shop/web (deploy.yaml:12)`."""
+    return f"{workload.kind} {workload.namespace}/{workload.name} ({workload.file})"
+
+
+def with_images(
+    workloads: Workloads, images: Sequence[str], namespace: str, labels: Sequence[tuple[str, str]] = ()
+) -> Workloads:
     """Add the images of a command line, as a list of images.
 
     Raises:
@@ -134,11 +189,11 @@ def with_images(workloads: Workloads, images: Sequence[str], namespace: str) -> 
     """
     if not images:
         return workloads
-    image_list = OwnedWorkload(namespace, "", "command line", "", session.subjects_of(images, namespace))
+    image_list = OwnedWorkload(namespace, "", "command line", "", session.subjects_of(images, namespace, labels))
     return replace(workloads, items=[*workloads.items, image_list])
 
 
-def read_content(path: Path, for_one_image: str = "echo IMAGE | sigward suggest -") -> bytes:
+def _read_content(path: Path, for_one_image: str) -> bytes:
     """Read manifests or a list of images from a file or standard input.
 
     `for_one_image` is the advice in the error if `path` looks like the name of an image.
@@ -155,12 +210,3 @@ def read_content(path: Path, for_one_image: str = "echo IMAGE | sigward suggest 
     if len(raw) > limit:
         raise Invalid(Code.LIMIT_EXCEEDED, f"{path} is too long", expected=f"at most {limit} bytes")
     return raw
-
-
-def _parse_image_list(path: Path, raw: bytes) -> OwnedWorkload | None:
-    """Return a list of images as a workload that is named after the file; None for a manifest."""
-    name = "stdin" if str(path) == STANDARD_INPUT else str(path)
-    images = image_lists.read(raw, name)
-    if images is None:
-        return None
-    return OwnedWorkload(namespace="", kind="", name=name, owner="", subjects=session.subjects_of(images, namespace=""))

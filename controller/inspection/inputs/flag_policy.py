@@ -25,6 +25,9 @@ from controller.verify import roots
 from controller.verify.keys import FIELD_MAX_BYTES, parse
 from controller.verify.keys.pem import unwrap
 
+IDENTITY: Final = "--certificate-identity"
+ISSUER: Final = "--certificate-oidc-issuer"
+NO_SIGNER: Final = "no trusted signer is given"
 NAME: Final = "command-line"
 SIGNED: Final = "signed"
 """The name of the signature requirement."""

@@ -16,7 +16,7 @@ from controller.report.output_models import LeftOut, LeftOutKind
 
 if TYPE_CHECKING:
     from controller.inspection.inputs.manifests import Manifests, SkippedObject
-    from controller.policy.compile.compiled import Snapshot
+    from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 
 _MAX_LISTED_NAMES: Final = 8
 _SYSTEM_NAMESPACES_ADVICE: Final = "the chart excludes them by default; name one of them with -n"
@@ -84,6 +84,16 @@ def settings(reason: str, *, may_exist: bool) -> LeftOut:
     """Describe unknown settings of an installation. Without `may_exist`, there is no installation."""
     message = f"the settings of an installation could not be read, so the default settings apply ({reason})"
     return entry("Settings" if may_exist else "Installation", message, "pass its settings with --config")
+
+
+def missing_feeds(policy: "CompiledPolicy") -> list[LeftOut]:
+    """Describe the feeds of a policy that could not be fetched. Replicas that have them may refuse further images."""
+    advice = "check the feed, and your login for its repository"
+    return [
+        entry("Policies", f"feed {feed.name} could not be fetched: {feed.fetch_failure}", advice, incomplete=True)
+        for feed in policy.feeds
+        if feed.loaded is None and not feed.invalid_reason
+    ]
 
 
 def invalid_exceptions(policies: "Snapshot") -> Iterator[LeftOut]:

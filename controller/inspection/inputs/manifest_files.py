@@ -4,7 +4,9 @@ import bisect
 import os
 import re
 import shlex
+import stat
 import sys
+from collections import Counter, deque
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -14,7 +16,8 @@ from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits
 from controller.base.units import MIB
 from controller.inspection.inputs import kustomizations
-from controller.inspection.inputs.files import STANDARD_INPUT, read_file
+from controller.inspection.inputs.files import STANDARD_INPUT, file_errors, read_file
+from controller.output.notes import note
 from controller.policy.api.files import KUSTOMIZATION_FILES, SUFFIXES, Document, is_kustomization
 
 if TYPE_CHECKING:
@@ -57,21 +60,52 @@ def read_objects(paths: Sequence[Path], limits: Limits, contents: Mapping[Path, 
 
 
 def _list_files(path: Path) -> list[Path]:
-    """Return the path itself, or for a folder all manifests below it that are not hidden."""
+    """Return the path itself, or all manifests below a folder. A note counts the other entries of the folder.
+
+    Raises:
+        Invalid: A folder cannot be listed, or there are too many manifests.
+    """
     if str(path) == STANDARD_INPUT or not path.is_dir():
         return [path]
-    files = []
-    for file in path.rglob("*"):
-        has_manifest_name = file.suffix.lower() in SUFFIXES or file.name in KUSTOMIZATION_FILES
-        is_hidden = any(part.startswith(".") for part in file.relative_to(path).parts)
-        if has_manifest_name and file.is_file() and not is_hidden:
-            files.append(file)
+    files, skipped = _walk(path)
+    if skipped:
+        note(
+            f"entries of {path} that were not read: {', '.join(f'{count} {why}' for why, count in sorted(skipped.items()))}"
+        )
     files.sort()
     if len(files) > _MAX_FILES:
         raise Invalid(
             Code.LIMIT_EXCEEDED, f"{path} holds too many files", expected=f"at most {_MAX_FILES}", found=str(len(files))
         )
     return files
+
+
+def _walk(path: Path) -> tuple[list[Path], Counter[str]]:
+    """Return the manifests, and the number of other entries by reason. Links are followed, but each folder is read once."""
+    files = []
+    skipped: Counter[str] = Counter()
+    folders, visited = deque([path]), set()
+    while folders:
+        folder = folders.popleft()
+        if (real_path := os.path.realpath(folder)) in visited:
+            continue
+        visited.add(real_path)
+        with file_errors(folder), os.scandir(folder) as listing:
+            entries = sorted(listing, key=lambda entry: entry.name)
+        for entry in entries:
+            child = folder / entry.name
+            with file_errors(child):
+                if entry.name.startswith("."):
+                    skipped["hidden"] += 1
+                elif entry.is_dir():  # links come last, so that a file keeps its direct path
+                    folders.insert(len(folders) if entry.is_symlink() else 0, child)
+                elif child.suffix.lower() not in SUFFIXES and entry.name not in KUSTOMIZATION_FILES:
+                    skipped["without the ending of a manifest"] += 1
+                elif stat.S_ISREG(entry.stat().st_mode):  # a link without a target raises an error
+                    files.append(child)
+                else:
+                    skipped["neither file nor folder"] += 1
+    return files, skipped
 
 
 def _refuse_charts(paths: Sequence[Path], files: Sequence[Path]) -> None:

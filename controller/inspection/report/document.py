@@ -53,8 +53,7 @@ def cluster_report(
     total = _count_states("all", workloads)
     reports = [report for workload in evaluated for report in workload.reports]
     reported_policies = policies.reported_policies(workloads, reports, snapshot)
-    # Enforcing such a policy would only pin more images.
-    only_revoking = {str(policy.id) for policy in snapshot.policies if policy.only_revokes_signers}
+    advisable = {str(policy.id) for policy in snapshot.policies if policies.may_advise_enforcing(policy)}
     omissions = scope.left_out
     if total.states["Refused"]:  # an exception that could not be read may admit such a workload
         omissions = in_order(as_incomplete(omissions, "Exceptions"))
@@ -68,7 +67,7 @@ def cluster_report(
         policies_from=scope.policies_from,
         total=total,
         namespaces=_count_by_namespace(workloads),
-        steps=steps.best_steps(workloads, [policy for policy in reported_policies if policy.full_name not in only_revoking]),
+        steps=steps.best_steps(workloads, [policy for policy in reported_policies if policy.full_name in advisable]),
         registries=evidence.by_registry(reports, snapshot),
         signers=evidence.signers(reports),
         policies=reported_policies,

@@ -8,8 +8,9 @@ from typing import Final, Literal, NamedTuple
 from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys
 from controller.gate.decision.report import Report
+from controller.inspection.inputs.left_out import missing_feeds
 from controller.policy.api.field_types import Mode, describe_modes
-from controller.policy.compile.compiled import PolicyId, Snapshot
+from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot
 from controller.policy.compile.effect import Effect
 from controller.report.cluster_report_models import ReportedExpiry, ReportedPolicy, ReportedWorkload
 from controller.verify.authorities.x509 import X509Authority
@@ -50,11 +51,16 @@ def reported_policies(
             failing=results[str(policy.id)]["Failing"],
             undecided=results[str(policy.id)]["Undecided"],
             other_modes=describe_modes(policy.namespace_modes),
-            enforceable_namespaces=[] if policy.only_revokes_signers else enforceable.get(policy.id, []),
+            enforceable_namespaces=enforceable.get(policy.id, []) if may_advise_enforcing(policy) else [],
         )
         for policy in snapshot.policies
     ]
     return sorted(policies, key=lambda row: (not row.invalid, -row.workloads, row.namespace, row.name))
+
+
+def may_advise_enforcing(policy: CompiledPolicy) -> bool:
+    """False if enforcing would only pin more images, or if a feed that was not read may refuse images."""
+    return not (policy.only_revokes_signers or missing_feeds(policy))
 
 
 def _enforceable_namespaces(reports: Iterable[Report]) -> dict[PolicyId, list[str]]:

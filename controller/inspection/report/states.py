@@ -51,6 +51,7 @@ def reported_workload(workload: EvaluatedWorkload, *, enforced: bool | None = No
         images=images,
         enforced=enforced,
         policies=_matching_policies(workload),
+        idle=workload.is_idle,
     )
 
 

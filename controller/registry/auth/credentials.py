@@ -124,7 +124,7 @@ def _most_specific_first(entries: Iterable[_Entry]) -> tuple[_Entry, ...]:
 class DockerConfig(Struct, frozen=True):
     """A parsed docker `config.json`.
 
-    Credential helpers are external programs. Commands such as `sigward verify` run them (`inspection/inputs/docker_logins.py`).
+    Credential helpers are external programs. Commands such as `sigward verify` run them (`inputs/docker_logins.py`).
     The webhook and the operator never do; their error messages only mention that a helper is configured.
 
     `helpers` maps a host (`*` for all hosts) to the name of its helper.

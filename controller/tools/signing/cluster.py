@@ -15,10 +15,10 @@ from controller.gate.root_refresh.refreshed_roots import RefreshedRoots
 from controller.gate.root_refresh.source import RootSource
 from controller.kube import resources
 from controller.kube.client import ClusterClient
-from controller.kube.paging import read_page
+from controller.kube.paging import read_items
 from controller.kube.referenced_objects import document_of
 from controller.kube.resources import ApiResource
-from controller.kube.responses import NOT_FOUND
+from controller.kube.responses import NOT_FOUND, ApiResponse
 from controller.policy.api.field_types import GROUP, VERSION
 from controller.policy.api.files import SECRET, Document
 from controller.policy.api.signing import SignerSpec
@@ -34,19 +34,9 @@ SIGNERS: Final = ApiResource(GROUP, VERSION, "signers", "Signer", namespaced=Fal
 REQUESTS: Final = ApiResource(GROUP, VERSION, "signingrequests", "SigningRequest", namespaced=True)
 
 
-async def list_all(client: ClusterClient, resource: ApiResource, limits: Limits) -> AsyncIterator[Object]:
+def list_all(client: ClusterClient, resource: ApiResource, limits: Limits) -> AsyncIterator[Object]:
     """Yield the objects of all namespaces."""
-    # `read_page` lowers the page size if an answer is too large, and returns the size for the next page.
-    size = limits.cluster_page
-    query: dict[str, str] = {}
-    while True:
-        answer, size = await read_page(client, resource.path(), query, size, limits, longest=limits.cluster_page_bytes)
-        page = answer.shallow_json()
-        for item in page.get("items") or ():
-            yield item
-        if not (token := page["metadata"].get("continue")):
-            return
-        query = {"continue": token}
+    return read_items(client, resource.path(), {}, limits, longest=limits.cluster_page_bytes, parse=ApiResponse.shallow_json)
 
 
 class ApiCluster:

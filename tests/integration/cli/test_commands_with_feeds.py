@@ -140,3 +140,22 @@ async def test_a_command_that_gives_no_verdict_fetches_no_feed(
     ran = await sigward(*arguments, *flags, *cluster)
     assert ("release" if command == "tree" else "4.21.2") in ran.out, ran.out + ran.err
     assert not [request for request in folder.registry.requests if FEED_PATH in request.path]
+
+
+@pytest.mark.parametrize("has_feed", [True, False])
+async def test_nothing_is_ready_to_enforce_without_its_feed(folder: Folder, api: ApiServer, *, has_feed: bool) -> None:
+    if has_feed:
+        push_feed(folder.registry, naming("left-pad"))
+    own_policy, feed = yaml.safe_load_all((folder.path / "policies/all.yaml").read_text())
+    own_policy["spec"]["mode"] = "Warn"
+    api.put("clustertrustpolicies", own_policy)
+    api.put(FEEDS, feed)
+    api.put("namespaces", {"metadata": {"name": "shop"}})
+    api.put("pods", running_pod("web", folder.image))
+    flags = ("--kubeconfig", api.kubeconfig(folder.path), "--config", folder.path / "settings.yaml", "-o", "json")
+    report, running = await sigward("report", *flags), await sigward("verify", "--running", *flags)
+    for ran in (report, running):
+        assert ran.code == (0 if has_feed else 3)
+        assert any("feed daily" in each["message"] for each in ran.document["leftOut"]) != has_feed
+    assert bool(report.document["policies"][0]["enforceableNamespaces"]) == has_feed
+    assert ("Enforce policy" in report.out) == has_feed

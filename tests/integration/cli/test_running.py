@@ -182,3 +182,33 @@ async def test_idle_workloads_are_named_if_nothing_runs(world: World) -> None:
     assert ran.code == 2
     assert "the idle Deployment night/" in ran.err
     assert "no workload runs in namespace night" in ran.err
+
+
+async def test_an_idle_workload_counts_in_report_find_and_suggest(world: World) -> None:
+    document = workload("Deployment", pod_spec(str(world.bad.reference)), namespace="lab")
+    world.api.put("deployments", document | {"spec": document["spec"] | {"replicas": 0}})
+    world.api.put("clustertrustpolicies", policy(**AUDIT))
+    flags = ("--kubeconfig", world.api.kubeconfig(world.folder), "--insecure-registry", world.registry.host, "-n", "lab")
+    report = (await sigward("report", *flags, "-o", "json")).document
+    assert [(each["state"], each["idle"]) for each in report["workloads"]] == [("Refused", True), ("Verified", False)]
+    assert report["policies"][0]["enforceableNamespaces"] == []
+    found = await sigward("find", "--image", world.bad.reference, *flags)
+    assert (found.code, "(idle" in found.out) == (1, True)
+    assert str(world.bad.reference) in (await sigward("suggest", *flags, "-o", "json")).out
+
+
+async def test_a_list_of_images_is_in_the_given_namespace(world: World) -> None:
+    tenant = policy(authorities=[authority("team", signing_key("team"))])
+    tenant |= {"kind": "TrustPolicy", "metadata": {"name": "team", "namespace": "shop"}}
+    (world.folder / "images.txt").write_text(f"{world.good.reference}\n")
+    flags = (*world.policy(), "--policy", world.write("team.yaml", tenant), "--insecure-registry", world.registry.host)
+    ran = await sigward("report", "-f", world.folder / "images.txt", "-n", "shop", *flags, "-o", "json")
+    assert [each["state"] for each in ran.document["workloads"]] == ["Refused"]
+
+
+async def test_expressions_read_the_objects_of_running_pods(world: World) -> None:
+    for name, result in (("b", "Refused"), ("c", "Pass")):
+        conditions = [{"name": "pod", "expression": f"object.metadata.name == '{name}'"}]
+        assert (await world.results(*world.policy(match={"images": ["*/**"], "matchConditions": conditions})))[
+            "web"
+        ] == result

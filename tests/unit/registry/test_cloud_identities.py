@@ -11,7 +11,7 @@ from yarl import URL
 from controller.base.errors import Code, Undecided
 from controller.base.settings import Limits, parse
 from controller.base.settings.registries import ProxySettings
-from controller.cli.cluster.connection import _for_this_machine
+from controller.inspection.cluster.connection import _for_this_machine
 from controller.registry.auth.cloud import google
 from controller.registry.auth.cloud.aws_signature import AccessKey, signed_headers
 from controller.registry.auth.cloud.tokens import Token, Tokens

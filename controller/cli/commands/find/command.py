@@ -25,9 +25,10 @@ from controller.base.structs import replace
 from controller.base.units import MIB
 from controller.cli.commands.find import policies, result
 from controller.cli.commands.find.result import TargetAnswer
-from controller.cli.evaluation.inventory import Inventory, add_inventory, read_inventory
+from controller.cli.evaluation.sources import add_inventory, read_sources
 from controller.cli.inputs import options
 from controller.inspection.evaluation import session
+from controller.inspection.evaluation.inventory import Inventory, Purpose, read_inventory
 from controller.inspection.find.advisory_query import AdvisoryQuery, Records, read_records
 from controller.inspection.find.coverage import SearchedImage
 from controller.inspection.find.document_cache import open_cache
@@ -150,11 +151,9 @@ def run(arguments: argparse.Namespace) -> int:
         raise Invalid(Code.INVALID_USAGE, "has nothing to deny", field="--print-policy", expected="--package or --license")
     if arguments.print_policy and arguments.output != "text":
         raise Invalid(Code.INVALID_USAGE, "does not work with --print-policy", field="--output", expected="one of them")
-    # Also search the namespaces that the settings exclude from re-verification: the package may run there, too.
     needs_policies = not (arguments.image or arguments.unverified)
-    inventory = asyncio.run(
-        read_inventory(arguments, with_excluded=True, needs_policies=needs_policies, fetches_feeds=False)
-    )
+    sources = replace(read_sources(arguments), images=arguments.images)
+    inventory = read_inventory(sources, Purpose.FIND, needs_policies=needs_policies)
     if arguments.image:  # no policy can change the answer
         inventory = replace(inventory, left_out=tuple(item for item in inventory.left_out if item.what != "Policies"))
     query = _build_query(arguments, packages, records, inventory.settings)

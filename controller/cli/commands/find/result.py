@@ -11,7 +11,7 @@ from typing import Final, Literal, NamedTuple
 from controller.base.errors import Code
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
-from controller.cli.evaluation.inventory import Inventory
+from controller.inspection.evaluation.inventory import Inventory
 from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.find.coverage import SearchedImage
 from controller.inspection.find.targets import SearchTarget
@@ -40,6 +40,7 @@ class _RowKey(NamedTuple):
     image: str
     digest: str
     platform: str
+    idle: bool
 
 
 class TargetAnswer(NamedTuple):
@@ -62,6 +63,7 @@ class TargetAnswer(NamedTuple):
             image=self.target.running.written if self.target.running else self.target.image,
             digest=str(self.image.digest or ""),
             platform=platform,
+            idle=workload.is_idle,
         )
 
 
@@ -259,11 +261,13 @@ def as_csv(result: SearchResult, *, show_unknown: bool) -> str:
         rows += [("Unknown", *_csv_cells(row), _reason_text(row), "") for row in result.unknown]
     elif result.unknown:
         details.insert(0, f"{_images_text(result.summary.unknown)} could not be searched completely (--show-unknown)")
-    rows += [("LeftOut", *[""] * len(_RowKey._fields), detail, "") for detail in details]
+    rows += [("LeftOut", *[""] * (_CSV_HEADINGS.index("detail") - 1), detail, "") for detail in details]
     return csv_text(_CSV_HEADINGS, rows)
 
 
 def _match_text(row: SearchMatch) -> str:
+    if row.idle:
+        return f"{row.match} (idle workload)"
     return f"{row.match} ({ONLY_NEW_PODS})" if row.only_new_pods else row.match
 
 

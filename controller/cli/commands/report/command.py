@@ -11,8 +11,10 @@ from typing import Final
 from controller.base.errors import Code, Invalid
 from controller.base.structs import replace
 from controller.cli.commands.report import formats
-from controller.cli.evaluation import inventory, running
+from controller.cli.evaluation.sources import add_inventory, read_sources
 from controller.cli.inputs import options
+from controller.inspection.evaluation.inventory import Inventory, Purpose, read_inventory
+from controller.inspection.evaluation.workload_reports import evaluate_workloads, left_out_of
 from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.inputs.files import STANDARD_INPUT
 from controller.inspection.inputs.left_out import in_order
@@ -40,7 +42,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         "The page is a single file that needs no network. Nothing is written to the cluster.",
         _EXAMPLES,
     )
-    inventory.add_inventory(parser)
+    add_inventory(parser)
     options.add_parallel(parser, "workloads")
     options.add_registry(parser, reads_cluster=True)
     parser.add_argument("-o", "--output", choices=tuple(formats.WRITERS), default="html", help="format (default: html)")
@@ -55,16 +57,16 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.output == "html" and sys.stdout.isatty():
         expected = "`sigward report > report.html`, or --output markdown"
         raise Invalid(Code.INVALID_USAGE, "a terminal cannot show the page", expected=expected)
-    report = asyncio.run(_build_report(arguments))
+    report = _build_report(arguments)
     write(formats.WRITERS[arguments.output](report))
     return report.exit_code
 
 
-async def _build_report(arguments: argparse.Namespace) -> ClusterReport:
-    inputs = await inventory.read_inventory(arguments)
+def _build_report(arguments: argparse.Namespace) -> ClusterReport:
+    inputs = read_inventory(read_sources(arguments), Purpose.REPORT)
     workloads = list(_split_image_lists(inputs.workloads.items))
-    evaluated = await running.evaluate_workloads(workloads, inputs.policies, inputs.subfolders, inputs.settings, arguments)
-    inputs = replace(inputs, left_out=in_order([*inputs.left_out, *running.unchecked_pods(evaluated)]))
+    evaluated = asyncio.run(evaluate_workloads(workloads, inputs, arguments.timeout, arguments.parallel))
+    inputs = replace(inputs, left_out=in_order([*inputs.left_out, *left_out_of(evaluated, inputs.policies)]))
     enforced = [inputs.enforcement.covers(workload.subjects) for workload in workloads] if inputs.enforcement else None
     return document.cluster_report(evaluated, inputs.policies, _describe_inputs(inputs, arguments), time.time(), enforced)
 
@@ -84,7 +86,7 @@ def _split_image_lists(workloads: Sequence[OwnedWorkload]) -> Iterator[OwnedWork
             yield replace(workload, kind="Image", name=image, subjects=(subject,))
 
 
-def _describe_inputs(inputs: inventory.Inventory, arguments: argparse.Namespace) -> document.ReportScope:
+def _describe_inputs(inputs: Inventory, arguments: argparse.Namespace) -> document.ReportScope:
     """Describe the inputs. The reader of a report sees neither the command line nor its notes."""
     cluster = ""
     if inputs.cluster:

@@ -49,7 +49,7 @@ _BETWEEN_BLOCKS: Final = re.compile(r">\s+<(?=/?(?:td|th|ul|li|svg|rect)\b|/tr>)
 _CSV_HEADINGS: Final = (
     *("namespace", "kind", "name", "owner", "state", "denied"),
     *("image", "digest", "imageState", "signers", "codes", "why", "next"),
-    *("enforced", "onlyNewPods", "leftOut"),
+    *("enforced", "onlyNewPods", "leftOut", "idle"),
 )
 _CSV_BOOLEANS: Final = {True: "true", False: "false", None: ""}
 
@@ -81,9 +81,9 @@ def csv(report: ClusterReport) -> str:
             joined_cells = (" | ".join(dict.fromkeys(texts)) for texts in (signers, codes, reasons, advice))
             image_cells = (image.image, image.digest, image.state, *joined_cells)
             scope_cells = (_CSV_BOOLEANS[workload.enforced], _CSV_BOOLEANS[image.only_new_pods], omissions)
-            rows.append((*workload_cells, *verdict_cells, *image_cells, *scope_cells))
+            rows.append((*workload_cells, *verdict_cells, *image_cells, *scope_cells, _CSV_BOOLEANS[workload.idle]))
     if not rows:
-        rows.append((*[""] * (len(_CSV_HEADINGS) - 1), omissions))
+        rows.append((*[""] * _CSV_HEADINGS.index("leftOut"), omissions, ""))
     return csv_text(_CSV_HEADINGS, rows)
 
 

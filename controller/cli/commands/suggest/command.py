@@ -14,13 +14,13 @@ import time
 from pathlib import Path
 from typing import Final
 
-from controller.base.errors import Code, Invalid, SigwardError
+from controller.base.errors import Code, Invalid
 from controller.base.settings import SecondOpinion
 from controller.base.structs import replace
-from controller.cli.cluster.connection import LiveCluster
-from controller.cli.evaluation import running
+from controller.cli.cluster.connection import read_environment
 from controller.cli.inputs import options
 from controller.inspection.evaluation import session, workloads
+from controller.inspection.evaluation.inventory import Inventory, Purpose, Sources, read_inventory
 from controller.inspection.inputs import flag_policy, left_out
 from controller.inspection.inputs.files import file_errors
 from controller.inspection.inputs.trusted_roots import CommandRoots
@@ -32,7 +32,6 @@ from controller.inspection.suggest.stored_documents import StoredDocumentFinder
 from controller.inspection.suggest.survey import Survey
 from controller.output import json, suggestion
 from controller.output.tree import write
-from controller.policy.compile.compiled import Snapshot
 from controller.report.suggestion_models import Suggestion
 from controller.tools.publishers.entries import read_publishers
 from controller.verify import roots
@@ -83,7 +82,7 @@ def run(arguments: argparse.Namespace) -> int:
     Raises:
         SigwardError: A flag, a file or the cluster cannot be used.
     """
-    document = asyncio.run(_suggest(arguments))
+    document = asyncio.run(_suggest(_read_inventory(arguments), arguments))
     if arguments.output == "text":
         if document.yaml:
             write(document.yaml.rstrip("\n"))
@@ -102,29 +101,18 @@ def _render(document: Suggestion, form: str) -> str:
     return json.encode(document) if form == "json" else suggestion.text(document)
 
 
-async def _suggest(arguments: argparse.Namespace) -> Suggestion:
-    """Read the workloads from files or from the cluster, inspect their images, and return the policies and the report."""
-    keys = [key for path in arguments.key for key in flag_policy.read_keys(path)]
+def _read_inventory(arguments: argparse.Namespace) -> Inventory:
     paths = [*arguments.file, *arguments.filename]
-    cluster_policies = webhook = None
-    omissions = []
-    # The report names the setting `unmatchedImages` only if it comes from `--config` or the cluster, and not from defaults.
-    has_settings = bool(arguments.config)
-    if paths:
-        if len(arguments.namespace) > 1:
-            raise Invalid(Code.INVALID_USAGE, "is repeated", field="--namespace", expected="one namespace for files")
-        settings = options.settings(arguments)
-        default_namespace = arguments.namespace[0] if arguments.namespace else ""
-        input_workloads = workloads.read_files(paths, default_namespace, settings)
-    else:
-        async with running.open_running(arguments, arguments.namespace) as (cluster, input_workloads):
-            settings = cluster.settings
-            has_settings = has_settings or cluster.has_settings
-            cluster_policies = await _read_cluster_policies(cluster, input_workloads)
-            if cluster_policies is not None:
-                webhook = await cluster.enforcement(cluster_policies)
-                omissions += webhook.left_out(subject for item in input_workloads.items for subject in item.subjects)
-            omissions += [*cluster.left_out, *workloads.unconfirmed_images(input_workloads.items)]
+    if paths and len(arguments.namespace) > 1:
+        raise Invalid(Code.INVALID_USAGE, "is repeated", field="--namespace", expected="one namespace for files")
+    return read_inventory(Sources(read_environment(arguments), arguments.namespace, files=paths), Purpose.SUGGEST)
+
+
+async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> Suggestion:
+    """Inspect the images of the workloads, and return the policies and the report."""
+    keys = [key for path in arguments.key for key in flag_policy.read_keys(path)]
+    settings, webhook = inventory.settings, inventory.enforcement
+    cluster_policies = None if webhook is None else inventory.policies
     limits = settings.limits
     trusted_roots = [
         _name_by_content(root) for path in arguments.trusted_root for root in flag_policy.read_roots(path, limits)
@@ -138,7 +126,7 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     # by the user, and only flags and settings can allow a private address.
     async with session.open_session(settings, arguments.timeout, named_registries=frozenset()) as gate_session:
         survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()), cluster_policies)
-        images = await survey.images(input_workloads.items, arguments.parallel)
+        images = await survey.images(inventory.workloads.items, arguments.parallel)
         # A source is a group of repositories with their chosen signers. Here it only tells step 3 whose documents to look
         # for. `report.suggestion` groups the images again, with the documents that were found.
         sources, _ = find_sources(images, arguments.signer)
@@ -147,8 +135,8 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     if cluster_policies is not None and webhook is not None:
         enforcement = enforcement_of(images, cluster_policies, settings, webhook, time.time())
     context = report.SurveyContext(
-        left_out=left_out.in_order([*input_workloads.left_out, *omissions]),
-        unmatched=settings.unmatched_images if has_settings else None,
+        left_out=left_out.in_order([*inventory.left_out, *workloads.unconfirmed_images(inventory.workloads.items)]),
+        unmatched=settings.unmatched_images if inventory.has_settings else None,
         enforcement=enforcement,
     )
     document = report.suggestion(images, arguments.signer, context, limits)
@@ -160,14 +148,6 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
             Code.INVALID_USAGE, "signed none of the images", field="--signer", expected=expected, found=min(unknown_ids)
         )
     return document
-
-
-async def _read_cluster_policies(cluster: LiveCluster, input_workloads: workloads.Workloads) -> Snapshot | None:
-    """Return the policies of the cluster; None if Sigward is not installed, or they cannot be read."""
-    try:
-        return await cluster.policies({workload.namespace for workload in input_workloads.items})
-    except SigwardError:
-        return None  # the report says that they were not read
 
 
 def _name_by_content(root: flag_policy.Root) -> flag_policy.Root:

@@ -10,9 +10,10 @@ from msgspec import Struct
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Digest, Reference
 from controller.base.settings import SecondOpinion, Settings
-from controller.cli.cluster import connection as live_cluster
+from controller.cli.cluster.connection import read_environment
 from controller.cli.inputs import options, trust_flags
 from controller.cli.messages import print_result, style
+from controller.inspection.cluster import connection as live_cluster
 from controller.inspection.evaluation import session
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.tree.attachments import AttachedArtifact, Inventory, list_attachments
@@ -96,7 +97,7 @@ def _find_trust(arguments: argparse.Namespace) -> _Trust:
             return _Trust(settings, session.compile_files(arguments.policy, roots, fetches_feeds=False))
         return _Trust(settings, session.compile_flags(flag_policy, session.repositories_of([arguments.image]), roots))
 
-    if live_cluster.is_configured(arguments):
+    if live_cluster.is_configured(read_environment(arguments)):
         try:
             return asyncio.run(_read_cluster_trust(arguments))
         except SigwardError as error:
@@ -109,7 +110,7 @@ def _find_trust(arguments: argparse.Namespace) -> _Trust:
 
 async def _read_cluster_trust(arguments: argparse.Namespace) -> _Trust:
     namespaces = ()  # the command is given no namespace, so only the cluster policies are read
-    async with live_cluster.open_cluster(arguments) as cluster:
+    async with live_cluster.open_cluster(read_environment(arguments)) as cluster:
         policies = await cluster.policies(namespaces, fetches_feeds=False)
         return _Trust(cluster.settings, policies, cluster.document(namespaces))
 

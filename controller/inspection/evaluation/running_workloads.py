@@ -11,9 +11,10 @@ from typing import Any, Final
 from msgspec import Struct, field
 
 from controller.base.errors import Code, Invalid, Undecided
-from controller.cli.cluster.connection import LiveCluster
 from controller.gate.admission.pods import ImageTable
-from controller.inspection.cluster.policies import read_namespace
+from controller.inspection.cluster.connection import LiveCluster
+from controller.inspection.cluster.policies import read_namespaces
+from controller.inspection.evaluation.packed_objects import packed
 from controller.inspection.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.named_images import in_containers
@@ -21,7 +22,7 @@ from controller.kube import resources, running_pods, waiting_workloads
 from controller.kube.events import Regarding
 from controller.kube.owners import Owners, controller_of
 from controller.kube.running_pods import Pod
-from controller.output.notes import note
+from controller.output import progress
 from controller.policy.api.files import Document
 from controller.report.output_models import LeftOut
 
@@ -32,8 +33,9 @@ class _Listing(Struct):
     """The Pods and templates of a cluster, and what is missing among them.
 
     Attributes:
-        pods: Pods and the templates of active workloads.
-        idle: The templates of idle workloads.
+        pods: Pods and the templates of workloads.
+        idle: The templates of idle workloads, if they are kept apart.
+        idle_keys: The templates of idle workloads among `pods`.
         left_out: Descriptions of everything that is left out.
         unread_kinds: The kinds of workloads that may not be listed.
         unread_owners: The owners of the further Pods and templates that were not read.
@@ -42,19 +44,22 @@ class _Listing(Struct):
 
     pods: list[Pod] = field(default_factory=list)
     idle: list[Pod] = field(default_factory=list)
+    idle_keys: set[running_pods.PodKey] = field(default_factory=set)
     left_out: list[LeftOut] = field(default_factory=list)
     unread_kinds: set[str] = field(default_factory=set)
     unread_owners: set[Regarding] = field(default_factory=set)
     named_images: dict[Regarding, dict[str, None]] = field(default_factory=dict)
 
-    def add(self, resource: resources.ApiResource, document: Document, table: ImageTable) -> None:
+    def add(self, resource: resources.ApiResource, document: Document, table: ImageTable, *, is_idle: bool) -> None:
         """Read a Pod, or the template of a workload."""
         if resource is resources.PODS:
             pod = running_pods.pod_of(document.value, table)
         else:
             pod = waiting_workloads.template_of(resource, document.value, table)
         if pod:
-            self.pods.append(pod)
+            self.pods.append(packed(pod))
+            if is_idle:
+                self.idle_keys.add(pod.key)
             if named := in_containers(document.value, pod.subjects):
                 self.named_images.setdefault(pod.owner, {}).update(dict.fromkeys(named))
         else:
@@ -66,7 +71,7 @@ class _Listing(Struct):
         if len(self.idle) >= limit:
             self.left_out.append(left_out.entry("Workloads", f"only {limit} idle workloads were read (limits.scannedPods)"))
         elif template := waiting_workloads.template_of(resource, document.value, table):
-            self.idle.append(template)
+            self.idle.append(packed(template))
         else:
             title = f"{resource.kind} {document.namespace}/{document.name}"
             self.left_out.append(left_out.entry("Workloads", f"the images of the idle {title} could not be read"))
@@ -81,9 +86,11 @@ class _Listing(Struct):
 
 
 async def read_running(
-    cluster: LiveCluster, namespaces: Sequence[str], excluded: Sequence[str], *, with_idle: bool = False
+    cluster: LiveCluster, namespaces: Sequence[str], excluded: Sequence[str], *, counts_idle: bool
 ) -> Workloads:
     """Return the workloads of `namespaces`; if it is empty, of all namespaces but the `excluded`.
+
+    With `counts_idle`, idle workloads are among the others. Otherwise they are kept apart, and leave nothing incomplete.
 
     Raises:
         Invalid: There is no workload: an empty check must not look like a pass.
@@ -92,11 +99,11 @@ async def read_running(
     _check_names(namespaces)
     settings = cluster.settings
     table = ImageTable(settings.image_paths, settings.limits)
-    listing = await _read_pods(cluster, table, namespaces, excluded, with_idle=with_idle)
+    owners = Owners(cluster.client, table)
+    listing = await _read_pods(cluster, table, owners, namespaces, excluded, counts_idle=counts_idle)
     pods, omissions = listing.pods, listing.left_out
     if table.entries:
         omissions.append(left_out.custom_kinds_in_cluster({entry.kind for entry in table.entries}))
-    owners = Owners(cluster.client, table)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = defaultdict(list)  # by namespace, kind and name
     for pod in pods:
         if pod.subjects:
@@ -114,13 +121,12 @@ async def read_running(
         if not listing.idle:
             raise nothing_runs
 
-    namespace_objects: list[Document] = []
-    for name in sorted({pod.namespace for pod in (*pods, *listing.idle)}):
-        try:
-            namespace_objects.append(await read_namespace(cluster.client, name))
-        except Undecided as error:  # go on: only a policy that needs the labels gives an unknown result
-            omissions.append(left_out.unreadable_namespace(name, error.reason))
-            note(omissions[-1].message)
+    found, unreadable = await read_namespaces(
+        cluster.client, {pod.namespace for pod in (*pods, *listing.idle)}, settings.limits
+    )
+    cluster.namespaces.update(found)
+    cluster.note_left_out(unreadable)
+    namespace_objects = list(found.values())
     labels = labels_of(namespace_objects)
     unread_owners = [await owners.of(owner) for owner in listing.unread_owners]
     partly_read = {(owner.namespace, owner.kind, owner.name) for owner in unread_owners}
@@ -131,7 +137,8 @@ async def read_running(
         team = owner_of(subjects[0], labels, settings)  # the responsible team, from a label of the Pod or the namespace
         kinds = {kind, *(pod.owner.kind for pod in workload_pods)}
         is_partial = (namespace, kind, name) in partly_read or not kinds.isdisjoint(listing.unread_kinds)
-        items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods, is_partial))
+        is_idle = not is_partial and all(pod.is_template and pod.key in listing.idle_keys for pod in workload_pods)
+        items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods, is_partial, is_idle))
     idle = [
         OwnedWorkload(
             pod.namespace, pod.owner.kind, pod.owner.name, owner_of(pod.subjects[0], labels, settings), pod.subjects, (pod,)
@@ -149,7 +156,13 @@ def _check_names(namespaces: Sequence[str]) -> None:
 
 
 async def _read_pods(
-    cluster: LiveCluster, table: ImageTable, namespaces: Sequence[str], excluded: Sequence[str], *, with_idle: bool
+    cluster: LiveCluster,
+    table: ImageTable,
+    owners: Owners,
+    namespaces: Sequence[str],
+    excluded: Sequence[str],
+    *,
+    counts_idle: bool,
 ) -> _Listing:
     listing = _Listing()
     skipped_namespaces: set[str] = set()
@@ -161,7 +174,8 @@ async def _read_pods(
         try:
             async for api_object in _list_objects(cluster, resource, namespaces):
                 document = Document(api_object)
-                is_idle = with_idle and not is_pod and _is_idle(resource, api_object)
+                owners.add_listed(resource, api_object["metadata"])
+                is_idle = not is_pod and _is_idle(resource, api_object)
                 if not (is_pod or is_idle or _creates_pods(resource, api_object)):
                     continue
                 if not namespaces and document.namespace in excluded:
@@ -169,14 +183,14 @@ async def _read_pods(
                     is_own = (api_object["metadata"].get("labels") or {}).get("app.kubernetes.io/name") == "sigward"
                     own_namespace = document.namespace if is_own else own_namespace
                     continue
-                if is_idle:
+                if is_idle and not counts_idle:
                     listing.add_idle(resource, document, table, limit)
                     continue
                 if count >= limit:
                     listing.skip(resource, document, table, f"only {limit} {resource.kind}s were read (limits.scannedPods)")
                     continue
                 count += 1
-                listing.add(resource, document, table)
+                listing.add(resource, document, table, is_idle=is_idle)
         except Undecided as error:
             # A user may be allowed to list Pods but not, say, CronJobs. Every other error is fatal.
             if is_pod or error.reason.code is not Code.UNAUTHORIZED:
@@ -193,7 +207,11 @@ def _creates_pods(resource: resources.ApiResource, api_object: Any) -> bool:
 
 
 def _is_idle(resource: resources.ApiResource, api_object: Any) -> bool:
-    return waiting_workloads.has_template(api_object) and waiting_workloads.is_idle(resource.kind, api_object)
+    """Whether the template will start later. That of a paused Deployment may be in no ReplicaSet yet."""
+    if not waiting_workloads.has_template(api_object):
+        return False
+    is_paused = bool(api_object["spec"].get("paused")) and not _creates_pods(resource, api_object)
+    return is_paused or waiting_workloads.is_idle(resource.kind, api_object)
 
 
 async def _list_objects(
@@ -202,10 +220,12 @@ async def _list_objects(
     """Yield the objects of `namespaces`, or of all namespaces. Finished Pods are left out."""
     limits = cluster.settings.limits
     selector = running_pods.NOT_FINISHED if resource is resources.PODS else {}
-    for namespace in dict.fromkeys(namespaces or [_ALL_NAMESPACES]):
-        objects = running_pods.list_objects(cluster.client, resource, selector, limits, _ignore_version, namespace)
-        async for api_object in objects:
-            yield api_object
+    with progress.counting(f"reading {resource.kind}s") as count:
+        for namespace in dict.fromkeys(namespaces or [_ALL_NAMESPACES]):
+            objects = running_pods.list_objects(cluster.client, resource, selector, limits, _ignore_version, namespace)
+            async for api_object in objects:
+                count()
+                yield api_object
 
 
 def _ignore_version(_resource_version: str) -> None:

@@ -1,0 +1,138 @@
+"""Evaluate workloads as the operator does, for `--running` and `report`. Each image (subject) gets a report."""
+
+import asyncio
+import time
+from collections.abc import Hashable, Sequence
+from functools import partial
+from itertools import compress, islice
+from typing import TYPE_CHECKING, Final
+
+from controller.base.errors import Code, Reason
+from controller.base.structs import replace
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.sources.digests import DigestResolver
+from controller.inspection.evaluation import session
+from controller.inspection.evaluation.attached_sboms import mention_attached_sboms
+from controller.inspection.evaluation.inventory import Inventory
+from controller.inspection.evaluation.workloads import OwnedWorkload
+from controller.inspection.inputs import left_out
+from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
+from controller.output import impact
+from controller.output.progress import map_parallel
+from controller.policy.compile.compiled import Snapshot
+from controller.report import output_models
+
+if TYPE_CHECKING:
+    from controller.gate.decision.report import Report
+
+_PARTLY_READ: Final = Reason(
+    Code.CLUSTER_ERROR,
+    "this image passes, but a Pod or the template of the workload could not be read, and may have another one",
+    advice="get the right to list this kind of workload, or raise the limit that is named as incomplete",
+)
+
+
+async def evaluate_workloads(
+    workloads: Sequence[OwnedWorkload], inventory: Inventory, time_limit: float, parallel: int
+) -> list[impact.EvaluatedWorkload]:
+    """Return the reports by workload. `time_limit` (seconds) applies to each workload."""
+    policies, subfolders, settings = inventory.policies, inventory.subfolders, inventory.settings
+    digests = DigestResolver(settings, time.time, _ignore_cache_metric)
+    async with session.open_session(settings, time_limit, policies.named_registries) as gate_session:
+
+        async def evaluate(workload: OwnedWorkload) -> impact.EvaluatedWorkload:
+            reports = await _evaluate_pods(workload, policies, gate_session, digests)
+            reports = list(await mention_attached_sboms(reports, gate_session, settings))
+            reports = [subfolders.added_to(*pair) for pair in zip(reports, workload.subjects, strict=True)]
+            workload_object = output_models.Object(
+                file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
+            )
+            present, upcoming = _present_and_upcoming(workload, reports)
+            renamed = _renamed_images(workload, reports)
+            return impact.EvaluatedWorkload(
+                workload_object, workload.owner, (*present, *upcoming), upcoming, renamed, workload.is_idle
+            )
+
+        try:
+            return await map_parallel(evaluate, workloads, parallel, "workloads")
+        finally:
+            await digests.close()
+
+
+async def _evaluate_pods(
+    workload: OwnedWorkload, policies: Snapshot, gate_session: session.Session, digests: DigestResolver
+) -> list["Report"]:
+    """Return the reports about the digests that the Pods run, as the operator evaluates them.
+
+    Every Pod is evaluated, because policies may tell the Pods of a workload apart by labels and expressions.
+    A tag may have moved since a Pod started. `RunningDigests.corrected` then evaluates the digest that really runs.
+    """
+    if not workload.pods:  # it is from a file
+        return list(await gate_session.evaluate(workload.subjects, policies))
+
+    from controller.operator.reverification.running_digests import RunningDigests, unconfirmed  # noqa: PLC0415 - an extra
+
+    reports = iter(await gate_session.evaluate(workload.subjects, policies))
+    deadline = asyncio.get_running_loop().time() + gate_session.time_limit
+    caller = Caller(gate_session.source, workload.namespace, deadline)
+    evaluate_subjects = partial(gate_session.evaluate, snapshot=policies)
+    running = RunningDigests(digests, caller, evaluate_subjects)
+    corrected: list[Report] = []
+    for pod in workload.pods:  # the subjects of a workload are those of its Pods, in this order
+        pod_reports = list(islice(reports, len(pod.subjects)))
+        corrected += await running.corrected(pod, pod_reports)
+    return [unconfirmed(report, _PARTLY_READ) for report in corrected] if workload.is_partial else corrected
+
+
+def _renamed_images(workload: OwnedWorkload, reports: Sequence["Report"]) -> tuple[RenamedImage, ...]:
+    """Compare the Pods of a workload with its templates. `reports` is parallel to `workload.subjects`."""
+    renamed, remaining = RenamedImages(), iter(reports)
+    for pod in workload.pods:
+        renamed.add(pod, list(islice(remaining, len(pod.subjects))), workload.title)
+    return tuple(renamed)
+
+
+def left_out_of(evaluated: Sequence[impact.EvaluatedWorkload], policies: Snapshot) -> list[output_models.LeftOut]:
+    """Return entries for missing feeds, and for Pods that no policy matches although one matches their template."""
+    renamed = [image for workload in evaluated for image in workload.renamed]
+    matching = {result.policy for workload in evaluated for report in workload.reports for result in report.policies}
+    feeds = [
+        omission for policy in policies.policies if policy.id in matching for omission in left_out.missing_feeds(policy)
+    ]
+    return [*(left_out.entry("Enforcement", notice) for notice in notices(renamed)), *feeds]
+
+
+def _present_and_upcoming(
+    workload: OwnedWorkload, reports: Sequence["Report"]
+) -> tuple[tuple["Report", ...], tuple["Report", ...]]:
+    """Return the distinct reports of the Pods, and those of the templates that do not repeat them.
+
+    If no Pod runs, the templates take the place of the Pods. `reports` is parallel to `workload.subjects`.
+    """
+    is_template = [pod.is_template for pod in workload.pods for _ in pod.subjects]
+    if all(is_template):
+        return _distinct_reports(reports), ()
+    of_pods = _distinct_reports([report for report, flag in zip(reports, is_template, strict=True) if not flag])
+    known_results = {_result_key(report) for report in of_pods}
+    of_templates = [report for report in compress(reports, is_template) if _result_key(report) not in known_results]
+    return of_pods, _distinct_reports(of_templates)
+
+
+def _result_key(report: "Report") -> Hashable:
+    """Return a key that is equal for the same image with the same result, whether or not its name has the digest."""
+    results = tuple((result.policy, result.outcome, result.enforced) for result in report.policies)
+    return report.container_image.image.partition("@")[0], report.digest, report.verdict, results
+
+
+def _distinct_reports(reports: Sequence["Report"]) -> tuple["Report", ...]:
+    """Remove duplicates. `cached_until` is reset, because otherwise equal reports may differ in it."""
+    distinct: list[Report] = []
+    for report in reports:
+        comparable = replace(report, cached_until=0.0)
+        if comparable not in distinct:
+            distinct.append(comparable)
+    return tuple(distinct)
+
+
+def _ignore_cache_metric(_cache: object, _result: object) -> None:
+    """Do nothing: only the webhook records metrics of its caches."""
