@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from controller.base.wording import counted
 from controller.gate.decision.report import Report, Verdict
 from controller.output import text
 from controller.output.tables import Table
@@ -68,8 +69,8 @@ def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> lis
     paragraphs += [draw(_problem_branch(problem), style) for problem in problems.values()]
     if allowed:
         count = len(_workloads(allowed.values()))
-        used_by = f", used by {_counted(count, 'workload')}" if count else ""
-        title = f"Allowed without a warning: {_counted(len(allowed), 'distinct image')}{used_by}"
+        used_by = f", used by {counted(count, 'workload')}" if count else ""
+        title = f"Allowed without a warning: {counted(len(allowed), 'distinct image')}{used_by}"
         paragraphs.append(draw(Branch(title, Mark.GOOD), style))
     return paragraphs
 
@@ -79,7 +80,7 @@ def _rows(result: str, problems: Sequence[int], users: _Users) -> list[tuple[str
     images = list(users)
     named = [(short_digests(image), [users[image]]) for image in images[:MANY]]
     if rest := images[MANY:]:
-        named.append((f"and {_counted(len(rest), 'more image')}", [users[image] for image in rest]))
+        named.append((f"and {counted(len(rest), 'more image')}", [users[image] for image in rest]))
     rows: list[tuple[str, ...]] = []
     for name, titles in named:
         first, *further = _workloads(titles) or [""]
@@ -89,10 +90,6 @@ def _rows(result: str, problems: Sequence[int], users: _Users) -> list[tuple[str
 
 def _workloads(titles_by_image: Iterable[Iterable[str]]) -> list[str]:
     return list(dict.fromkeys(title for titles in titles_by_image for title in titles if title))
-
-
-def _counted(count: int, noun: str) -> str:
-    return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
 def _rank(workload_and_report: tuple[str, Report]) -> int:
@@ -125,11 +122,11 @@ def _problem_branch(problem: _Problem) -> Branch:
     for finding, report in examples[:_MAX_EXAMPLES]:
         fields += [Field("image" if count == 1 else "example", report.container_image.image), Field("why", finding.why)]
     if further := len(examples[_MAX_EXAMPLES:]):
-        fields.append(Field("and", f"{_counted(further, 'further text')}, which --show-all shows"))
+        fields.append(Field("and", f"{counted(further, 'further text')}, which --show-all shows"))
     finding, report = examples[0]
     for result in report.policies:
         if str(result.policy) in finding.policies:
             fields += text.help_fields(result)
     cause = ": ".join(filter(None, (finding.policy_and_requirement, finding.reason.code)))
-    title = f"Problem {problem.number}, in {_counted(count, 'image')}: {cause}"
+    title = f"Problem {problem.number}, in {counted(count, 'image')}: {cause}"
     return Branch(title, problem.mark, tuple(fields), (text.next_branch(report, finding),))

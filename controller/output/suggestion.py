@@ -7,6 +7,7 @@ lays out its result, a `Suggestion`, as tables. Tables without rows are left out
 from collections.abc import Sequence
 from typing import Final
 
+from controller.base.wording import counted, first_few
 from controller.output import html, left_out
 from controller.output.tables import Table
 from controller.report.findings import short_digests
@@ -39,7 +40,7 @@ def _summary(document: Suggestion) -> str:
     parts = [
         f"{total.signed} of {total.images} images have a verified signature",
         f"{policy_count} {'policy' if policy_count == 1 else 'policies'} suggested",
-        f"{unmatched} image{'' if unmatched == 1 else 's'} without a policy",
+        f"{counted(unmatched, 'image')} without a policy",
     ]
     # `unread` includes partly read images, which may show a signature. So check `signed` before claiming that none was read.
     if total.unread == total.images and not total.signed:
@@ -142,5 +143,4 @@ def _image_table(document: Suggestion, state: str, remark: str = "") -> Table:
 
 def _first_names(names: Sequence[str]) -> str:
     """Return the first few names: `a, b, c and 4 more`."""
-    more = len(names) - _MAX_LISTED_NAMES
-    return ", ".join(names[:_MAX_LISTED_NAMES]) + (f" and {more} more" if more > 0 else "")
+    return first_few(names, _MAX_LISTED_NAMES)

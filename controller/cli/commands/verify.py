@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
 from controller.base.errors import Code, Invalid
+from controller.base.wording import counted
 from controller.cli.evaluation import ci_output, evaluate, running
 from controller.cli.inputs import options, trust_flags
 from controller.cli.messages import print_result, style
@@ -150,7 +151,7 @@ def _enforce_summary(evaluation: evaluate.EvaluatedRequest) -> str:
     refused_or_undecided = sum(any(report.enforced is Verdict.DENY for report in group) for group in groups)
     refused = count_refused(groups)
     undecided = refused_or_undecided - refused
-    total = f"\nEnforce would refuse {refused} {noun}{'' if refused == 1 else 's'}"
+    total = f"\nEnforce would refuse {counted(refused, noun)}"
     return f"{total}; {undecided} undecided" if undecided else total
 
 

@@ -10,6 +10,7 @@ from typing import Final
 from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Evidence, Format
+from controller.base.wording import first_few
 from controller.gate.decision.findings import AuthorityResult, Findings
 from controller.policy.compile.compiled import CompiledPolicy
 
@@ -73,10 +74,7 @@ def describe_authorities(policy: CompiledPolicy, indexes: Sequence[int]) -> str:
 
 def shorten(names: Sequence[str]) -> str:
     """List the first names and count the rest."""
-    text = ", ".join(names[:_MAX_NAMES])
-    if len(names) > _MAX_NAMES:
-        text += f" and {len(names) - _MAX_NAMES} more"
-    return text
+    return first_few(names, _MAX_NAMES)
 
 
 def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) -> str:

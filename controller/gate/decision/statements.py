@@ -22,6 +22,7 @@ from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.gate.decision import reasons
 from controller.gate.decision.document_checks import document_checks, registry_name, short_name
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results
@@ -254,9 +255,7 @@ def _sibling_platform_reason(fact: Verified, findings: Findings) -> Reason | Non
 
 def _other_image_reason(fact: Verified, findings: Findings) -> Reason:
     hashes = sorted(fact.subject_hashes)
-    digests = ", ".join(f"sha256:{hex_digest}" for hex_digest in hashes[:_MAX_DIGESTS_IN_MESSAGE])
-    if len(hashes) > _MAX_DIGESTS_IN_MESSAGE:
-        digests += f" and {len(hashes) - _MAX_DIGESTS_IN_MESSAGE} more"
+    digests = first_few([f"sha256:{hex_digest}" for hex_digest in hashes], _MAX_DIGESTS_IN_MESSAGE)
     message = "the document is about another image"
     return Reason(Code.CONTENT_CONTRADICTS, message, expected=str(findings.digest), found=digests)
 

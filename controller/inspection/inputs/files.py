@@ -11,6 +11,7 @@ from controller.base.parsing import text_files
 from controller.base.parsing.field_errors import InvalidFields
 from controller.base.settings import Limits
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.inspection.inputs.unread_policies import describe_unread, find_unread
 from controller.output.notes import note
 from controller.policy.api.files import POLICY_KINDS, SUFFIXES, Document, read_directory, read_text
@@ -138,8 +139,7 @@ def _explain_missing_policies(path: Path, documents: Sequence[Document], limits:
     policy_folders = [str(entry) for entry in entries if entry.is_dir() and _holds_policies(entry, limits)]
     remarks = [f"no document in {entry}" for entry in empty_files[:_MAX_LISTED_PATHS]]
     if policy_folders:
-        more = f" and {len(policy_folders) - _MAX_LISTED_PATHS} more" if len(policy_folders) > _MAX_LISTED_PATHS else ""
-        remarks.append(f"policies in {', '.join(policy_folders[:_MAX_LISTED_PATHS])}{more}")
+        remarks.append(f"policies in {first_few(policy_folders, _MAX_LISTED_PATHS)}")
     return "; ".join(remarks) or f"none in {path}"
 
 

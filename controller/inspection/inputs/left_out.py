@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import Reason
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.report.output_models import LeftOut, LeftOutKind
 
 if TYPE_CHECKING:
@@ -44,8 +45,7 @@ def as_incomplete(omissions: Iterable[LeftOut], *kinds: LeftOutKind) -> list[Lef
 
 def listed(names: Collection[str]) -> str:
     """Return the first names in alphabetical order: `a, b and 4 more`."""
-    more = f" and {len(names) - _MAX_LISTED_NAMES} more" if len(names) > _MAX_LISTED_NAMES else ""
-    return ", ".join(sorted(names)[:_MAX_LISTED_NAMES]) + more
+    return first_few(sorted(names), _MAX_LISTED_NAMES)
 
 
 def workloads(message: str) -> LeftOut:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.units import MIB
+from controller.base.wording import first_few
 from controller.policy.api.field_types import GROUP
 from controller.policy.api.files import SUFFIXES
 
@@ -34,8 +35,7 @@ def find_unread(paths: Sequence[Path]) -> list[Path]:
 
 def describe_unread(files: Sequence[Path]) -> str:
     """Return a warning that names the files."""
-    more = f" and {len(files) - _MAX_LISTED_FILES} more" if len(files) > _MAX_LISTED_FILES else ""
-    return f"policies in subfolders do not apply: {', '.join(map(str, files[:_MAX_LISTED_FILES]))}{more}"
+    return f"policies in subfolders do not apply: {first_few(files, _MAX_LISTED_FILES)}"
 
 
 def _walk_breadth_first(paths: Sequence[Path]) -> Iterator[Path]:

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from controller.base.model.document_places import StoredAs
 from controller.base.settings import Limits
+from controller.base.wording import counted
 from controller.inspection.evaluation import session
 from controller.inspection.inputs.flag_policy import SIGNED, policy_name
 from controller.inspection.suggest.documented import publisher_names_by_signer
@@ -101,7 +102,7 @@ def as_file(sources: Sequence[ImageSource], warnings: Iterable[str], confirmed_i
 def _policy_comments(source: ImageSource, confirmed_ids: Collection[str]) -> Iterator[str]:
     """Yield the comments above a policy. `confirmed_ids` are the signers that the user has named with `--signer`."""
     total = len(source.images)
-    yield f"Covers {total} image{'' if total == 1 else 's'}: {source.covered_count} with the required evidence."
+    yield f"Covers {counted(total, 'image')}: {source.covered_count} with the required evidence."
     publishers = publisher_names_by_signer(source.images)
     for signer in source.signers:
         if publisher := publishers.get(signer.id):

@@ -10,6 +10,7 @@ from typing import Any, Final
 from controller.base.errors import Refused
 from controller.base.parsing.strict_json import read_object
 from controller.base.settings import Limits
+from controller.base.wording import first_few
 from controller.policy.api.authorities import DataRef
 from controller.policy.api.files import CONFIG_MAP, Document
 from controller.policy.compile.references import ReferencedObjects
@@ -40,8 +41,7 @@ def check(document: Document, referenced_objects: ReferencedObjects, limits: Lim
         raw = content if isinstance(content, bytes) else b""
     missing_paths = _find_missing_starts(raw, limits)
     if missing_paths:
-        more = f" and {len(missing_paths) - _MAX_REPORTED_PATHS} more" if len(missing_paths) > _MAX_REPORTED_PATHS else ""
-        yield finding(document, _RULE, field, ", ".join(missing_paths[:_MAX_REPORTED_PATHS]) + more)
+        yield finding(document, _RULE, field, first_few(missing_paths, _MAX_REPORTED_PATHS))
 
 
 def _find_missing_starts(raw: bytes, limits: Limits) -> list[str]:

@@ -24,7 +24,6 @@ from controller.policy.api.feed import AdvisoryFeedSpec
 from controller.policy.api.resources import Spec
 from controller.policy.api.trust_root import TrustRootSpec
 from controller.tools.docs.examples import EXCEPTION, FEED, POLICY, ROOT
-from controller.tools.docs.hidden_evidence import HIDDEN_EVIDENCE_EFFECTS
 
 HEADING: Final = "## Fields of a policy"
 SETTINGS_HEADING: Final = "## Every key"
@@ -44,17 +43,12 @@ class Row(Struct, frozen=True):
 
 
 def tables() -> str:
-    """Return the Markdown tables of all fields of the resources, and of the effects of hidden evidence.
-
-    Evidence is *hidden* if a dishonest registry withholds it. That table is written by hand in `hidden_evidence.py`.
-    """
-    hidden_evidence_table = table(("setting", "effect of hidden evidence"), HIDDEN_EVIDENCE_EFFECTS)
+    """Return the Markdown tables of all fields of the resources."""
     sections = [
         f"{HEADING}\n\n{_policy_table()}",
         f"## Fields of a TrustRoot\n\n{_short_table(TrustRootSpec, ROOT)}",
         f"## Fields of a TrustException\n\n{_short_table(TrustExceptionSpec, EXCEPTION)}",
         f"## Fields of an AdvisoryFeed\n\n{_short_table(AdvisoryFeedSpec, FEED, omitted='authority.')}",
-        f"## What a registry that hides evidence gains\n\n{hidden_evidence_table}",
     ]
     return "\n".join(sections)
 

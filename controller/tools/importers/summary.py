@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from controller.base.wording import first_few
 from controller.tools.importers.output import Imported
 from controller.tools.importers.translation import LEFT_OUT, Note, NoteLevel
 
@@ -65,5 +66,4 @@ def _describe_blocked(results: Sequence[Imported]) -> str:
     names = [result.value["metadata"]["name"] for result in results if result.is_blocked]
     if not names:
         return ""
-    more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
-    return f"; the requirement `untranslated` refuses every image of {', '.join(names[:_MAX_NAMES])}{more}"
+    return f"; the requirement `untranslated` refuses every image of {first_few(names, _MAX_NAMES)}"

@@ -21,6 +21,7 @@ from controller.base.model.validity import Period
 from controller.base.model.verified import Signer, UnreadableStatement, Verified, fail_closed
 from controller.base.settings import Limits
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.verify import signed_content
 from controller.verify.authorities import identity
 from controller.verify.authorities.identity import TrustedIdentity
@@ -105,8 +106,7 @@ class KeylessAuthority:
         self._log_required = log_required
         self._revoked = revoked
         self._limits = limits or Limits()
-        more = f" or {len(identities) - _MAX_NAMES_IN_MESSAGE} more" if len(identities) > _MAX_NAMES_IN_MESSAGE else ""
-        self.description = "identity " + ", ".join(map(str, identities[:_MAX_NAMES_IN_MESSAGE])) + more
+        self.description = "identity " + first_few(identities, _MAX_NAMES_IN_MESSAGE, "or")
         # The authority's name is left out, so that authorities with the same trust share their cached results.
         self.fingerprint = fingerprint_of(self, name=None, description=None, _identities=unordered(identities))
 

@@ -21,6 +21,7 @@ from controller.base.errors import Clue, Code, Invalid, Refused, merge_refusals
 from controller.base.model.validity import format_time
 from controller.base.parsing.text_files import as_utf8
 from controller.base.settings import Limits
+from controller.base.wording import first_few
 from controller.verify.authorities import openpgp_certificate
 from controller.verify.authorities.openpgp_certificate import KeyState, OpenPgpCertificate, key_id, key_name
 from controller.verify.keys.openpgp import SignaturePacket
@@ -270,8 +271,7 @@ def _split_blocks(data: bytes) -> list[bytes]:
 def list_names(certificates: Sequence[OpenPgpCertificate]) -> str:
     """Return the names of certificates for messages."""
     names = [certificate.name for certificate in certificates]
-    more = f" or {len(names) - _MAX_KEYS_IN_MESSAGE} more" if len(names) > _MAX_KEYS_IN_MESSAGE else ""
-    return ", ".join(names[:_MAX_KEYS_IN_MESSAGE]) + more
+    return first_few(names, _MAX_KEYS_IN_MESSAGE, "or")
 
 
 def _check_validity(

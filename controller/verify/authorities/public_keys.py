@@ -26,6 +26,7 @@ from controller.base.model.verified import Signer, TrustedKey, UnreadableStateme
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.base.units import KIB
+from controller.base.wording import first_few
 from controller.verify import signed_content
 from controller.verify.formats import log_entry, rekor_entry
 from controller.verify.keys import Message, NamedKey, fingerprint, parse
@@ -343,8 +344,7 @@ def _signatures_and_hints(evidence: Evidence) -> tuple[tuple[bytes, str], ...]:
 
 
 def _list_keys(names: Sequence[str]) -> str:
-    more = f" or {len(names) - _MAX_KEYS_IN_MESSAGE} more" if len(names) > _MAX_KEYS_IN_MESSAGE else ""
-    return "key " + ", ".join(names[:_MAX_KEYS_IN_MESSAGE]) + more
+    return "key " + first_few(names, _MAX_KEYS_IN_MESSAGE, "or")
 
 
 def describe_key(evidence: Evidence) -> str:

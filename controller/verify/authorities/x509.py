@@ -29,6 +29,7 @@ from controller.base.model.verified import (
     fail_closed,
 )
 from controller.base.settings import Limits
+from controller.base.wording import first_few
 from controller.verify.authorities import aws_signer, cosign_x509, notation
 from controller.verify.authorities.x509_options import SIGNING_PROFILE, Level, Revocation, VerifyTimestamp
 from controller.verify.authorities.x509_trust import TrustAnchors, TrustResult, X509Trust, list_subjects, logs_and_timestamps
@@ -322,12 +323,10 @@ def _signer(result: TrustResult, stores: TrustAnchors) -> Signer:
 def _describe(trust: X509Trust) -> str:
     stores, identities, profiles = trust.stores, trust.identities, trust.signing_profiles
     if profiles:
-        more = f" or {len(profiles) - _MAX_NAMES_IN_MESSAGE} more" if len(profiles) > _MAX_NAMES_IN_MESSAGE else ""
-        return f"{SIGNING_PROFILE} {' or '.join(profiles[:_MAX_NAMES_IN_MESSAGE])}{more}"
+        return f"{SIGNING_PROFILE} {first_few(profiles, _MAX_NAMES_IN_MESSAGE, 'or', ' or ')}"
     if identities is None:
         return f"anybody under {list_subjects((*stores.ca, *stores.signing_authority))}"
-    more = f" or {len(identities) - _MAX_NAMES_IN_MESSAGE} more" if len(identities) > _MAX_NAMES_IN_MESSAGE else ""
-    return " or ".join(identity.text for identity in identities[:_MAX_NAMES_IN_MESSAGE]) + more
+    return first_few([identity.text for identity in identities], _MAX_NAMES_IN_MESSAGE, "or", " or ")
 
 
 def _trust_fingerprint(trust: X509Trust) -> str:

@@ -114,7 +114,7 @@ async def test_requests_do_not_grow_with_the_cluster_and_lists_need_no_further_r
         return len(api.requests), {key: document[key] for key in ("workloads", "policies", "leftOut")}
 
     tenant = policy(authorities=[authority("team", signing_key())], match={"images": ["registry.example.com/other"]})
-    counts = set()
+    counts, result = set(), {}
     for first in (0, 6):
         for name in (f"team-{number}" for number in range(first, first + 6)):
             replica_set = named("ReplicaSet", "web-1", name)

@@ -11,6 +11,7 @@ from typing import Final, Literal, NamedTuple
 from controller.base.errors import Code
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
+from controller.base.wording import counted
 from controller.inspection.evaluation.inventory import Inventory
 from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.find.coverage import SearchedImage
@@ -288,4 +289,4 @@ def _reason_text(row: SearchUnknown) -> str:
 
 
 def _images_text(count: int) -> str:
-    return f"{count} image{'' if count == 1 else 's'}"
+    return counted(count, "image")
