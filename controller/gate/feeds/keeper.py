@@ -14,13 +14,13 @@ import asyncio
 import contextlib
 import logging
 import math
-import random
 from collections.abc import Callable, Iterable
 from typing import Final
 
 from msgspec import Struct
 
 from controller.base.concurrency.background import cancel, run_with_restarts
+from controller.base.concurrency.refresh_schedule import RefreshSchedule
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.reference import Reference
 from controller.base.model.source import Source
@@ -36,11 +36,6 @@ from controller.policy.compile.compiled import CompiledRevocations, Snapshot
 from controller.policy.compile.compiled_feed import LoadedFeed
 from controller.policy.compile.feeds import signer_snapshot, with_revocations
 
-_FIRST_RETRY: Final = 1.0
-"""Seconds after a failed refresh. The pause doubles with each further failure, up to `_LONGEST_RETRY`."""
-_LONGEST_RETRY: Final = 60.0
-_JITTER: Final = 0.1
-"""Each pause is shortened at random by up to this fraction, so that the replicas do not all ask at once."""
 _LOG: Final = logging.getLogger("sigward.feeds")
 
 
@@ -189,19 +184,14 @@ class _Keeper:
     async def _run(self, definition: _Definition, signer: Snapshot) -> None:
         """Refresh until cancelled: at the usual interval, sooner after a failure, and when a refresh is due."""
         await self._discard_unless_trusted(definition, signer)
-        interval, retry_pause = self._settings.limits.feed_refresh, _FIRST_RETRY
+        schedule = RefreshSchedule(self._settings.limits.feed_refresh)
         while True:
             self._is_due.clear()
             waiting = len(self._waiting)
             await self._refresh(definition, signer)
             self._release(waiting)
-            if self._failure:
-                pause = min(retry_pause, _LONGEST_RETRY, interval)
-                retry_pause = 2 * pause
-            else:
-                pause, retry_pause = interval, _FIRST_RETRY
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(pause * random.uniform(1 - _JITTER, 1)):
+                async with asyncio.timeout(schedule.next_pause(has_failed=bool(self._failure))):
                     await self._is_due.wait()
 
     def _release(self, count: int) -> None:

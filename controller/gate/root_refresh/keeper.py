@@ -5,7 +5,6 @@ expires only if `maxStale` is set. It is unset by default, because an air-gapped
 """
 
 import asyncio
-import random
 import tempfile
 import threading
 import time
@@ -17,6 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from controller.base.concurrency.refresh_schedule import RefreshSchedule
 from controller.base.errors import Code, Invalid, Reason, Undecided
 from controller.base.settings import Limits, RootSettings
 from controller.gate.root_refresh import mirror
@@ -27,10 +27,6 @@ from controller.verify.roots.trusted_root_json import parse
 
 _CLOSE_TIMEOUT: Final = 1.0
 """How long `close` waits for a running refresh (seconds)."""
-_JITTER: Final = 0.1
-"""Each pause varies at random by up to this fraction, so that the replicas do not all ask the mirror at once."""
-_FIRST_RETRY: Final = 1.0
-"""Seconds after a failed refresh. The pause doubles with each further failure."""
 _LONGEST_RETRY_FRACTION: Final = 0.05
 """The longest pause after a failure, as a fraction of the refresh interval."""
 _LONGEST_RETRY_IF_NEVER_FETCHED: Final = 60.0
@@ -153,16 +149,13 @@ class RootKeeper:
         interval = self._settings.refresh
         if not interval or not self._mirrors:
             return
-        retry_pause = _FIRST_RETRY
+        schedule = RefreshSchedule(interval)
         while True:
             results = await self.refresh()
-            if any(result.failure for result in results):
-                pause = min(retry_pause, self._longest_retry_pause(interval))
-                retry_pause = 2 * pause
-            else:
-                pause = interval
-                retry_pause = _FIRST_RETRY
-            await asyncio.sleep(pause * random.uniform(1 - _JITTER, 1 + _JITTER))
+            has_failed = any(result.failure for result in results)
+            await asyncio.sleep(
+                schedule.next_pause(has_failed=has_failed, longest_retry=self._longest_retry_pause(interval))
+            )
 
     async def close(self) -> None:
         """Wait a moment for a running refresh, cancel it, and delete the temporary folder."""

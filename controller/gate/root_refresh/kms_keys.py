@@ -7,7 +7,6 @@ why it cannot be used. `engine.py` compiles the current answers into the policie
 import asyncio
 import logging
 import math
-import random
 import time
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from controller.base.concurrency.background import cancel, run_with_restarts
+from controller.base.concurrency.refresh_schedule import RefreshSchedule
 from controller.base.errors import Reason, Undecided
 from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName
 from controller.base.settings import Settings
@@ -24,11 +24,6 @@ from controller.base.telemetry import Telemetry
 if TYPE_CHECKING:
     from controller.registry.kms.client import KmsClient
 
-_FIRST_RETRY: Final = 1.0
-"""Seconds after a failed refresh. The pause doubles with each further failure, up to `_LONGEST_RETRY`."""
-_LONGEST_RETRY: Final = 60.0
-_JITTER: Final = 0.1
-"""Each pause is shortened at random by up to this fraction, so that the replicas do not all ask at once."""
 _LOG: Final = logging.getLogger("sigward.kms")
 
 
@@ -117,17 +112,10 @@ class RefreshedKmsKeys:
 
     async def _keep_fresh(self, name: KmsKeyName) -> None:
         """Refresh a key until cancelled: at the usual interval, and sooner after a failure."""
-        interval = self._settings.kms.refresh
-        retry_pause = _FIRST_RETRY
+        schedule = RefreshSchedule(self._settings.kms.refresh)
         while True:
             has_answered = await self.refresh(name)
-            if has_answered:
-                pause = interval
-                retry_pause = _FIRST_RETRY
-            else:
-                pause = min(retry_pause, _LONGEST_RETRY, interval)
-                retry_pause = 2 * pause
-            await asyncio.sleep(pause * random.uniform(1 - _JITTER, 1))
+            await asyncio.sleep(schedule.next_pause(has_failed=not has_answered))
 
     async def close(self) -> None:
         """Cancel all refreshes, and close the connections."""
