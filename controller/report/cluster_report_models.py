@@ -68,6 +68,8 @@ class ReportedWorkload(_ReportShape, frozen=True):
     # Whether the API server sends its Pods to the webhook. Null if that is unknown, or the policies come from files.
     enforced: bool | None
     policies: list[MatchingPolicy]
+    # Whether the workload is suspended or scaled to zero, and has no Pods.
+    idle: bool
 
 
 class WorkloadsByState(TypedDict):
@@ -171,6 +173,14 @@ class ReportedExpiry(_ReportShape, frozen=True):
     days: int
 
 
+class ReportedFeed(_ReportShape, frozen=True):
+    """An advisory feed that a policy names. `built` is null if its file could not be fetched."""
+
+    name: str
+    built: str | None
+    stale: bool
+
+
 class FrequentReason(_ReportShape, frozen=True):
     """A reason code for a kind of requirement, with its most frequent text."""
 
@@ -204,3 +214,4 @@ class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterRep
     gaps: list[str]
     notes: list[str]
     left_out: list[LeftOut]
+    feeds: list[ReportedFeed]
