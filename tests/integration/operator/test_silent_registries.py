@@ -66,15 +66,14 @@ async def test_a_new_replica_pins_and_admits_with_the_stored_evidence_at_once(si
 async def test_a_round_ends_in_an_outage_and_its_pods_are_verified_afterwards(site: Installation, tmp_path: Path) -> None:
     for number in range(8):
         site.api.put("pods", running_pod(f"web-{number}", str(site.image.pinned)))
-    site.run("zebra")
-    limits = PATIENT | {"cluster_page": 4, "scanned_images": 1, "scan_pause": 0.05}
+    limits = PATIENT | {"follow_timeout": 3600.0}
     reverification = ReverificationSettings(delay=0.1, follow=0.1, probe=0.1)
     with_settings(site, limits=site.settings.limits.model_copy(update=limits), reverification=reverification)
     ended = asyncio.Event()
-    site.registry.inject(faults.held_until(ended), path="/zebra/")  # the round comes to this image last
+    site.registry.inject(faults.held_until(ended), path="/zebra/")
     site.registry.inject(faults.reset())
 
-    async with operating(site.api, tmp_path, site.settings) as operator:
+    async with operating(site.api, tmp_path, site.settings, clock=site.clock) as operator:
 
         def rounds() -> float:
             sample = operator.telemetry.registry.get_sample_value
@@ -84,6 +83,10 @@ async def test_a_round_ends_in_an_outage_and_its_pods_are_verified_afterwards(si
             return dict((site.api.get("clustertrustpolicies", "corp") or {}).get("status", {}).get("images", {}))
 
         await until(lambda: rounds() == 1 and images().get("undecided"))
+        await until(lambda: operator._engine.gate.unawaited.is_registry_down(site.registry.host))
+        site.run("zebra")
+        site.clock.pass_(HOUR)
+        await until(lambda: rounds() == 2 and images().get("undecided") == 2)
         site.registry.heal()
         ended.set()
         await until(lambda: images().get("passing") and not images().get("undecided"))

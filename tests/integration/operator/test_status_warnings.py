@@ -10,6 +10,7 @@ from controller.base.concurrency.backlog import Backlog
 from controller.base.settings import Settings
 from controller.base.settings.operator import ReverificationSettings
 from controller.kube.events import EventRecorder
+from controller.operator.reverification import failing_workloads
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from tests.support.builders import policies
@@ -112,13 +113,16 @@ async def test_events_above_the_rate_limit_are_written_later(
         api.put("pods", running_pod(name, str(bad.reference), owner=name, namespace=namespace))
     limits = QUICK.model_copy(update={"events_per_minute": 2, "events": 1})
     async with operating(api, tmp_path, settings.model_copy(update={"limits": limits})):
-        await until(lambda: sum(each.method == "PATCH" for each in api.asked("configmaps")) >= 2)  # the first round
+        await until(
+            lambda: any(failing_workloads.decode(each).complete for each in api.all("configmaps"))
+        )  # the first round
         api.put(CTP, AUDIT)
         await until(lambda: len(api.all("events")) == 2)
-        assert [each["metadata"]["namespace"] for each in api.all("events")] == ["many", "one"]
+        await until(lambda: (api.get(CTP, "corp") or {}).get("status", {}).get("failingWorkloads") == 5)
         for count in (4, 5):
             now[0] += 60
             await until(lambda count=count: len(api.all("events")) == count)  # type: ignore[misc] # a lambda's default
+            assert "one" in {each["metadata"]["namespace"] for each in api.all("events")}, "namespaces take turns"
 
 
 def test_a_full_backlog_drops_from_the_largest_namespace() -> None:

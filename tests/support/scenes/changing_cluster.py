@@ -1,4 +1,4 @@
-"""A small cluster that changes at random, for the law of the operator in `test_follows_changes.py`.
+"""A small cluster that changes at random, for the law of the operator in `test_law_of_changes.py`.
 
 Each policy reads one kind of input, and the images differ in their evidence. So most changes alter only some results.
 The evidence in the registry never changes: an operator may use what it has cached.
