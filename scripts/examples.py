@@ -219,6 +219,71 @@ def builder_sbom(bench: ExampleBuilder) -> None:
             bench.signer.sign(signed, key)
 
 
+def vendor_documents(bench: ExampleBuilder) -> None:
+    key, documents = bench.key(), stored_documents.DocumentBuilder(bench.shop, "runtime")
+    for tag, package, signed in (("complete", "left-pad", 2), ("half-signed", "left-pad", 1), ("denied", "event-stream", 2)):
+        amd64, arm64 = documents.platforms(tag)
+        bench.images.append(documents.index((amd64, arm64), (), tag))
+        referrers = (
+            documents.attach(amd64, stored_documents.scanned("left-pad")),
+            documents.attach(arm64, stored_documents.scanned(package)),
+        )
+        for referrer in referrers[:signed]:
+            bench.signer.sign(referrer, key)
+
+
+def verification_summary(bench: ExampleBuilder) -> None:
+    key = bench.key()
+    differences: dict[str, dict[str, Any]] = {
+        "passed": {},
+        "failed": {"verificationResult": "FAILED"},
+        "other-verifier": {"verifier": {"id": "https://staging.vendor.example"}},
+        "other-name": {"resourceUri": f"{bench.shop.host}/nightly"},
+        "level-1": {"verifiedLevels": ["SLSA_BUILD_LEVEL_1"]},
+    }
+    for tag, difference in differences.items():
+        image = bench.image(f"agent:{tag}")
+        summary = {
+            "verifier": {"id": "https://verifier.vendor.example"},
+            "timeVerified": format_time(time.time()),
+            "resourceUri": f"{image.repository}@{image.digest}",
+            "policy": {"uri": "https://verifier.vendor.example/release"},
+            "verificationResult": "PASSED",
+            "verifiedLevels": ["SLSA_BUILD_LEVEL_3"],
+            **difference,
+        }
+        bench.signer.attest(image, key, predicate_type="https://slsa.dev/verification_summary/v1", predicate=summary)
+
+
+def base_images(bench: ExampleBuilder) -> None:
+    key, documents = bench.key(), stored_documents.DocumentBuilder(bench.shop)
+    allowed = ("docker/dockerfile@1", "registry.example.com/base/python@3.13")
+    for tag, on_arm64 in (("allowed", allowed), ("mixed", (*allowed, "alpine@3.22")), ("empty", ())):
+        platforms, manifests = documents.platforms(tag), []
+        for image, used in zip(platforms, (allowed, on_arm64), strict=True):
+            provenance = predicates.provenance(image, _now())
+            provenance["buildDefinition"]["resolvedDependencies"] += [{"uri": f"pkg:docker/{name}"} for name in used]
+            manifests.append(
+                documents.attestation_manifest(stored_documents.stored_statement(image, provenance, PROVENANCE))
+            )
+        bench.images.append(documents.index(platforms, manifests, tag))
+        bench.signer.sign(bench.images[-1], key)
+
+
+def own_repository(bench: ExampleBuilder) -> None:
+    sigstore, owner, ref = PrivateSigstore(), "https://github.com/acme", "refs/tags/v1.0.0"
+    for name, signer, source in (
+        ("shop:own", "shop", "shop"),
+        ("billing/api:own", "Billing", "Billing"),
+        ("shop:similar", "shop-tools", "shop"),
+        ("shop:called", "shop", "Billing"),
+    ):
+        image, workflow = bench.image(f"acme/{name}"), f"{owner}/{signer}/.github/workflows/release.yml@{ref}"
+        document = predicates.provenance(image, _now(), builder=workflow, repository=f"{owner}/{source}", ref=ref)
+        bench.keyless(image, sigstore, Identity(workflow, claims={"sourceRepositoryOwnerURI": owner}), PROVENANCE, document)
+    bench.root(sigstore)
+
+
 def every_platform(bench: ExampleBuilder) -> None:
     key, builder = bench.key(), ImageBuilder(bench.shop)
     for tag, signed in (("every", 2), ("one", 1)):
@@ -484,6 +549,7 @@ def _written(moment: float) -> str:
 EXAMPLES: Final[dict[str, tuple[str, Callable[[ExampleBuilder], None]]]] = {
     "air-gapped-sigstore": ("registry.internal.example", air_gapped),
     "aws-signer": ("111122223333.dkr.ecr.eu-west-1.amazonaws.com", signing_profile),
+    "base-images": ("registry.example.com", base_images),
     "break-glass": ("registry.example.com", break_glass),
     "builder-sbom": ("registry.example.com", builder_sbom),
     "company-certificates": ("registry.example.com", certificates),
@@ -495,6 +561,7 @@ EXAMPLES: Final[dict[str, tuple[str, Callable[[ExampleBuilder], None]]]] = {
     "known-today": ("registry.example.com", known_today),
     "kms-key": ("registry.example.com", kms_key),
     "minimum-age": ("registry.vendor.example", minimum_age),
+    "own-repository": ("ghcr.io", own_repository),
     "post-quantum-hybrid": ("registry.example.com", hybrid),
     "provenance-level-3": ("ghcr.io", level_3),
     "red-hat": ("registry.access.redhat.com", red_hat),
@@ -503,7 +570,9 @@ EXAMPLES: Final[dict[str, tuple[str, Callable[[ExampleBuilder], None]]]] = {
     "signed-name": ("registry.example.com", signed_name),
     "sigward-itself": ("ghcr.io", itself),
     "two-roles": ("registry.example.com", two_roles),
+    "vendor-documents": ("registry.vendor.example", vendor_documents),
     "vendor-openpgp": ("registry.vendor.example", vendor),
+    "verification-summary": ("registry.vendor.example", verification_summary),
     "vulnerability-gate": ("registry.example.com", vulnerability_gate),
 }
 """The registry of each example and the function that makes its evidence."""

@@ -174,6 +174,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "none of the accepted builders has this level, so no image passes",
             "add a builder of this level ('Policy reference' in the manual; all others have level 1), or lower the level",
         ),
+        "summary-result-unchecked": LintRule(
+            _WARNING,
+            "no validation reads the result of the verification summary, so a summary that says FAILED passes",
+            "add the validation predicate.verificationResult == 'PASSED' (before v1: verification_result)",
+        ),
         "stored-never-counts": LintRule(
             _ERROR,
             "OpenVEX and provenance above level 1 count only as an attestation with its own signature",

@@ -49,6 +49,7 @@ def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
         yield from _check_denied_packages(policy, requirement, field)
         yield from _check_slsa_level(policy, requirement, field)
         yield from _check_stored_as(policy, requirement, field)
+        yield from _check_summary_result(policy, requirement, field)
         if requirement.unsafe_allow_unsigned:
             # An image must pass all requirements, so `unsafeAllowUnsigned` has no effect beside another requirement.
             is_only_requirement = len(requirements) == 1
@@ -184,6 +185,18 @@ def _check_slsa_level(policy: LintedPolicy, requirement: Requirement, field: str
     if highest < provenance.level:
         found = f"{provenance.level}, but the highest level of its builders is {highest}"
         yield policy.finding("level-unreachable", f"{field}.provenance.level", found)
+
+
+def _check_summary_result(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
+    """Report a SLSA verification summary whose result no validation mentions. Before v1, it is `verification_result`."""
+    attestation = requirement.attestation
+    if attestation is None or not attestation.predicate_type.startswith("https://slsa.dev/verification_summary/"):
+        return
+    expressions = " ".join(validation.expression for validation in attestation.validations)
+    if "verificationResult" not in expressions and "verification_result" not in expressions:
+        yield policy.finding(
+            "summary-result-unchecked", f"{field}.attestation", attestation.predicate_type[:MAX_FOUND_LENGTH]
+        )
 
 
 def _check_stored_as(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

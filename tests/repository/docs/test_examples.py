@@ -75,7 +75,14 @@ def test_examples_have_no_lint_findings(folder: Path) -> None:
 
 def test_a_replaced_trust_root_is_reported(ran: Run) -> None:
     named = {Path(text.partition(":")[0]).parts[-3] for text in ran.replaced_roots}
-    assert named == {"github-private", "github-workflow", "minimum-age", "provenance-level-3", "sigward-itself"}
+    assert named == {
+        "github-private",
+        "github-workflow",
+        "minimum-age",
+        "own-repository",
+        "provenance-level-3",
+        "sigward-itself",
+    }
 
 
 def answered(ran: Run) -> Iterator[tuple[str, ReviewAnswer]]:

@@ -335,6 +335,19 @@ CASES += [
 ]  # fmt: skip
 
 
+def summary(version: str, *expressions: str) -> dict[str, Any]:
+    validations = [{"expression": expression} for expression in expressions]
+    rule = {"predicateType": f"https://slsa.dev/verification_summary/{version}", "validations": validations}
+    return require({"name": "summary", "attestation": rule})
+
+
+CASES += [
+    ("summary-result-unchecked", summary("v1"), summary("v1", "predicate.verificationResult == 'PASSED'")),
+    ("summary-result-unchecked", summary("v0.2", "has(predicate.verifier)"),
+     summary("v0.2", "has(predicate.verifier)", "predicate.verification_result == 'PASSED'")),
+]  # fmt: skip
+
+
 def stored(kind: str, *ways: str, **rule: Any) -> dict[str, Any]:
     return require({"name": "stored", kind: {"storedAs": list(ways), **rule}})
 
