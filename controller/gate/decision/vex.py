@@ -59,9 +59,16 @@ class VexStatements:
             self._unreadable_reason = self._unreadable_facts[0].problem
         else:
             self._unreadable_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
+        repository = findings.reference.repository if findings.reference else None
+        self._statements_with_evidence = [
+            (statement.for_repository(repository, match_by_name=rule.vex_match_by_name), fact.evidence)
+            for fact in self._facts
+            if not fact.problem
+            for statement in fact.content
+        ]
         statements = []
         if self._unreadable_reason is None:
-            statements = [statement for fact in self._facts for statement in fact.content]
+            statements = [statement for statement, _ in self._statements_with_evidence]
 
         # A statement may name this image by the digest of its manifest or configuration, or by that of its index if the
         # index's evidence counts for it. `siblings` are the digests of the index's other platforms.
@@ -90,8 +97,8 @@ class VexStatements:
             return DecidingEvidence()
         if self._unreadable_facts:
             return DecidingEvidence(frozenset({self._unreadable_facts[0].evidence}), needs_all_statements=True)
-        statements = [statement for fact in self._facts for statement in fact.content]
-        evidence_by_statement = {id(statement): fact.evidence for fact in self._facts for statement in fact.content}
+        statements = [statement for statement, _ in self._statements_with_evidence]
+        evidence_by_statement = {id(statement): evidence for statement, evidence in self._statements_with_evidence}
         evidence_ids = [evidence_by_statement[id(statement)] for statement in vex_matching.deciding_statements(statements)]
         return DecidingEvidence(frozenset(evidence_ids), needs_all_statements=bool(self._facts))
 

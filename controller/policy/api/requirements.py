@@ -247,6 +247,13 @@ class Vex(Part):
     """Trusted OpenVEX statements, which can suppress findings of a scan."""
 
     of: Of = Field(description="Names of the authorities whose OpenVEX statements are trusted.")
+    match_by_name: Flag | None = Field(
+        default=None,
+        description=(
+            "Also accept a statement whose product is the name of the image's repository, without a tag, version or digest. "
+            "The document must still be attested for this image. By default such a statement suppresses nothing."
+        ),
+    )
 
 
 class Vulnerabilities(Part):

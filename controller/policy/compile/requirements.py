@@ -156,12 +156,14 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
     Attributes:
         vex: Indexes of the authorities for OpenVEX statements.
         vex_verifiers: The authorities in `vex`, with the checks of the content.
+        vex_match_by_name: Whether a statement may name its product by the image's repository alone.
         expected: Description of an acceptable scan, for messages.
         scan_rule: The reader of the scans.
     """
 
     vex: tuple[int, ...] = ()
     vex_verifiers: tuple[CompiledAuthority, ...] = ()
+    vex_match_by_name: bool = False
     expected: str = ""
     scan_rule: "ScanRule | None" = None
 

@@ -134,6 +134,7 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
     "require[].vulnerabilities.ignore[].reason": "the affected code is never called",
     "require[].vulnerabilities.maxAge": "168h",
     "require[].vulnerabilities.vex.of": _AUTHORITY_NAMES,
+    "require[].vulnerabilities.vex.matchByName": "true",
     "require[].vulnerabilities.select": "Newest",
     "require[].digests": f'["{_DIGEST}"]',
     "require[].unsafeAllowUnsigned.reason": "the vendor does not sign",

@@ -95,6 +95,8 @@ def base(path: str) -> dict[str, Any]:
         spec["match"]["matchConditions"] = [{"name": "x", "expression": "true"}]
     if "claimPatterns" in parts:
         spec["authorities"][0]["keyless"]["identities"][0]["claimPatterns"] = [{"name": "buildTrigger", "glob": "x"}]
+    if "vex" in parts:
+        spec["require"][0][rule]["vex"] = {"of": ["release"]}
     if "validations" in parts:
         spec["require"][0][rule]["validations"] = [{"expression": "true"}]
     return spec

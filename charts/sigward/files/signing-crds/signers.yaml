@@ -1376,6 +1376,11 @@ spec:
                                 maxLength: 63
                                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                               x-kubernetes-list-type: set
+                            matchByName:
+                              description: Also accept a statement whose product is the name of the image's repository, without
+                                a tag, version or digest. The document must still be attested for this image. By default such
+                                a statement suppresses nothing.
+                              type: boolean
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
                     config:

@@ -14,7 +14,8 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Code, Invalid, Refused
+from controller.base.model.reference import Repository
 from controller.base.structs import replace
 from controller.policy.predicates import digests
 from controller.policy.predicates.fields import as_list, as_object, member, posix_time, read_document, text, texts
@@ -25,6 +26,7 @@ _DOCUMENT_NAME: Final = "the OpenVEX document"
 _CONTEXT: Final = re.compile(r"https://openvex\.dev/ns(/v[0-9]+(\.[0-9]+){0,3})?", re.ASCII)
 _IMAGE_PURL_TYPES: Final = frozenset({"oci", "docker"})
 _MAX_VALUE_LENGTH: Final = 120
+_WITHOUT_DIGEST: Final = "it names its product without a digest"
 _JUSTIFICATIONS: Final = frozenset(
     {
         "component_not_present",
@@ -54,6 +56,8 @@ class VexStatement(Struct, frozen=True):
         product: The name of the product, for messages.
         flaw: Why the statement suppresses nothing; empty if it can suppress. With `suppresses`, it is a defect that disables
             the statement. Without `suppresses`, it only describes the status for messages.
+        repository_names: The names of a product that is a whole repository, if the missing digest is the only flaw. Each is
+            a canonical repository or its last segment. `for_repository` compares them with the image.
     """
 
     name: str
@@ -68,6 +72,18 @@ class VexStatement(Struct, frozen=True):
     images: frozenset[str] = frozenset()
     product: str = "this image"
     flaw: str = ""
+    repository_names: frozenset[str] = frozenset()
+
+    def for_repository(self, repository: Repository | None, *, match_by_name: bool) -> "VexStatement":
+        """Return the statement as it applies to an image of this repository.
+
+        Parsed documents are cached for all names of a digest, so the parser cannot make this comparison.
+        """
+        if not self.repository_names or repository is None:
+            return self
+        if not self.repository_names <= {str(repository), repository.path.rpartition("/")[2]}:
+            return replace(self, flaw=f"{_WITHOUT_DIGEST}, and the name is not that of {repository}")
+        return replace(self, flaw="" if match_by_name else f"{_WITHOUT_DIGEST}, and the policy does not set vex.matchByName")
 
 
 def read(predicate: Any, max_statements: int) -> tuple[VexStatement, ...]:
@@ -191,8 +207,9 @@ def _split_by_product(entry: Mapping[str, Any], statement: VexStatement) -> Iter
         else:
             images = frozenset(_digests(component))
             for_product = _limit_to_subcomponents(replace(for_product, images=images), subcomponents)
-            if not images:
-                for_product = _with_flaw(for_product, "it names its product without a digest, so it may mean another image")
+            if not images and not for_product.flaw:
+                flaw = f"{_WITHOUT_DIGEST}, so it may mean another image"
+                for_product = replace(for_product, flaw=flaw, repository_names=_repository_names(component))
             yield for_product
 
 
@@ -265,6 +282,42 @@ def _digests(component: Mapping[str, Any]) -> set[str]:
     if not text(name).lower().startswith("pkg:"):
         image_digests.add(digests.sha256_in_text(name))
     return image_digests - {""}
+
+
+def _repository_names(component: Mapping[str, Any]) -> frozenset[str]:
+    """Return the names of a product that is a whole repository; none if any member may narrow it, such as a hash or CPE."""
+    identifiers = member(component, "identifiers")
+    members = {name for name, value in component.items() if value}
+    if not members <= {"@id", "identifiers", "subcomponents", "supplier"} or not identifiers.keys() <= {"purl"}:
+        return frozenset()
+    try:
+        names = frozenset(_repository_name(text(name)) for name in (component.get("@id"), identifiers.get("purl")) if name)
+    except Invalid:
+        return frozenset()
+    return frozenset() if "" in names else names
+
+
+def _repository_name(identifier: str) -> str:
+    """Return the repository that an identifier names, or only its last segment for `pkg:oci/web`.
+
+    The name is empty for a package URL with a version, or with a qualifier other than `repository_url`, such as `tag`.
+
+    Raises:
+        Invalid: The name is not that of a repository, for example because it has a tag.
+    """
+    purl = parse_purl(identifier)
+    if purl is None:
+        return str(Repository.parse(identifier))
+    if purl.kind not in _IMAGE_PURL_TYPES or purl.version or len(purl.details) > 1:
+        return ""
+    if not purl.details:
+        return purl.name if purl.kind == "oci" else str(Repository.parse(purl.name))
+    qualifier, _, location = next(iter(purl.details)).partition("=")
+    if qualifier != "repository_url":
+        return ""
+    # For `oci`, the location includes the name (purl-spec), but some tools leave it out. For `docker`, it is the registry.
+    includes_name = purl.kind == "oci" and location.endswith(f"/{purl.name}")
+    return str(Repository.parse(location if includes_name else f"{location}/{purl.name}"))
 
 
 def _purl(component: Mapping[str, Any]) -> PackageUrl | None:

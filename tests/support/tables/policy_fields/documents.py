@@ -179,6 +179,13 @@ CASES["require.vulnerabilities.select"] = FieldCase(
     cves(select="Any"), cves(select="Newest"), ("Allow", "Deny"), "TimeNotProven", (scans.scan(by="scanner"),)
 )
 CASES |= about_scan("vex", cves(vex={"of": ["security"]}), cves(), *FOUND, NOT_AFFECTED)
+CASES |= about_scan(
+    "vex.matchByName",
+    cves(vex={"of": ["security"], "matchByName": True}),
+    cves(vex={"of": ["security"], "matchByName": False}),
+    *FOUND,
+    scans.vex(scans.vex_statement(products=[{"@id": "pkg:oci/web"}]), by="security"),
+)
 CASES |= about_scan("vex.of", cves(vex={"of": ["security"]}), cves(vex={"of": ["scanner"]}), *FOUND, NOT_AFFECTED)
 CASES |= {
     "require.vulnerabilities": FieldCase(
