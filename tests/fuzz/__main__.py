@@ -6,7 +6,9 @@ import io
 import os
 import re
 import shutil
+import signal
 import sys
+import time
 import traceback
 import warnings
 from pathlib import Path
@@ -32,7 +34,9 @@ def main() -> int:
     targets = _instrumented_targets()
     parser = argparse.ArgumentParser(prog="make fuzz ARGS=…", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="TARGET", help=f"default: all ({', '.join(targets)})")
-    parser.add_argument("--seconds", type=int, default=600, help="for each target; 0 runs only the seeds (default: 600)")
+    parser.add_argument(
+        "--seconds", type=int, default=600, help="processor time for each target; 0 runs only the seeds (default: 600)"
+    )
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="targets at a time (default: one for each core)")
     options = parser.parse_args()
     if unknown := sorted(set(options.names) - set(targets)):
@@ -93,17 +97,23 @@ def _fuzz(target: "Target", folder: Path, seconds: int) -> NoReturn:
         target.read(seed)  # a refused seed would leave the deeper code untested
         mutate(seed, Random(number), bytes)
     findings = Findings(folder / "findings")
+    end = time.process_time() + seconds
+
+    def run(data: bytes) -> None:
+        findings.run(target.read, data)
+        # libFuzzer's own limit counts time on the clock. On this signal, it prints its statistics and exits with 0.
+        if seconds and time.process_time() > end:
+            signal.raise_signal(signal.SIGUSR1)
+
     flags = [
-        f"-max_total_time={seconds}" if seconds else "-runs=0",
+        "-runs=-1" if seconds else "-runs=0",
         f"-max_len={_MAX_INPUT_BYTES}",
         f"-rss_limit_mb={_MAX_MEMORY_MIB}",
         f"-timeout={_HANG_SECONDS}",
         f"-artifact_prefix={folder / 'findings'}/",
         "-print_final_stats=1",
     ]
-    atheris.Setup(
-        ["fuzz", *flags, str(folder / "corpus")], lambda data: findings.run(target.read, data), custom_mutator=mutator
-    )
+    atheris.Setup(["fuzz", *flags, str(folder / "corpus")], run, custom_mutator=mutator)
     atheris.Fuzz()
     raise AssertionError("libFuzzer ends the process")
 
