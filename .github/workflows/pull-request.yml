@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.13"] # the oldest version, and that of the image
+        python: ["3.11", "3.13", "3.14"] # the oldest version, that of the image, and the newest
     steps:
       - uses: actions/checkout@v5
         with:
@@ -42,6 +42,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13" # as in the image
+      - uses: mamba-org/setup-micromamba@v3
       - run: make -C tests/tools conda
-      - run: make nodes
+      # With kind, the tests that control a node are skipped, so SIGWARD_REQUIRE_NODES cannot be set.
+      - run: make nodes | tee "$RUNNER_TEMP/nodes.log"
+      - name: Fail if every test was skipped
+        run: grep -E '^=+ [0-9]+ passed' "$RUNNER_TEMP/nodes.log"

@@ -23,6 +23,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13" # as in the image
       - id: version
         name: Compare the tag with the versions
         run: |
@@ -48,8 +51,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - uses: sigstore/cosign-installer@v4.0.0
         with:
           cosign-release: v3.0.4 # the version of the tests
@@ -118,6 +121,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13" # as in the image
       - run: make env && echo "$PWD/.venv/bin" >> "$GITHUB_PATH"
       - id: verify
         name: Verify the release with its policy

@@ -20,7 +20,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: oras-project/setup-oras@v1
+      - uses: oras-project/setup-oras@v2
       - uses: sigstore/cosign-installer@v4.0.0
       - name: Install Sigward
         run: pipx install "sigward @ $SIGWARD_SOURCE"
