@@ -234,6 +234,14 @@
   test: tests/unit/tools/test_checksum_lists.py::test_a_spelling_covers_only_its_content
 - reason: A search has one subject. The flags that are excluded are new.
   differences: |
+    commands: find --image: excludes: released [], present ["--public-osv"]
+    commands: find --license: excludes: released [], present ["--public-osv"]
+    commands: find --osv: excludes: released [], present ["--public-osv"]
+    commands: find --package: excludes: released [], present ["--public-osv"]
+    commands: find --package-file: excludes: released [], present ["--public-osv"]
+    commands: find --signer: excludes: released [], present ["--public-osv"]
+    commands: find --source: excludes: released [], present ["--public-osv"]
+    commands: find --vulnerability: excludes: released [], present ["--public-osv"]
     commands: find --license: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]
     commands: find --package: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]
     commands: find --signer: excludes: released [], present ["--image", "--osv", "--package-file", "--public-osv"]

@@ -16,10 +16,12 @@ from controller.tools.demo.signer import Signer
 from tests.compatibility.schemas import fields
 from tests.e2e.objects import Document
 from tests.e2e.shop import OTHER, RELEASE, Shop
+from tests.support.advisories import feed_bytes, osv_record
 from tests.support.builders import provenances, scans
 from tests.support.builders.evidence import bill
 from tests.support.builders.policies import at
 from tests.support.builders.signers import known_key
+from tests.support.scenes.feeds import push_feed
 from tests.support.servers.tuf import TufRepository
 from tests.support.signers import openpgp, pki
 from tests.support.signers.sigstore import PrivateSigstore
@@ -30,6 +32,7 @@ NEVER_READY: Final = frozenset({"TrustRoot/mirrored", "ClusterTrustPolicy/cloud"
 _KMS: Final = "authorities[].keys[].kms"
 _CLUSTER_ONLY: Final = (
     "match.namespaceSelector",
+    "namespaceModes",
     "signatureRepositories",
     "unsafeKeepTag",
     _KMS,
@@ -58,7 +61,7 @@ def honest(shop: Shop, path: str) -> Image:
     return image
 
 
-def documents(shop: Shop, chart: Path, folder: Path) -> list[Document]:
+def documents(shop: Shop, chart: Path, folder: Path, excepted: Image) -> list[Document]:
     """Return the objects for the release of `chart`. Together they use all fields of all kinds, or this fails."""
     images, namespace = {"images": [f"{shop.registry.host}/shop/*"]}, shop.namespace
     policy_fields = _defined(chart, "ClusterTrustPolicy")
@@ -78,9 +81,11 @@ def documents(shop: Shop, chart: Path, folder: Path) -> list[Document]:
         "TrustRoot": _roots(namespace, folder),
         "ClusterTrustPolicy": {"complete": complete, "sparse": sparse, "vendor": keeps_tag, **cloud},
         "TrustPolicy": {"complete": own, "sparse": sparse, "vendor": unsigned},
-        "TrustException": {"night": _exception(shop)},
+        "TrustException": {"night": _exception(shop, excepted)},
     }
     found = _keys(namespace)
+    if "require[].sbom.advisories" in policy_fields:
+        found.append(_feed(shop))
     for kind, named in specs.items():
         known = _defined(chart, kind)
         kept = {name: _only(spec, known) for name, spec in named.items()}
@@ -147,9 +152,18 @@ def _roots(namespace: str, folder: Path) -> dict[str, Any]:
     }
 
 
-def _exception(shop: Shop) -> dict[str, Any]:
+def _feed(shop: Shop) -> Document:
+    """Push a feed that names no package of the honest image. The resource has only its usual fields."""
+    image = push_feed(
+        shop.registry, feed_bytes(osv_record("ACME-1", "npm", "@acme/widget"), exploited=["CVE-2026-9"]), OTHER
+    )
+    spec = {"image": str(image.reference), "authority": {"keys": [{"pem": OTHER.public_pem}]}, "maxAge": "72h"}
+    return {"apiVersion": "sigward.dev/v1alpha1", "kind": "AdvisoryFeed", "metadata": {"name": "daily"}, "spec": spec}
+
+
+def _exception(shop: Shop, image: Image) -> dict[str, Any]:
     return {
-        "match": {"images": [f"{shop.registry.host}/shop/excepted"], "namespaces": [shop.namespace]},
+        "match": {"images": [str(image.repository)], "digests": [str(image.digest)], "namespaces": [shop.namespace]},
         "policies": ["*"],
         "requirements": ["*"],
         "expiresAt": at(36000),
@@ -167,6 +181,7 @@ def _policy(shop: Shop) -> dict[str, Any]:
     host = shop.registry.host
     return {
         "mode": "Enforce",
+        "namespaceModes": [{"namespaces": ["default"], "mode": "Audit"}],
         "onUnavailable": "Deny",
         "platforms": "Each",
         "newSigners": "Deny",
@@ -211,6 +226,10 @@ def _authorities(namespace: str) -> list[dict[str, Any]]:
         {"issuer": {form: issuer}, "subject": {form: subject}, "claims": {"sourceRepositoryURI": provenances.SHOP}}
         for form in ("exact", "glob", "regex")
     ]
+    identities[0]["claimPatterns"] = [
+        {"name": "sourceRepositoryRef", "glob": "refs/tags/v*"},
+        {"name": "buildTrigger", "regex": "push|release"},
+    ]
     identities.append({"issuer": {"exact": issuer}, "subject": {"regex": ".*"}, "insecureAnySubject": True})
     found: list[dict[str, Any]] = [
         {"name": "release", "role": "engineering", "keys": [{"name": "present", "pem": RELEASE.public_pem}]},
@@ -236,11 +255,12 @@ def _requirements() -> list[dict[str, Any]]:
     review = {**_OF, "predicateType": _REVIEW, "select": "All"}
     licenses = {"deny": ["AGPL-*"], "allow": ["MIT"], "onUnrecognized": "Deny"}
     packages = {"formats": ["CycloneDX"], "packages": {"deny": ["pkg:npm/event-stream@3.3.6"]}, "licenses": licenses}
-    strict_bill = {"requireSupplier": True, "allowEmpty": True, "select": "All"}
+    strict_bill = {"requireSupplier": True, "allowEmpty": True, "select": "All", "advisories": ["daily"]}
     source = {"repository": provenances.SHOP, "refs": [provenances.MAIN]}
     built = {"builders": [provenances.BUILDER], "buildTypes": [provenances.workflow()["buildDefinition"]["buildType"]]}
     ignored = [{"id": "CVE-2026-12345", "until": at(36000), "reason": "the affected code is never called"}]
     scan = {"failOn": "High", "onlyFixable": True, "ignore": ignored, "select": "All", "vex": _OF}
+    scan |= {"advisories": ["daily"], "grace": "168h"}
     named: dict[str, dict[str, Any]] = {
         "signed": {"signature": {"threshold": 1, "of": signers, "perRole": {"engineering": 1}, "annotations": _ANNOTATIONS}},
         "review": {

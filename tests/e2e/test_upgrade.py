@@ -276,7 +276,7 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
     traffic = Traffic(*(one_by_one(pod("load", namespace, image)) for image in (good, bad, excepted)))
     with ExitStack() as stack:
         processes = Processes(release, stack, loop)
-        cluster.apply(*every_field.documents(shop, release.chart, release.folder))
+        cluster.apply(*every_field.documents(shop, release.chart, release.folder, excepted))
         wait_until_ready(cluster, processes.operator)
         until(lambda: same_policies(processes), "the policies in the replica", processes.replica.log)
         shop.admit("running", running)
