@@ -1,4 +1,4 @@
-"""The tables of fields at the end of docs/reference/policy.md and docs/reference/settings.md.
+"""The tables of fields at the end of docs/reference/policy.md, docs/reference/settings.md and docs/reference/limits.md.
 
 They are generated from the models by `make docs`. A test compares the pages with them.
 """
@@ -28,9 +28,7 @@ from controller.tools.docs.hidden_evidence import HIDDEN_EVIDENCE_EFFECTS
 
 HEADING: Final = "## Fields of a policy"
 SETTINGS_HEADING: Final = "## Every key"
-_ABOUT_LIMITS: Final = (
-    "Counts, sizes and timeouts are maxima. Input beyond a limit is rejected, unless its row names another effect."
-)
+LIMITS_HEADING: Final = "## Every limit"
 _TYPE_NAMES: Final = {str: "text", int: "number", float: "duration", bool: "true or false", datetime: "time", Path: "path"}
 
 
@@ -60,17 +58,16 @@ def tables() -> str:
 
 
 def settings_table() -> str:
-    """Return the Markdown tables of all keys of the settings file. The table of limits has no column for the type."""
-    general = []
-    limits = []
-    for row in rows(Settings):
-        if row.path.startswith("limits."):
-            limits.append((f"`{row.path}`", row.default, row.description))
-        else:
-            general.append((f"`{row.path}`", row.type, row.default, row.description))
-    general_table = table(("key", "type", "default", "description"), general)
-    limits_table = table(("key", "default", "description"), limits)
-    return f"{SETTINGS_HEADING}\n\n{general_table}\n## Limits\n\n{_ABOUT_LIMITS}\n\n{limits_table}"
+    """Return the Markdown table of the keys of the settings file, without the limits."""
+    general = [row for row in rows(Settings) if not row.path.startswith("limits.")]
+    body = [(f"`{row.path}`", row.type, row.default, row.description) for row in general]
+    return f"{SETTINGS_HEADING}\n\n{table(('key', 'type', 'default', 'description'), body)}"
+
+
+def limits_table() -> str:
+    """Return the Markdown table of the keys below `limits`."""
+    body = [(f"`{row.path}`", row.default, row.description) for row in rows(Settings) if row.path.startswith("limits.")]
+    return f"{LIMITS_HEADING}\n\n{table(('key', 'default', 'description'), body)}"
 
 
 def table(head: Sequence[str], body: Iterable[Sequence[str]]) -> str:

@@ -12,7 +12,7 @@ ROOT = Path(__file__).parents[3]
 PACKAGES = {path.stem for path in (ROOT / "controller").iterdir()}
 ARCHITECTURE = (ROOT / "docs/explanation/architecture.md").read_text(encoding="utf-8")
 CODE_GUIDE = (ROOT / "docs/contributing/README.md").read_text(encoding="utf-8")
-GLOSSARY = (ROOT / "docs/contributing/glossary.md").read_text(encoding="utf-8")
+GLOSSARY = (ROOT / "docs/reference/glossary.md").read_text(encoding="utf-8")
 PAGE = f"{ARCHITECTURE}\n{CODE_GUIDE}\n{GLOSSARY}"
 DECISIONS = sorted((ROOT / "docs" / "adr").glob("0*.md"))
 
@@ -87,4 +87,7 @@ def test_the_layers_equal_the_import_rules() -> None:
 def test_each_setting_exists() -> None:
     named = set(re.findall(r"`((?:limits|cache|roots)\.\w+)", PAGE))
     assert named
-    assert named <= set(re.findall(r"`([\w.]+)`", (ROOT / "docs/reference/settings.md").read_text(encoding="utf-8")))
+    reference = "".join(
+        (ROOT / "docs/reference" / name).read_text(encoding="utf-8") for name in ("settings.md", "limits.md")
+    )
+    assert named <= set(re.findall(r"`([\w.]+)`", reference))

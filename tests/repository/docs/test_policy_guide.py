@@ -43,6 +43,9 @@ def test_the_field_tables_match_the_models() -> None:
 def test_the_settings_table_matches_the_models() -> None:
     text = (ROOT / "docs/reference/settings.md").read_text(encoding="utf-8")
     assert text.endswith(field_tables.settings_table()), "make docs"
+    text += (ROOT / "docs/reference/limits.md").read_text(encoding="utf-8")
+    listed = {line.split("`")[1] for line in text.splitlines() if line.startswith("| `")}
+    assert listed == {row.path for row in field_tables.rows(Settings)}
     assert {row.description[-1:] for row in field_tables.rows(Settings)} <= {".", ""}
 
 
