@@ -19,9 +19,9 @@ from typing import Final, Protocol, cast
 
 from controller import __version__
 from controller.base.errors import Code, Invalid, SigwardError
-from controller.cli import exit_codes
 from controller.cli.inputs import argument_parser
 from controller.cli.inputs.argument_parser import HelpFormatter, Parser
+from controller.output import exit_codes
 
 COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
     "check images": {
@@ -69,6 +69,8 @@ COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
 COMMANDS: Final[Mapping[str, str]] = {name: summary for group in COMMAND_GROUPS.values() for name, summary in group.items()}
 _PACKAGE_COMMANDS: Final = frozenset({"batch", "demo", "find", "report", "status", "suggest", "test", "tree"})
 """The commands that are packages. They start in `command.py`."""
+_POSIX_COMMANDS: Final = frozenset({"demo", "operate", "serve", "serve-signing", "test"})
+"""The commands that need signals or handles of folders, which Windows lacks."""
 _NO_SPACE_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """A full disk, a used-up quota, and a limit for the size of files."""
 
@@ -154,12 +156,14 @@ def _run(words: Sequence[str], before_run: Callable[[], None]) -> int:
     if not words:
         parser.exit(exit_codes.USAGE, parser.format_help())
     parsed = parser.parse_args(words)
+    if parsed.command in _POSIX_COMMANDS and not hasattr(os, "O_DIRECTORY"):
+        parser.error(f"{parsed.command} needs Linux or macOS; on Windows, run it in WSL")
     before_run()
     try:
         if not getattr(parsed, "verbose", False):
             return int(parsed.run(parsed))
         # The modules for output are imported only when needed, here and below, to keep the start quick.
-        with importlib.import_module("controller.cli.output.waiting").showing_requests():
+        with importlib.import_module("controller.output.waiting").showing_requests():
             return int(parsed.run(parsed))
     except SigwardError as error:
         failure = error
@@ -168,7 +172,7 @@ def _run(words: Sequence[str], before_run: Callable[[], None]) -> int:
             raise
         # A path that cannot be looked up: its folder may not be read, or its name is too long.
         failure = Invalid(Code.INVALID_FILE, f"{error.filename} cannot be used", found=error.strerror or "")
-    return int(importlib.import_module("controller.cli.output.messages").print_error(failure, parsed))
+    return int(importlib.import_module("controller.cli.messages").print_error(failure, parsed))
 
 
 def command_line(words: Sequence[str]) -> argparse.ArgumentParser:

@@ -7,11 +7,13 @@ Without a free descriptor, no name is resolved. The resolver's errors are those 
 import asyncio
 import logging
 import os
-import resource
 import socket
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
+
+with suppress(ImportError):  # Windows lacks it. No server starts there, but help and completion import this module
+    import resource
 
 _LOG: Final = logging.getLogger("sigward.webhook")
 

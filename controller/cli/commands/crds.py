@@ -5,10 +5,11 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from controller.cli import exit_codes
+from controller.base import file_status
 from controller.cli.inputs import options
-from controller.cli.inputs.files import file_errors
-from controller.cli.output.messages import note
+from controller.inspection.inputs.files import file_errors
+from controller.output import exit_codes
+from controller.output.notes import note
 from controller.tools.crds import DEFINITIONS, is_generated
 from controller.tools.crds.definition import Definition
 from controller.tools.crds.history import HISTORY
@@ -68,7 +69,7 @@ def _check(folder: Path, obsolete: list[Path], definitions: tuple[Definition, ..
     differences = [f"{path}: this version has no such definition" for path in obsolete]
     for definition in definitions:
         path = folder / definition.file_name
-        if not path.exists():
+        if not file_status.exists(path):
             differences.append(f"{path}: is missing")
         elif path.read_text(encoding="utf-8") != definition.text():
             differences.append(f"{path}: differs from this version; run make crds")

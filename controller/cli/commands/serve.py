@@ -8,14 +8,15 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from controller.base import file_status
 from controller.base.errors import Code, Invalid
 from controller.base.logs import log_to
 from controller.base.settings import Settings
-from controller.cli import exit_codes
 from controller.cli.inputs import options
-from controller.cli.inputs.settings_file import load
-from controller.cli.inputs.unread_policies import describe_unread, find_unread
+from controller.inspection.inputs.settings_file import load
+from controller.inspection.inputs.unread_policies import describe_unread, find_unread
 from controller.kube.options import ClusterOptions
+from controller.output import exit_codes
 from controller.webhook.process import ServeOptions
 from controller.webhook.process import run as run_app
 from controller.webhook.tls import CertificateFiles
@@ -98,7 +99,7 @@ def _cluster_options(arguments: argparse.Namespace) -> ClusterOptions | None:
             expected = "--policies DIR or --kubeconfig FILE outside of a Pod"
             raise Invalid(Code.INVALID_USAGE, "no policies are given", field="--policies", expected=expected)
         return ClusterOptions(arguments.kubeconfig, arguments.namespace, arguments.tls_secret, arguments.context)
-    if not arguments.policies.exists():
+    if not file_status.exists(arguments.policies):
         raise Invalid(Code.INVALID_FILE, f"{arguments.policies} does not exist", field="--policies")
     for flag in ("kubeconfig", "context", "namespace", "tls_secret"):
         if getattr(arguments, flag):

@@ -52,7 +52,11 @@ RULES: dict[str, dict[str, Any]] = {
     "attestation": {"predicateType": "slsaprovenance1", "of": ["release"]},
     "sbom": {"of": ["release"]},
     "provenance": {"of": ["release"], "builders": ["https://b.example.com"], "source": {"repository": "https://x.example"}},
-    "vulnerabilities": {"of": ["release"], "ignore": [{"id": "x", "until": "2027-01-01T00:00:00Z", "reason": "x"}]},
+    "vulnerabilities": {
+        "of": ["release"],
+        "ignore": [{"id": "x", "until": "2027-01-01T00:00:00Z", "reason": "x"}],
+        "vex": {"of": ["release"]},
+    },
     "config": {},
     "digests": {},
     "unsafeAllowUnsigned": {"reason": "x"},
@@ -95,8 +99,6 @@ def base(path: str) -> dict[str, Any]:
         spec["match"]["matchConditions"] = [{"name": "x", "expression": "true"}]
     if "claimPatterns" in parts:
         spec["authorities"][0]["keyless"]["identities"][0]["claimPatterns"] = [{"name": "buildTrigger", "glob": "x"}]
-    if "vex" in parts:
-        spec["require"][0][rule]["vex"] = {"of": ["release"]}
     if "validations" in parts:
         spec["require"][0][rule]["validations"] = [{"expression": "true"}]
     return spec
