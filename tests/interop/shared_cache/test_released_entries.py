@@ -10,7 +10,11 @@ from tests.interop.shared_cache.fleet import Fleet
 
 
 @pytest.mark.parametrize("release", STORING, ids=str)
-async def test_released_entries_are_neither_used_nor_changed(fleet: Fleet, release: Release) -> None:
+async def test_released_entries_are_neither_used_nor_changed(
+    fleet: Fleet, release: Release, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Between two releases, the code still has the number of the last one.
+    monkeypatch.setattr("controller.gate.shared_cache.cache.__version__", "next")
     data = stored.read(release.folder)
     entries = {name.encode(): base64.b64decode(entry) for name, entry in data["cache"]["entries"].items()}
     fleet.server.keys_file.write_text(data["cache"]["keys"], encoding="utf-8")
