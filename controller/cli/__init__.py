@@ -69,6 +69,8 @@ COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
 COMMANDS: Final[Mapping[str, str]] = {name: summary for group in COMMAND_GROUPS.values() for name, summary in group.items()}
 _PACKAGE_COMMANDS: Final = frozenset({"batch", "demo", "find", "report", "status", "suggest", "test", "tree"})
 """The commands that are packages. They start in `command.py`."""
+_POSIX_COMMANDS: Final = frozenset({"demo", "operate", "serve", "serve-signing", "test"})
+"""The commands that need signals or handles of folders, which Windows lacks."""
 _NO_SPACE_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """A full disk, a used-up quota, and a limit for the size of files."""
 
@@ -154,6 +156,8 @@ def _run(words: Sequence[str], before_run: Callable[[], None]) -> int:
     if not words:
         parser.exit(exit_codes.USAGE, parser.format_help())
     parsed = parser.parse_args(words)
+    if parsed.command in _POSIX_COMMANDS and not hasattr(os, "O_DIRECTORY"):
+        parser.error(f"{parsed.command} needs Linux or macOS; on Windows, run it in WSL")
     before_run()
     try:
         if not getattr(parsed, "verbose", False):

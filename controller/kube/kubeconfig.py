@@ -9,6 +9,7 @@ from kubernetes.aio.client.rest import RESTClientObject
 from kubernetes.aio.config import ConfigException, load_kube_config
 from kubernetes.aio.config.kube_config import KubeConfigMerger
 
+from controller.base import file_status
 from controller.base.errors import Code, Invalid
 from controller.base.parsing import text_files
 from controller.kube.connection import ApiLogin, Headers, unreadable_token
@@ -62,7 +63,7 @@ def kubeconfig_context(path: Path, wanted: str) -> tuple[str, str]:
     """
     problem = f"kubeconfig {path} cannot be used"
     # Test for a missing file first: the library would print a warning in addition to our error.
-    if not any(Path(file).exists() for file in str(path).split(os.pathsep) if file):
+    if not any(file_status.exists(Path(file)) for file in str(path).split(os.pathsep) if file):
         raise Invalid(Code.INVALID_SETTINGS, problem, found="no such file")
     try:
         merged = KubeConfigMerger(str(path)).config  # type: ignore[no-untyped-call]

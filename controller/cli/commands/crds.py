@@ -5,6 +5,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from controller.base import file_status
 from controller.cli.inputs import options
 from controller.inspection.inputs.files import file_errors
 from controller.output import exit_codes
@@ -68,7 +69,7 @@ def _check(folder: Path, obsolete: list[Path], definitions: tuple[Definition, ..
     differences = [f"{path}: this version has no such definition" for path in obsolete]
     for definition in definitions:
         path = folder / definition.file_name
-        if not path.exists():
+        if not file_status.exists(path):
             differences.append(f"{path}: is missing")
         elif path.read_text(encoding="utf-8") != definition.text():
             differences.append(f"{path}: differs from this version; run make crds")

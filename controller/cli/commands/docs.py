@@ -38,6 +38,7 @@ def policy_tables() -> str:
 PAGES: Final[Mapping[str, tuple[str, Callable[[], str]]]] = {
     "policy.md": (field_tables.HEADING, policy_tables),
     "settings.md": (field_tables.SETTINGS_HEADING, field_tables.settings_table),
+    "limits.md": (field_tables.LIMITS_HEADING, field_tables.limits_table),
     "lint.md": (_LINT_HEADING, lint_table),
 }
 """For each page the heading at which the generated part starts, and the function that generates it."""

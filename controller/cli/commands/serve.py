@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from controller.base import file_status
 from controller.base.errors import Code, Invalid
 from controller.base.logs import log_to
 from controller.base.settings import Settings
@@ -98,7 +99,7 @@ def _cluster_options(arguments: argparse.Namespace) -> ClusterOptions | None:
             expected = "--policies DIR or --kubeconfig FILE outside of a Pod"
             raise Invalid(Code.INVALID_USAGE, "no policies are given", field="--policies", expected=expected)
         return ClusterOptions(arguments.kubeconfig, arguments.namespace, arguments.tls_secret, arguments.context)
-    if not arguments.policies.exists():
+    if not file_status.exists(arguments.policies):
         raise Invalid(Code.INVALID_FILE, f"{arguments.policies} does not exist", field="--policies")
     for flag in ("kubeconfig", "context", "namespace", "tls_secret"):
         if getattr(arguments, flag):

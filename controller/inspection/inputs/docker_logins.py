@@ -180,7 +180,10 @@ async def _run_helper(path: str, server: str, time_limit: float) -> tuple[int, b
     finally:
         if process.returncode is None:
             with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
+                if hasattr(os, "killpg"):
+                    os.killpg(process.pid, signal.SIGKILL)
+                else:  # Windows
+                    process.kill()
             await process.wait()
     return process.returncode or 0, answer
 

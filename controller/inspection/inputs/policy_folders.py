@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final, NoReturn
 
+from controller.base import file_status
 from controller.base.errors import Invalid
 from controller.base.settings import Limits
 from controller.inspection.inputs.files import STANDARD_INPUT, read_file, read_policies
@@ -70,7 +71,7 @@ def _read_folder(folder: Path, limits: Limits) -> list[Document]:
     documents: list[Document] = []
     has_sigward_file = False
     for file in sorted(folder.iterdir()):
-        if file.name.startswith(".") or file.suffix.lower() not in SUFFIXES or not file.is_file():
+        if file.name.startswith(".") or file.suffix.lower() not in SUFFIXES or not file_status.is_file(file):
             continue
         raw = read_file(file, limit=limits.policy_file_bytes)
         # Removing the zero bytes finds the text in a UTF-16 file, too.

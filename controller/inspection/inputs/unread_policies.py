@@ -9,6 +9,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from controller.base import file_status
 from controller.base.units import MIB
 from controller.base.wording import first_few
 from controller.policy.api.field_types import GROUP
@@ -55,7 +56,7 @@ def _walk_breadth_first(paths: Sequence[Path]) -> Iterator[Path]:
 def _has_policy(file: Path) -> bool:
     """Whether a file seems to hold a policy. Its text is searched and not parsed, so a syntax error does not hide it."""
     with contextlib.suppress(OSError):
-        if file.is_file():
+        if file_status.is_file(file):
             with file.open("rb") as stream:
                 # Removing the zero bytes finds the text in a UTF-16 file, too.
                 raw = stream.read(MIB).replace(b"\0", b"")

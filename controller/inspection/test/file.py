@@ -18,6 +18,7 @@ from typing import Annotated, Any, Final, Literal, Self
 from msgspec import Struct
 from pydantic import BeforeValidator, Field, ValidationError, model_validator
 
+from controller.base import file_status
 from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Reference
 from controller.base.parsing.field_errors import InvalidFields, problems_of
@@ -174,7 +175,7 @@ class TestFile(Struct, frozen=True):
         folder = self.resolve(case.record or self.content.record or Path())  # `FileContent` has checked that one is set
         if not folder.is_dir():
             field = f"tests[{self.content.tests.index(case)}].record" if case.record else "record"
-            problem = "not a folder" if folder.exists() else "no such folder"
+            problem = "not a folder" if file_status.exists(folder) else "no such folder"
             raise with_line(Invalid(Code.INVALID_FILE, problem, field=field, found=str(folder)), self.document)
         return folder
 
@@ -194,7 +195,7 @@ def find(paths: Sequence[Path]) -> tuple[Path, ...]:
 
 def _test_files_at(path: Path) -> Iterator[Path]:
     """Yield a file itself, or the test files in a folder and below it. Hidden folders are skipped."""
-    if not path.exists():
+    if not file_status.exists(path):
         raise Invalid(Code.INVALID_FILE, f"{path} does not exist")
     if not path.is_dir():
         yield path

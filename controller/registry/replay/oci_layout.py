@@ -36,6 +36,8 @@ class LayoutSource:
         Raises:
             Invalid: `InvalidFile`.
         """
+        if not hasattr(os, "O_DIRECTORY"):
+            raise Invalid(Code.INVALID_FILE, f"reading {root} needs Linux or macOS; on Windows, run the command in WSL")
         self._root = root.absolute()
         self._limits = limits
         try:

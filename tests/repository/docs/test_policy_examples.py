@@ -52,7 +52,11 @@ RULES: dict[str, dict[str, Any]] = {
     "attestation": {"predicateType": "slsaprovenance1", "of": ["release"]},
     "sbom": {"of": ["release"]},
     "provenance": {"of": ["release"], "builders": ["https://b.example.com"], "source": {"repository": "https://x.example"}},
-    "vulnerabilities": {"of": ["release"], "ignore": [{"id": "x", "until": "2027-01-01T00:00:00Z", "reason": "x"}]},
+    "vulnerabilities": {
+        "of": ["release"],
+        "ignore": [{"id": "x", "until": "2027-01-01T00:00:00Z", "reason": "x"}],
+        "vex": {"of": ["release"]},
+    },
     "config": {},
     "digests": {},
     "unsafeAllowUnsigned": {"reason": "x"},

@@ -1,5 +1,6 @@
 """A path or file that cannot be used is wrong input: exit status 2 and a message, without a traceback or a Python name."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -22,7 +23,7 @@ TOO_LONG = "n" * 300
 def test_a_path_that_cannot_be_looked_up_is_wrong_input(arguments: tuple[str, ...]) -> None:
     ran = run(*arguments)
     assert ran.code == 2
-    assert ran.err.endswith(f"{TOO_LONG} cannot be used: found File name too long\n")
+    assert re.search(f"{TOO_LONG} cannot be (used|read): found File name too long$", ran.err), ran.err
 
 
 def test_a_loop_of_symbolic_links_is_named(tmp_path: Path) -> None:
