@@ -261,7 +261,8 @@ async def test_manifests_with_parts_out_of_reach_give_no_all_clear(world: World)
     assert not await verified() & unsigned
     for command in (("verify",), ("report",), ("find", "--package", "absent", "--cache-size", "0")):
         document = (await world.run(*command, *flags)).document
-        assert [each["what"] for each in document["leftOut"]] == ["CustomWorkload"] * len(hidden)
+        assert all(each["what"] == "CustomWorkload" for each in document["leftOut"])
+        assert sum(int(each["message"].split()[1]) for each in document["leftOut"]) == len(hidden)  # "skipped 2 …"
         assert command[0] != "find" or document["exitCode"] == 3
 
     world.write("all.yaml", *objects)
