@@ -114,7 +114,7 @@ async def test_requests_do_not_grow_with_the_cluster_and_lists_need_no_further_r
         return len(api.requests), {key: document[key] for key in ("workloads", "policies", "leftOut")}
 
     tenant = policy(authorities=[authority("team", signing_key())], match={"images": ["registry.example.com/other"]})
-    counts, result = set(), {}
+    counts, result = set(), None
     for first in (0, 6):
         for name in (f"team-{number}" for number in range(first, first + 6)):
             replica_set = named("ReplicaSet", "web-1", name)
@@ -125,6 +125,7 @@ async def test_requests_do_not_grow_with_the_cluster_and_lists_need_no_further_r
             api.put("trustpolicies", tenant | {"kind": "TrustPolicy", "metadata": {"name": "own", "namespace": name}})
         count, result = await report()
         counts.add(count)
+    assert result
     assert (len(counts), len(result["workloads"]), len(result["policies"])) == (1, 12, 12)
     api.faults["namespaces"] = lambda _, where: None if where.name else 403
     api.faults["trustpolicies"] = lambda _, where: None if where.namespace else 403

@@ -86,7 +86,7 @@ def test_an_address_in_markdown_is_not_linked() -> None:
 def test_a_name_is_one_cell_and_no_formula(name: str) -> None:
     lines = formats.csv(with_name(name)).splitlines()
     rows = list(csv.reader(io.StringIO("\n".join(lines))))
-    assert (len(lines), {len(row) for row in rows}) == (7, {16})
+    assert (len(lines), {len(row) for row in rows}) == (7, {17})
     assert not any(cell.startswith("=") for row in rows for cell in row)
 
 
