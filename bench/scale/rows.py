@@ -67,6 +67,16 @@ async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncI
         documents = len(bed.cluster.documents.intersection(again.cost.traffic.blobs))
         yield _admissions("replica after evidenceTtl", again)
         yield Row("replica after evidenceTtl: documents downloaded", f"{documents:,}", "0", not (documents or again.refused))
+    async for row in _command_rows(bed, folder, chosen):
+        yield row
+    if CHANGES.keys() & chosen:  # these come last, because the new feed stays in its registry
+        async with bed.installed(folder) as sigward, sigward.operator() as (operator, first):
+            yield await _round("before the changes: first round", operator, first)
+            async for row in Changes(bed, sigward, operator).measure(chosen):
+                yield row
+
+
+async def _command_rows(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncIterator[Row]:
     if "commands" in chosen:
         async with bed.installed(folder) as sigward:
             for words in _COMMANDS:
@@ -75,11 +85,6 @@ async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncI
     for name in sorted(_READERS.keys() & set(chosen)):
         for row in await _reader_rows(name, bed, folder):
             yield row
-    if CHANGES.keys() & chosen:  # these come last, because the new feed stays in its registry
-        async with bed.installed(folder) as sigward, sigward.operator() as (operator, first):
-            yield await _round("before the changes: first round", operator, first)
-            async for row in Changes(bed, sigward, operator).measure(chosen):
-                yield row
 
 
 async def _reader_rows(name: str, bed: Testbed, folder: Path) -> list[Row]:

@@ -84,9 +84,10 @@ async def test_a_round_ends_in_an_outage_and_its_pods_are_verified_afterwards(si
 
         await until(lambda: rounds() == 1 and images().get("undecided"))
         await until(lambda: operator._engine.gate.unawaited.is_registry_down(site.registry.host))
+        undecided = images()["undecided"]
         site.run("zebra")
         site.clock.pass_(HOUR)
-        await until(lambda: rounds() == 2 and images().get("undecided") == 2)
+        await until(lambda: rounds() == 2 and images().get("undecided") == undecided + 1)
         site.registry.heal()
         ended.set()
         await until(lambda: images().get("passing") and not images().get("undecided"))
