@@ -103,6 +103,7 @@ async def _measure(folder: Path) -> None:
             _require(cluster, "bill")
             await _round(operator, "round while the registry hangs", 2)
             cluster.registry.heal()
+            _require(cluster, "sbom")
             await _round(operator, "round after the outage", 3)
             single = sum("/pods/pod-" in request.path for request in cluster.api.requests)
             print(Row("requests for single Pods", str(single), "0", single == 0))

@@ -14,6 +14,8 @@ from controller.kube.reflector import Gone, RetryPause, WatchEvent, open_watch, 
 from controller.kube.resources import ApiResource
 from controller.kube.responses import read_shallow
 
+_LONG_PAUSE: Final = 60.0
+"""Seconds before the next attempt after a refusal or an internal error."""
 _LOG: Final = logging.getLogger("sigward.reverification")
 
 
@@ -49,18 +51,21 @@ class ObjectWatch:
         self._changed = changed
         self._missed = missed
         self._version = ""
+        self._is_broken = False
         self._pause = RetryPause(limits.watch_retry_longest)
         self._task: asyncio.Task[None] | None = None
 
     @property
     def is_running(self) -> bool:
         """Whether it will report all further changes."""
-        return self._task is not None and not self._task.done()
+        return self._task is not None and not self._task.done() and not self._is_broken
 
     def start(self, version: str) -> None:
         """Watch from `version` on. A watch that still runs is kept, because it reports all these changes, too."""
         if version and not self.is_running:
-            self._version = version
+            if self._task:
+                self._task.cancel()
+            self._version, self._is_broken = version, False
             self._pause.reset()
             self._task = asyncio.create_task(self._run(), name=f"watch {self.resource.plural}")
 
@@ -80,22 +85,24 @@ class ObjectWatch:
                 return
             except SigwardError as error:
                 self._telemetry.count_disconnection(self.resource.plural)
-                # A retry does not help if the resource or the permission is missing. All other errors are retried.
-                if error.reason.code in {Code.NOT_FOUND, Code.UNAUTHORIZED}:
+                if error.reason.code in {Code.NOT_FOUND, Code.UNAUTHORIZED} and not self._is_broken:
                     _LOG.warning(
                         "cannot watch %ss; new ones are verified by the next full re-verification: %s",
                         self.resource.kind,
                         error.reason,
                     )
-                    return
-            except Exception:  # noqa: BLE001 - after an internal error, the next list starts the watch again
+                    self._is_broken = True
+            except Exception:  # noqa: BLE001 - after an internal error, a list repairs what the watch has missed
                 _LOG.exception("watching %ss failed", self.resource.kind)
+                await asyncio.sleep(_LONG_PAUSE)
+                self._missed()
                 return
-            await asyncio.sleep(self._pause.next())
+            await asyncio.sleep(_LONG_PAUSE if self._is_broken else self._pause.next())
 
     async def _watch(self) -> None:
         path, what, accept = self.resource.path(), f"watch {self.resource.plural}", "application/json"
         async with open_watch(self._client, path, self.query, self._version, self._limits, accept, what) as lines:
+            self._is_broken = False
             async for line in lines:
                 event = read_event(read_shallow(line, what), what)
                 self._version = event.version

@@ -44,7 +44,6 @@ class Pod(Struct, frozen=True):
         name: The name.
         owner: The object that controls the Pod, or the Pod itself.
         subjects: The images, with the digest that runs if the kubelet has reported it.
-        generation: Number of changes of the spec; None before Kubernetes 1.33, which does not count them.
         waiting: For a template, whether its workload has Pods to create, or is a CronJob that is not suspended.
         refusal: For a template, Sigward's last denial of a Pod, if the status of the workload quotes it.
         is_template: Whether this is a template, and not a real Pod.
@@ -59,7 +58,6 @@ class Pod(Struct, frozen=True):
     name: str
     owner: Regarding
     subjects: tuple[Subject, ...]
-    generation: int | None = None
     waiting: bool = False
     refusal: str = ""
     is_template: bool = False
@@ -73,41 +71,6 @@ class Pod(Struct, frozen=True):
         return self.namespace, self.name
 
 
-async def running_pods(
-    client: ClusterClient,
-    table: ImageTable,
-    limits: Limits,
-    on_list_version: Callable[[str], None] = lambda _: None,
-    on_incomplete: Callable[[], None] = lambda: None,
-) -> AsyncIterator[Pod]:
-    """Yield every Pod that has not finished, at most `scanned_pods`.
-
-    The caller verifies images between the pages. That may take longer than the API server remembers a list (five minutes, by
-    the compaction of etcd). Then the list continues with the present state, and a watch from the version of the first page
-    reports the changes that the list missed.
-
-    Args:
-        client: Sends the requests.
-        table: Finds the images of a Pod.
-        limits: Limits.
-        on_list_version: Called once with the resourceVersion of the first page, from which a watch can start.
-        on_incomplete: Called if there are more than `scanned_pods`, and for a Pod whose images cannot be read.
-
-    Raises:
-        Undecided: The API server did not respond, or the list has no end.
-    """
-    count = 0
-    async for item in list_objects(client, resources.PODS, NOT_FINISHED, limits, on_list_version):
-        if count >= limits.scanned_pods:
-            on_incomplete()
-            return
-        if pod := pod_of(item, table):
-            yield pod
-        elif has_containers(item):
-            on_incomplete()
-        count += 1
-
-
 async def list_objects(
     client: ClusterClient,
     resource: resources.ApiResource,
@@ -118,7 +81,14 @@ async def list_objects(
     *,
     attempts: int = 1,
 ) -> AsyncIterator[Any]:
-    """Yield the objects of one or all namespaces, page by page. See `running_pods` for arguments and errors."""
+    """Yield the objects of one or all namespaces, page by page.
+
+    If the API server forgets the list meanwhile (after five minutes, by the compaction of etcd), it continues with the
+    present state. `on_list_version` gets the version of the first page, from which a watch reports what the list has missed.
+
+    Raises:
+        Undecided: A page has failed in all its `attempts`, or the list has no end.
+    """
     token = ""  # continues the list; empty for the first page
     replacement_token = ""  # the last token that the API server offered in place of an expired token
     size = limits.cluster_page
@@ -173,14 +143,12 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
             running_subjects.append(subject)
     pod_itself = Regarding("v1", "Pod", name, namespace, _text(metadata, "uid"))
     owner = controller_of(metadata, otherwise=pod_itself, table=table)
-    generation = metadata["generation"] if isinstance(metadata.get("generation"), int) else None
     revision = _text(metadata.get("labels") or {}, _REVISION_LABELS.get(owner.kind, ""))
     return Pod(
         namespace,
         name,
         owner,
         tuple(running_subjects),
-        generation,
         images=tuple(images),
         is_mirror=is_mirror,
         revision=revision,

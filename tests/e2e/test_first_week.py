@@ -68,7 +68,7 @@ class Week:
         path = os.pathsep.join((str(Path(sys.executable).parent), str(tools.find("kubectl").parent)))
         folder = self.release.folder
         env = {"PATH": path, "HOME": str(folder), "KUBECONFIG": str(self.release.cluster.kubeconfig)}
-        words = shlex.split(command) + (["-n", NAME] if "sigward status" in command else [])  # other tests install, too
+        words = shlex.split(command) + (["-n", NAME] if "kubectl sigward" in command else [])  # other tests install, too
         return subprocess.run(words, cwd=folder, env=env, capture_output=True, text=True, check=False, timeout=PATIENCE)
 
     def expect(self, command: str, output: str) -> int:
@@ -194,6 +194,7 @@ def enforce(week: Week, operator: Operator) -> None:
         Signer(billing.registry).sign(image, RELEASE)
     match = {"images": [str(week.images[0].reference.repository)], "namespaces": ["billing"]}
     billing.cluster.apply({**policies.exception(match=match).value, "metadata": {"name": "legacy"}})
+    week.expect("kubectl sigward recheck", "…fresh…")
     assert [week.follow_guide() for _ in range(3)] == [0, 0, 0]
     assert not list(week.guide)
     assert operator.metric("sigward_failing_workloads") == 0

@@ -124,8 +124,14 @@ class EvidenceWriter:
 
     def end_round(self) -> None:
         """Let the images that have stopped give up their room, and write the renewed times."""
-        self.answers.images.end_round(self._clock())
+        self.answers.images.end_round()
+        self.retire_images()
         self.write_renewals()
+
+    def retire_images(self) -> None:
+        """Free the room of the images that have stopped, and of what images needed under earlier policies."""
+        self.answers.images.retire(self._clock())
+        self._note_change()
 
     def write_renewals(self) -> None:
         """End the wait of the renewed times."""

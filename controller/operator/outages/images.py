@@ -1,6 +1,6 @@
 """The images that the operator has evaluated, the answers that each needs, and how many could start in an outage. No I/O.
 
-An image is *running* until a round ends at which no Pod has it, and then *past*. It is listed once for each name, namespace,
+An image is *running* until `retire` finds no Pod with it, and then *past*. It is listed once for each name, namespace,
 set of logins and set of policies, because each of these changes what it needs.
 """
 
@@ -102,9 +102,12 @@ class EvaluatedImages:
         keeps_tag = by_tag and (bool(report.tag_kept_by) or not self._settings.mutate)
         return State.REFUSED if report.verdict is Verdict.DENY or (denying and keeps_tag) else State.COVERED
 
-    def end_round(self, now: float) -> None:
-        """Let the images that no Pod has become past ones, and forget the oldest of these."""
+    def end_round(self) -> None:
+        """Allow another refill of each image."""
         self.has_finished_round, self.is_in_round, self._refilled = True, False, set()
+
+    def retire(self, now: float) -> None:
+        """Let the images that no Pod has become past ones, and forget the oldest of these."""
         running, cache = {key for images in self._pods.values() for key, _ in images}, self._settings.cache
         past = [(key, image) for key, image in self._images.items() if key not in running]
         for position, (key, image) in enumerate(sorted(past, key=lambda pair: -pair[1].seen_at)):

@@ -15,7 +15,7 @@ from controller.gate.decision.matching import PolicyIndex, PolicySelector
 from controller.gate.decision.report import Report
 from controller.operator.reverification.table import Group
 from controller.operator.status.calculate import keys_of
-from controller.policy.compile.compiled import CompiledPolicy, Namespace, Snapshot, TrustException
+from controller.policy.compile.compiled import CompiledPolicy, Namespace, PolicyId, Snapshot, TrustException
 
 _NAMESPACE_VARIABLES: Final = frozenset({"namespace.labels", "namespace.annotations"})
 
@@ -49,7 +49,7 @@ class Change:
         self.edited_namespaces = {
             name for name in {*old.namespaces, *new.namespaces} if old.namespaces.get(name) != new.namespaces.get(name)
         }
-        self._relabelled = set(filter(self._is_read, self.edited_namespaces))
+        self._relabelled = set(filter(self._readers_of, self.edited_namespaces))
         self.namespaces = self._relabelled | {policy.scope.namespace for policy in self.policies if not policy.is_cluster}
         self.is_only_of_feeds = old.policy_fingerprint == new.policy_fingerprint and not (
             self._exceptions or self._relabelled
@@ -60,11 +60,20 @@ class Change:
         )
         self._has_advisory: dict[bytes, bool] = {}
 
-    def _is_read(self, name: str) -> bool:
-        """Whether a policy reads anything in which the two versions of a namespace differ."""
+    def _readers_of(self, name: str) -> list[CompiledPolicy]:
+        """Return the policies that read anything in which the two versions of a namespace differ."""
         before, after = self._old.namespaces.get(name), self._new.namespaces.get(name)
         policies = [policy for policy in (*self._removed, *self._new.policies) if policy.scope.namespace in {"", name}]
-        return any(_reads_difference(policy, before, after) for policy in policies)
+        return [policy for policy in policies if _reads_difference(policy, before, after)]
+
+    def unsettled_counts(self) -> Iterator[tuple[PolicyId, str]]:
+        """Yield the policies whose counts may change, each with a namespace whose work decides; empty for all."""
+        yield from ((policy.id, policy.scope.namespace) for policy in self.policies)
+        for name in self._relabelled:
+            yield from ((policy.id, name) for policy in self._readers_of(name))
+        for each in self._exceptions:
+            named = (policy.id for policy in self._new.policies if each.applies_to(policy.id, ()))
+            yield from ((policy, policy.namespace) for policy in named)
 
     def affects(self, group: Group) -> bool:
         """Whether the result of a group may differ."""

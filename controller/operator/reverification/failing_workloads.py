@@ -38,7 +38,7 @@ class Basis(msgspec.Struct, frozen=True):
         resources: The result of `resource_versions`.
         namespaces: The `namespace_version` of every namespace.
         annotation_limit: The operator's `limits.namespaceAnnotation`, on which these versions depend.
-        pending: The namespaces whose results may be outdated.
+        pending: The namespaces whose results may be outdated or incomplete.
     """
 
     resources: dict[str, dict[str, str]]

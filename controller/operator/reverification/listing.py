@@ -113,8 +113,10 @@ class Listing:
         async with self._lock:
             marks = {name: count for name, count in self._stale.items() if scope in {ALL, name}}
             found: set[Group] = set()
+            # If the watches run, the list can only be a little ahead of them, and a new Pod must not wait for its end.
+            note = self._watched if self.is_following and not marks else found.add
             for watch in self._watches:
-                while not await self._try_list(watch, scope, found):
+                while not await self._try_list(watch, scope, note):
                     self._telemetry.rounds.labels("failed").inc()
                     await asyncio.sleep(_RETRY)
             for name, count in marks.items():
@@ -123,8 +125,8 @@ class Listing:
             self._listed(scope, found, bool(marks))
             self._changed()
 
-    async def _try_list(self, watch: ObjectWatch, scope: str, found: set[Group]) -> bool:
-        """Replace the objects of one resource, add the changed groups to `found`, and return whether that has succeeded."""
+    async def _try_list(self, watch: ObjectWatch, scope: str, note: Callable[[Group], None]) -> bool:
+        """Replace the objects of one resource, `note` the changed groups, and return whether that has succeeded."""
         resource, limits = watch.resource, self._settings.limits
         start_watch = watch.start if scope == ALL and self._settings.reverification.follow else lambda _: None
         unseen = self._known(resource, scope)
@@ -136,7 +138,7 @@ class Listing:
                 key = _key(resource, value)
                 unseen.discard(key)
                 if key not in touched and (group := self._put(resource, key, value)):
-                    found.add(group)
+                    note(group)
         except SigwardError as error:
             if error.reason.code is not Code.UNAUTHORIZED or resource is resources.PODS:
                 _LOG.warning("running images could not be verified: %s", error.reason)

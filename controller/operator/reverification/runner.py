@@ -25,6 +25,7 @@ from controller.base.concurrency.background import run_with_restarts, yielding
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
+from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.kube.client import ClusterClient
 from controller.kube.policies import PolicyWatch
@@ -136,7 +137,7 @@ class Reverification:
         self._evidence_from = clock()  # the beginning of the last that has ended
         self._requests: list[Recheck] = []  # for the next round
         self._outdated: dict[str, Owed] = {}  # by pending namespace, until its results are published
-        self._unsettled: set[PolicyId] = set()  # the changed policies whose counts are not final
+        self._unsettled: set[tuple[PolicyId, str]] = set()  # see `Change.unsettled_counts`
         self._unpublished: set[str] = set()  # the namespaces that have changed in the table
         self._slow_namespaces: set[str] = set()  # had a timeout since the last round began
         self._is_publishing = False
@@ -205,8 +206,8 @@ class Reverification:
     def _row_moved(self, group: Group, new_group: Group | None) -> None:
         for owed in (self._outdated.get(group.shape.namespace, Owed()), *(each.owed for each in self._rounds)):
             owed.follow(group, new_group)
-            if new_group and new_group in owed:  # without a delay, or a Pod that keeps changing could hold up a round
-                self._put([new_group], Priority.CLUSTER)
+        if new_group:  # without a delay, or a Pod that keeps changing would never get a result
+            self._put([new_group], Priority.NAMESPACE if group.shape.reads == new_group.shape.reads else Priority.CLUSTER)
         if not group.names:
             self._queue.remove(group)
             self._expiries.remove(group)
@@ -238,7 +239,7 @@ class Reverification:
         if change.is_cluster_wide:
             self._round_for_change().owed.add(groups)
             tasks.create_task(self._advance_likely_failures(change, {group: group.starts for group in groups}))
-        self._unsettled.update(policy.id for policy in change.policies)
+        self._unsettled.update(change.unsettled_counts())
         self._unpublished |= change.edited_namespaces  # a label may name the owner
         self._rules = rules
 
@@ -340,6 +341,8 @@ class Reverification:
                 self._queue.retry(work.group, work.priority, self._settings.limits.follow_timeout)
         except Exception:  # noqa: BLE001 - one Pod must not stop the work on the others
             _LOG.exception("a Pod in namespace %s could not be verified", work.group.shape.namespace)
+            self._table.leave_out(work.group)
+            self._settle(work.group, ())
             self._queue.retry(work.group, Priority.CLUSTER, self._settings.limits.lookup_timeout)
         finally:
             self._queue.done(work)
@@ -380,7 +383,10 @@ class Reverification:
             self._history.add(part.workload_of(part.rows[min(group.names)].owner), reports)
         if self._evidence is not None:
             self._evidence.note_running(group, reports, evaluation.all_reports)
-        self._outdated.get(shape.namespace, Owed()).settle(group)
+        self._settle(group, reports)
+
+    def _settle(self, group: Group, reports: Sequence[Report]) -> None:
+        self._outdated.get(group.shape.namespace, Owed()).settle(group)
         for each in self._rounds:
             for request in each.requests if each.owed.settle(group) else ():
                 request.add(reports)
@@ -416,18 +422,17 @@ class Reverification:
         self._rounds = [each for each in self._rounds if each not in ended]
         pending = frozenset([*snapshot.namespaces, *self._table.namespaces] if ALL in stale else stale).union(self._outdated)
         is_first_round, is_changing = self._has_round(Cause.START), self._has_round(Cause.START, Cause.CHANGE)
-        settled = {each for each in self._unsettled if not (each.namespace in pending if each.namespace else is_changing)}
+        settled = {(policy, name) for policy, name in self._unsettled if not (name in pending if name else is_changing)}
         self._unsettled -= settled
+        unsettled = {policy for policy, _ in self._unsettled}
         sums = self._summaries.export()
         running = replace(
             sums,
             at=self.running.at if self.running else 0.0,
-            fingerprint=snapshot.fingerprint,
-            namespaces=snapshot.namespaces,
-            evaluated={}
-            if is_first_round
-            else {each.id: each for each in snapshot.policies if each.id not in self._unsettled},
+            snapshot=snapshot,
+            evaluated={} if is_first_round else {each.id: each for each in snapshot.policies if each.id not in unsettled},
             is_complete=sums.is_complete and not self._listing.forbidden,
+            incomplete_namespaces=frozenset() if self._listing.forbidden else sums.incomplete_namespaces,
             is_first_round=is_first_round,
             pending=pending,
         )
@@ -435,8 +440,11 @@ class Reverification:
         if ended or (running, outages) != (self.running, self.outages):
             self.running, self.outages = replace(running, at=self._clock()), outages
             self._results_changed()
-        if self._evidence is not None and (ended or settled) and not is_first_round:
-            self._evidence.end_round()
+        if self._evidence is not None and not is_first_round:
+            if ended:
+                self._evidence.end_round()
+            elif settled:
+                self._evidence.retire_images()
         if self._history is not None and (ended or not is_changing) and not is_first_round:
             self._history.flush()  # the images that a round finds have no known order, so they are recorded together
         for each in ended:

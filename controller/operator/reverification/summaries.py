@@ -129,6 +129,7 @@ class Summaries:
             policies=dict(totals.policies),
             exceptions=dict(totals.exceptions),
             is_complete=not self._incomplete,
+            incomplete_namespaces=frozenset(self._incomplete),
         )
 
     def _export_problems(self) -> RunningCounts:

@@ -19,6 +19,8 @@ from controller.kube.running_pods import Pod
 from controller.operator.reverification.second_opinions import ImageOpinion
 from controller.operator.reverification.shapes import ReadsByNamespace, Shape
 
+_MAX_MOVES: Final = 16
+"""A row that changes its shape more often without getting a result is left out, so that no round waits for it."""
 _BYTES_PER_POD: Final = 4 * KIB
 _MIN_BYTES: Final = 16 * MIB
 """With `limits.scannedPods`, these two limit the size of all shapes. A tenant's policy can read the whole of a huge Pod."""
@@ -70,6 +72,7 @@ class NamespaceRows(Struct):
         groups: The groups by their shapes.
         owners: The uid and the controller of each ReplicaSet and Job that has one, even if it creates no Pods.
         left_out: The objects that are unreadable, or exceed a limit.
+        moves: How often a row has changed its shape since its last result.
         size: The sum of `Shape.size`.
     """
 
@@ -78,6 +81,7 @@ class NamespaceRows(Struct):
     groups: dict[Shape, Group] = field(default_factory=dict)
     owners: dict[str, tuple[str, Regarding]] = field(default_factory=dict)
     left_out: set[str] = field(default_factory=set)
+    moves: Counter[str] = field(default_factory=Counter)
     size: int = 0
 
     def workload_of(self, owner: Regarding) -> Regarding:
@@ -92,7 +96,7 @@ class Table:
     Args:
         settings: `reverification` and limits.
         changed: Called with a namespace whose rows, owners or results have changed.
-        moved: Called with the group that a row has left, and its new group; None if the row was removed.
+        moved: Called with the group that a row has left, and its new group; None if the row is removed or left out.
 
     Attributes:
         reads: What the shapes of new rows contain.
@@ -142,7 +146,12 @@ class Table:
         if earlier is None:
             self._counts[pod.is_template] += 1
         elif earlier.group is not group:
-            self._leave(part, pod.name, earlier.group, group)
+            part.moves[pod.name] += 1
+            is_restless = part.moves[pod.name] > _MAX_MOVES
+            if is_restless:
+                part.left_out.add(pod.name)
+                self._changed(pod.namespace)
+            self._leave(part, pod.name, earlier.group, None if is_restless else group)
         return group
 
     def remove(self, namespace: str, name: str, *, is_left_out: bool = False) -> None:
@@ -157,6 +166,7 @@ class Table:
             part.left_out.discard(name)
         if row:
             part.judged.pop(name, None)
+            del part.moves[name]
             self._counts[row.group.shape.is_template] -= 1
             self._leave(part, name, row.group, None)
         self._drop_if_empty(namespace)
@@ -177,8 +187,15 @@ class Table:
         part = self.namespaces[group.shape.namespace]
         for name in group.names:
             part.judged[name] = part.rows[name], result
+            del part.moves[name]
         part.left_out -= group.names
         self._changed(group.shape.namespace)
+
+    def leave_out(self, group: Group) -> None:
+        """Count the rows of a group as left out until their next result."""
+        if group.names:
+            self.namespaces[group.shape.namespace].left_out |= group.names
+            self._changed(group.shape.namespace)
 
     def _part(self, namespace: str) -> NamespaceRows:
         return self.namespaces.get(namespace) or self.namespaces.setdefault(namespace, NamespaceRows())

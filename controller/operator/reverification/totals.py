@@ -82,15 +82,20 @@ class Totals:
                 was_known = entry in self._evidence
                 _add(self._evidence, entry, sign)
                 _add(self.opinions, entry[1], (entry in self._evidence) - was_known)
+            by_name = defaultdict(list)
             for fact in set(facts.images).difference(other.images):
-                self._change(fact, sign)
+                by_name[(fact.policy, without_digest(fact.image)) if isinstance(fact, PolicyFact) else fact.image].append(
+                    fact
+                )
+            for key, changed in by_name.items():
+                self._change(key, changed, sign)
 
-    def _change(self, fact: PolicyFact | VerdictFact, sign: int) -> None:
-        """Count the facts that this one competes with, before and after the change."""
-        key = (fact.policy, without_digest(fact.image)) if isinstance(fact, PolicyFact) else fact.image
+    def _change(self, key: Hashable, facts: Collection[PolicyFact | VerdictFact], sign: int) -> None:
+        """Count all facts about a name, before and after the change."""
         rivals = self._by_name[key]
         self._count(rivals, -1)
-        _add(rivals, fact, sign)
+        for fact in facts:
+            _add(rivals, fact, sign)
         self._count(rivals, 1)
         if not rivals:
             del self._by_name[key]

@@ -75,7 +75,6 @@ class WorkloadPublisher:
         self._has_read = False
         self._old: WorkloadList | None = None  # the list of the previous leader
         self._unfinished: frozenset[str] | None = None  # the namespaces that were pending in all results so far
-        self._snapshots: dict[str, Snapshot] = {}  # by fingerprint: the snapshot in force, and that of the results
         self._namespace_versions: dict[str, tuple[Namespace, str]] = {}
         self._written: tuple[object, ...] = ()  # everything that the last written list was made from
         self._write_due = 0.0  # monotonic seconds
@@ -122,7 +121,7 @@ class WorkloadPublisher:
         running, current = self._get_results(), self._policies.current
         inputs = (
             running and (dict(running.failures), running.notices, running.is_complete, running.is_first_round),
-            running and (running.fingerprint, running.namespaces, running.pending),
+            running and (running.snapshot, running.pending, running.incomplete_namespaces),
             current and (current.fingerprint, current.namespaces, self._policies.documents),
             self.outages,
         )
@@ -176,19 +175,19 @@ class WorkloadPublisher:
 
     def _basis(self, running: RunningCounts, current: Snapshot) -> Basis | None:
         """Describe the snapshot in force. A change that re-verification has not queued yet makes its namespace pending."""
-        self._snapshots = {key: snapshot for key, snapshot in self._snapshots.items() if key == running.fingerprint}
-        self._snapshots[current.fingerprint] = current
-        queued = self._snapshots.get(running.fingerprint)
-        changed = {_CLUSTER} if queued is None else _changed_scopes(queued, current)
-        if _CLUSTER in changed or not running.is_complete:
+        queued = running.snapshot
+        if queued is None or not (running.is_complete or running.incomplete_namespaces):
             return None
-        changed.update(name for name, namespace in current.namespaces.items() if running.namespaces.get(name) != namespace)
+        changed = _changed_scopes(queued, current)
+        if _CLUSTER in changed:
+            return None
+        changed.update(name for name, namespace in current.namespaces.items() if queued.namespaces.get(name) != namespace)
         objects = [(each.kind, each.value["metadata"]) for each in self._policies.documents if each.kind in _KINDS]
         return Basis(
             resources=failing_workloads.resource_versions(objects),
             namespaces=self._versions_of(current.namespaces),
             annotation_limit=self._limits.namespace_annotation,
-            pending=tuple(sorted(running.pending | changed)),
+            pending=tuple(sorted(running.pending | running.incomplete_namespaces | changed)),
         )
 
     def _versions_of(self, namespaces: Mapping[str, Namespace]) -> dict[str, str]:
@@ -204,7 +203,7 @@ class WorkloadPublisher:
 
 def _changed_scopes(before: Snapshot, after: Snapshot) -> set[str]:
     """Return the namespaces whose policies differ, with `_CLUSTER` for cluster policies and exceptions."""
-    if before is after:
+    if before.fingerprint == after.fingerprint:
         return set()
     old, new = ({policy.id: policy for policy in snapshot.policies} for snapshot in (before, after))
     changed = {policy.scope.namespace for key, policy in (old | new).items() if old.get(key) != new.get(key)}

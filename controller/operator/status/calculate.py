@@ -20,7 +20,7 @@ from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.field_types import describe_modes
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.api.status import EXPIRING, READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
-from controller.policy.compile.compiled import CompiledPolicy, Namespace, PolicyId, Snapshot, TrustException
+from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot, TrustException
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.readiness import first_fault
@@ -70,28 +70,28 @@ class RunningCounts(Struct, frozen=True):
         exceptions: The number of images by the name of the exception that applies to them.
         at: The time of the last change (POSIX seconds).
         failures: The failing images by workload and image name.
-        fingerprint: The fingerprint of the snapshot (all policies in force) whose changes have been queued.
+        snapshot: The policies and namespaces whose changes have been queued.
         evaluated: The policies of that snapshot whose counts are final.
         is_complete: False if Pods or workloads were left out.
         renamed_workloads: The number of workloads whose Pods no policy matches, although one matches the template.
         notices: Sentences about these workloads, with the settings that cure them.
         pending: The namespaces with queued work for a change, or for the first round.
-        namespaces: The namespaces of the snapshot with `fingerprint`.
         is_first_round: Whether the first round of this leader is still running.
+        incomplete_namespaces: Where objects were left out; empty if that is nowhere, or may be anywhere.
     """
 
     policies: Mapping[PolicyId, Counts] = _EMPTY
     exceptions: Mapping[str, int] = _EMPTY
     at: float = 0.0
     failures: Mapping[tuple[Regarding, str], FailingImage] = _EMPTY
-    fingerprint: str = ""
+    snapshot: Snapshot | None = None
     evaluated: Mapping[PolicyId, CompiledPolicy] = _EMPTY
     is_complete: bool = True
     renamed_workloads: int = 0
     notices: Sequence[str] = ()
     pending: frozenset[str] = frozenset()
-    namespaces: Mapping[str, Namespace] = _EMPTY
     is_first_round: bool = False
+    incomplete_namespaces: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

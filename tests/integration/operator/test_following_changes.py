@@ -76,6 +76,10 @@ class Cluster:
         self.registry.requests.clear()
         return paths
 
+    def unknown_namespaces(self) -> tuple[str, ...] | None:
+        bases = [failing_workloads.decode(each).basis for each in self.api.all("configmaps")]
+        return next((basis.pending for basis in bases if basis), None)
+
     def warned(self) -> list[str]:
         return sorted(each["regarding"]["name"] for each in self.api.all("events") if each["reason"] == "ImageFailsPolicy")
 
@@ -221,5 +225,46 @@ async def test_huge_pods_that_a_tenants_policy_reads_are_left_out(cluster: Clust
     async with cluster.operating({"scanned_pods": 10, "namespace_share": 0.01}):
         await until(lambda: status_of(api).get("images", {}).get("passing") == 1)
         assert "failing" not in status_of(api)
+        await until(lambda: cluster.unknown_namespaces() == ("shop",))
         api.delete("pods", "huge", "shop")
         await until(lambda: status_of(api).get("failing") == 0)
+
+
+async def test_a_policy_shows_no_zero_while_a_namespace_is_labelled_into_it(cluster: Cluster, api: ApiServer) -> None:
+    cluster.run("web", None)
+    put(api, policy(match={"images": ["*/**"], "namespaceSelector": {"matchLabels": {"verify": "on"}}}, authorities=TRUSTED))
+    answering = asyncio.Event()
+    cluster.registry.inject(faults.held_until(answering))
+    async with cluster.operating():
+        await until(lambda: status_of(api).get("failing") == 0)
+        api.put("namespaces", {"metadata": {"name": "shop", "labels": {"verify": "on"}}})
+        await until(lambda: "failing" not in status_of(api))
+        answering.set()
+        await until(lambda: status_of(api).get("failing") == 1)
+
+
+async def test_a_pod_that_changes_faster_than_it_is_evaluated_holds_up_no_round(cluster: Cluster, api: ApiServer) -> None:
+    image = cluster.run("web")
+    hanging = cluster.registry.inject(faults.hang(), path="/shop/web/")
+    async with cluster.operating({"follow_timeout": 3600.0}):
+        await until(lambda: hanging.hits)
+        for number in range(20):
+            api.put("pods", running_pod("web", f"{image.reference}.{number}"))
+        await until(lambda: cluster.rounds() == 1 and cluster.unknown_namespaces() == ("shop",))
+
+
+async def test_an_internal_error_holds_up_no_round(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster.run("web")
+    monkeypatch.setattr(PodEvaluator, "evaluate", create_autospec(PodEvaluator.evaluate, side_effect=RuntimeError))
+    async with cluster.operating():
+        await until(lambda: cluster.rounds() == 1 and cluster.unknown_namespaces() == ("shop",))
+
+
+async def test_a_refused_watch_is_tried_again(cluster: Cluster, api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("controller.kube.object_watch._LONG_PAUSE", 0.1)
+    api.faults["pods"] = lambda request, _: 403 if request.query.get("watch") else None
+    async with cluster.operating():
+        await cluster.settled()
+        cluster.run("unsigned", None)
+        del api.faults["pods"]
+        await until(cluster.warned)

@@ -121,7 +121,7 @@ async def publishing(api: ApiServer, folder: Path, **results: Any) -> AsyncItera
         watch.start()
         await until(lambda: watch.current)
         assert watch.current
-        running = RunningCounts(fingerprint=watch.current.fingerprint, namespaces=watch.current.namespaces, **results)
+        running = RunningCounts(snapshot=watch.current, **results)
         publisher = WorkloadPublisher(
             client,
             Writer(client, telemetry),

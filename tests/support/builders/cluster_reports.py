@@ -49,4 +49,4 @@ def large_cluster(count: int, namespaces: int = 100) -> list[EvaluatedWorkload]:
 
 def observed_pod(key: tuple[str, str]) -> Pod:
     namespace, name = key
-    return Pod(namespace, name, Regarding("apps/v1", "ReplicaSet", name.partition("-")[0], namespace, "uid"), (), 1)
+    return Pod(namespace, name, Regarding("apps/v1", "ReplicaSet", name.partition("-")[0], namespace, "uid"), ())
