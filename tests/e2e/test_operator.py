@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
+from controller.kube import waiting_workloads
+from controller.kube.resources import PODS
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.signer import Signer
 from tests.e2e.background import Loop
@@ -354,11 +356,8 @@ UNUSED = {
     ("create", "", "configmaps"),
     ("create", "sigward.dev", "signerhistories"),
 }
-WHILE_WAITING = {
-    *(("get", "apps", plural) for plural in ("daemonsets", "deployments", "statefulsets")),
-    ("get", "", "replicationcontrollers"),
-}
-"""A workload is read only while it lacks Pods, which depends on the speed of its controller. A CronJob always lacks them."""
+DURING_AN_UPGRADE = {("get", each.group, each.plural) for each in (PODS, *waiting_workloads.RESOURCES)}
+"""An operator up to version 0.3.0 reads single objects, and runs with the new role for a while. `list` shows them anyway."""
 WHEN_REPEATED = {("patch", "events.k8s.io", "events")}
 """Increments the count of an Event, if it occurs again within `eventSeries`."""
 
@@ -378,16 +377,14 @@ def test_the_operator_uses_every_permission_and_needs_no_other(
     reports = ("-n", shop.namespace, "policyreports")
     until(lambda: bool(release.cluster.get(*reports)["items"]), "a report")
     shop.cluster.kubectl("-n", shop.namespace, "delete", "pod", "gone", "--force")
-    shop.cluster.apply({**policy_of(shop), "metadata": {"name": "another"}})  # starts a re-verification of the running pods
+    shop.cluster.apply({**policy_of(shop), "metadata": {"name": "another"}})
     until(lambda: not release.cluster.get(*reports)["items"], "no report")
-    shop.cluster.apply(workload_object("CronJob", space, pod_spec(str(shop.signed("shop/nightly").reference))))
-    until(lambda: ("get", "batch", "cronjobs") in map(_with_subresource, own.requests(release.operator_user)), "a read")
     asked = own.requests(release.operator_user)
     denied = [each["requestURI"] for each in asked if each["annotations"]["authorization.k8s.io/decision"] != "allow"]
     assert denied == []
     rules = permissions.operate_own(f"{NAME}-operator", f"{NAME}-tls", f"{NAME}-ca")
     everything = granted(*permissions.OPERATE, *permissions.SECRETS, permissions.operate_webhooks(NAME), *rules)
-    assert everything - {_with_subresource(each) for each in asked} - WHILE_WAITING - WHEN_REPEATED == UNUSED
+    assert everything - {_with_subresource(each) for each in asked} - DURING_AN_UPGRADE - WHEN_REPEATED == UNUSED
 
 
 def _with_subresource(asked: dict[str, Any]) -> tuple[str, str, str]:

@@ -170,8 +170,14 @@ class Listing:
             self._touched.add(key)
         if event.type == "DELETED":  # also sent for a finished Pod, which stops matching the selector
             self._remove(key)
-        elif group := self._put(resource, key, event.value):
+        elif group := self._put(resource, key, event.value) or self._waiting_group(*key):
             self._watched(group)
+
+    def _waiting_group(self, namespace: str, name: str) -> Group | None:
+        """Return the group of a workload that lacks Pods. Any change of its status may show that a Pod was admitted."""
+        part = self._table.namespaces.get(namespace)
+        row = part.rows.get(name) if part else None
+        return row.group if row and row.waiting else None
 
     def _put(self, resource: ApiResource, key: PodKey, value: Mapping[str, Any]) -> Group | None:
         """Store an object, and return the group of its row if that is new or has changed."""

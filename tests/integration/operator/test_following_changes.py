@@ -268,3 +268,14 @@ async def test_a_refused_watch_is_tried_again(cluster: Cluster, api: ApiServer, 
         cluster.run("unsigned", None)
         del api.faults["pods"]
         await until(cluster.warned)
+
+
+async def test_a_cron_job_is_evaluated_again_when_it_runs(cluster: Cluster, api: ApiServer) -> None:
+    image = ImageBuilder(cluster.registry).image("shop/report", "1")
+    put_workload(api, "CronJob", "report", image)
+    async with cluster.operating():
+        await until(lambda: status_of(api).get("failing") == 1)
+        Signer(cluster.registry).sign(image, RELEASE)
+        cluster.later = 60
+        put_workload(api, "CronJob", "report", image, active=[{"name": "report-1"}])
+        await until(lambda: status_of(api).get("failing") == 0)
