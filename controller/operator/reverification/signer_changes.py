@@ -9,7 +9,8 @@
 The age of an image comes from its `date`: its earliest proven signing time, or else the time at which it first ran.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -52,6 +53,32 @@ class Change(Struct, frozen=True):
     sighting: Sighting
 
 
+class _Reach:
+    """The repositories of each signer. The first round finds thousands, and must not search all histories for each.
+
+    Attributes:
+        repositories: All that a signer has signed.
+        established: Those that it began to sign at least a day ago.
+        first_seen: When it was first seen in any.
+    """
+
+    def __init__(self, namespaces: Mapping[str, Mapping[str, RepositoryHistory]], now: datetime) -> None:
+        self._now = now
+        self.repositories: dict[SignerKey, set[str]] = defaultdict(set)
+        self.established: dict[SignerKey, set[str]] = {}
+        self.first_seen: dict[SignerKey, datetime] = {}
+        for histories in namespaces.values():
+            for history in histories.values():
+                self.add(history)
+
+    def add(self, history: RepositoryHistory) -> None:
+        for signer in history.signers:
+            self.repositories[signer.key].add(history.repository)
+            self.first_seen[signer.key] = min(signer.first_seen, self.first_seen.get(signer.key, signer.first_seen))
+            if self._now - signer.first_seen >= _DAY:
+                self.established.setdefault(signer.key, set()).add(history.repository)
+
+
 class Histories:
     """The histories of all namespaces. Signers are compared across namespaces, so a new namespace hides no change.
 
@@ -64,6 +91,7 @@ class Histories:
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
         self._reported: dict[tuple[str, ...], datetime] = {}  # when a change was reported, by its `reason` and `about`
+        self._reach: _Reach | None = None  # made for the first new signer in each call of `add`
         self.namespaces: dict[str, dict[str, RepositoryHistory]] = {}
         self.unsaved: set[str] = set()
         self.full: set[str] = set()
@@ -76,6 +104,7 @@ class Histories:
         first appears in this call causes no `SignerChanged`.
         """
         self._reported = {key: at for key, at in self._reported.items() if now - at < _RECENT}
+        self._reach = None
         last_images: dict[tuple[str, str], SeenImage] = {}  # by namespace and repository, before any sighting is stored
         seen_repositories = {sighting.repository for sighting in sightings}
         for namespace, histories in self.namespaces.items():
@@ -107,42 +136,19 @@ class Histories:
         for signer in sighting.signers:
             if signer.key in known_keys:
                 continue
-            first_seen = self._first_seen(signer.key)
+            reach = self._reach = self._reach or _Reach(self.namespaces, now)
             # `earlier_signers` alone would not do: it also has the signers that this call of `add` has just stored.
             if is_known_repository and earlier_signers:
-                is_recent_signer = now - min(first_seen.values(), default=now) < _RECENT
+                is_recent_signer = now - reach.first_seen.get(signer.key, now) < _RECENT
                 yield _signer_changed(sighting, signer, earlier_signers, is_recent_signer=is_recent_signer)
-            yield from self._spreading(sighting, signer, first_seen.values(), now)
+            yield from self._spreading(sighting, signer, reach)
 
-    def _all_signers(self) -> Iterator[tuple[str, SeenSigner]]:
-        """Yield every signer in the histories of all namespaces, with its repository."""
-        for histories in self.namespaces.values():
-            for repository, history in histories.items():
-                for signer in history.signers:
-                    yield repository, signer
-
-    def _first_seen(self, key: SignerKey) -> dict[str, datetime]:
-        """Return when a signer was first seen in every repository that it has signed."""
-        times: dict[str, datetime] = {}
-        for repository, signer in self._all_signers():
-            if signer.key == key:
-                times[repository] = min(signer.first_seen, times.get(repository, signer.first_seen))
-        return times
-
-    def _spreading(
-        self, sighting: Sighting, signer: SeenSigner, first_seen: Collection[datetime], now: datetime
-    ) -> Iterator[Change]:
-        """Yield a change if the signer has doubled its repositories within a day, by at least `_SPREADING_MINIMUM`.
-
-        `first_seen` has a time for every repository that it has signed so far.
-        """
-        established = len([time for time in first_seen if now - time >= _DAY])
-        added = len(first_seen) - established + 1  # with the repository of this sighting
-        if added < max(_SPREADING_MINIMUM, established):
-            return
-        # On the first day of the history every repository is new, and every signer would seem to spread.
-        is_history_a_day_old = any(now - entry.first_seen >= _DAY for _, entry in self._all_signers())
-        if is_history_a_day_old:
+    def _spreading(self, sighting: Sighting, signer: SeenSigner, reach: _Reach) -> Iterator[Change]:
+        """Yield a change if the signer has doubled its repositories within a day, by at least `_SPREADING_MINIMUM`."""
+        established = len(reach.established.get(signer.key, ()))
+        added = len(reach.repositories[signer.key]) - established + 1  # with the repository of this sighting
+        # On the first day of the history nothing is established, and every signer would seem to spread.
+        if added >= max(_SPREADING_MINIMUM, established) and reach.established:
             text = f"{signer.label} began to sign {added} repositories within a day, and signed {established} before"
             yield Change("SignerSpreading", signer.key, text, sighting)
 
@@ -191,6 +197,8 @@ class Histories:
         histories[repository] = RepositoryHistory(
             repository=repository, signers=list(signers.values()), images=list(images.values())
         )
+        if self._reach:
+            self._reach.add(histories[repository])
         if histories[repository] != old:
             self.unsaved.add(sighting.namespace)
 
