@@ -168,8 +168,10 @@ class EvidenceWriter:
             self._inherited.set()
         self._woken.clear()
         finished_round = self.answers.images.has_finished_round
-        written_bytes = await self._write_changed() if self._is_changed or self._renewals_due <= now() else 0
-        if finished_round:  # otherwise the counts would rest on the Secrets of a part of the first round
+        is_due = self._is_changed or self._renewals_due <= now()
+        written_bytes = await self._write_changed() if is_due else 0
+        # Before the end of the first round, the counts would rest on a part of it. Only a write or the server changes them.
+        if finished_round and (is_due or self._uploads):
             self._publish_coverage()
             self._ask_for_refills()
         await asyncio.sleep(max(written_bytes / _BYTES_PER_SECOND, self.answers.count / _ANSWERS_PER_SECOND))
