@@ -12,6 +12,7 @@ from bench.scale.changes import CHANGES, Changes
 from bench.scale.installation import TRUSTED_ROOT, Admissions, Cost, Installation, Testbed
 from bench.table import Row
 from tests.interop.cache_server import cache_server, program
+from tests.support.builders.clusters import RARE_PACKAGE
 from tests.support.builders.long_documents import COMMON_PACKAGE
 from tests.support.drivers.chart import NAMESPACE
 
@@ -25,7 +26,7 @@ ROWS: Final = {
     "commands": "status, find, report and suggest",
     **CHANGES,
     "listing": "find --image, which reads only the cluster",
-    "find": "find --package: requests, memory, first progress",
+    "find": "find --package: requests, memory, first progress, a second search",
     "report": "report: requests, memory, first progress",
 }
 PROCESSOR_TIME: Final = "second round against the first: processor time"
@@ -91,6 +92,7 @@ async def _reader_rows(name: str, bed: Testbed, folder: Path) -> list[Row]:
     async with bed.installed(folder) as sigward:
         seconds = await sigward.first_progress(*_READERS[name])
         status, _, cost = await sigward.command(*_READERS[name])
+        second = await _second_find(sigward, cost) if name == "find" else []
     return [
         Row(name, f"exit status {status}; {_shown(cost)}", "a result", status in {0, 1, 3}),
         Row(
@@ -101,6 +103,15 @@ async def _reader_rows(name: str, bed: Testbed, folder: Path) -> list[Row]:
         ),
         Row(f"{name}: peak memory", f"{cost.mebibytes:.0f} MiB", "<= 500 MiB", cost.mebibytes <= 500),
         Row(f"{name}: first progress", f"{seconds:.1f} s", "<= 2 s", seconds <= 2),
+        *second,
+    ]
+
+
+async def _second_find(sigward: Installation, first: Cost) -> list[Row]:
+    status, _, cost = await sigward.command("find", "--package", RARE_PACKAGE)
+    return [
+        Row("second find, for another package", f"exit status {status}; {_shown(cost)}", "a match", status == 1),
+        _ratio("second find against the first: processor time", cost.processor_seconds / first.processor_seconds, 0.3),
     ]
 
 

@@ -111,6 +111,7 @@ async def list_objects(
             on_list_version(str(metadata.get("resourceVersion") or ""))
         for item in value.get("items") or ():
             yield item
+        del answer, value  # or two parsed pages would be in memory at once
         token = str(metadata.get("continue") or "") if isinstance(metadata, dict) else ""
         if not token:
             return

@@ -18,23 +18,22 @@ async def map_parallel(
     work: Callable[[_Item], Awaitable[_Result]], items: Sequence[_Item], parallel: int, unit: str
 ) -> list[_Result]:
     """Return the results in the order of the items. The bar is shown only if standard error is a terminal."""
-    at_once = asyncio.Semaphore(parallel)
-    done = 0
+    waiting = enumerate(items)
+    results: dict[int, _Result] = {}
 
     def show_bar() -> None:
-        _show(f"{bar(done, len(items))} {done}/{len(items)} {unit}")
+        _show(f"{bar(len(results), len(items))} {len(results)}/{len(items)} {unit}")
 
-    async def run(item: _Item) -> _Result:
-        nonlocal done
-        async with at_once:
-            result = await work(item)
-        done += 1
-        show_bar()
-        return result
+    async def run() -> None:
+        for position, item in waiting:
+            # A task gives each item its own context, and lets other work go on even if this item never waits.
+            results[position] = await asyncio.ensure_future(work(item))
+            show_bar()
 
     show_bar()
     try:
-        return await asyncio.gather(*map(run, items))
+        await asyncio.gather(*(run() for _ in range(min(parallel, len(items)))))
+        return [results[position] for position in range(len(items))]
     finally:
         _show("")
 

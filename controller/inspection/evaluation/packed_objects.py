@@ -1,45 +1,85 @@
 """Keeps the objects of a cluster compressed. Only CEL expressions read them, and most policies have none (ADR 0083)."""
 
 import zlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from functools import lru_cache
-from typing import Any
+from typing import Any, TypeVar
 
 from msgspec import json
 
 from controller.base.structs import replace
-from controller.gate.admission.subject import by_workload
+from controller.gate.admission.subject import Workload, by_workload
 from controller.kube.running_pods import Pod
+
+_Value = TypeVar("_Value", bound=Hashable)
 
 
 class _PackedObject(Mapping[str, Any]):
-    __slots__ = ("_content",)
+    """JSON that is compressed with a similar `sample` as its preset dictionary (RFC 1950)."""
 
-    def __init__(self, value: Mapping[str, Any]) -> None:
-        self._content = zlib.compress(json.encode(value), level=1)
+    __slots__ = ("_content", "_sample")
+
+    def __init__(self, text: bytes, sample: bytes) -> None:
+        compressor = zlib.compressobj(zdict=sample)
+        self._content = compressor.compress(text) + compressor.flush()
+        self._sample = sample
 
     def __getitem__(self, key: str) -> Any:
-        return _unpack(self._content)[key]
+        return _unpack(self._content, self._sample)[key]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(_unpack(self._content))
+        return iter(_unpack(self._content, self._sample))
 
     def __len__(self) -> int:
-        return len(_unpack(self._content))
+        return len(_unpack(self._content, self._sample))
 
 
 @lru_cache(maxsize=1)  # the members of an object are read one after the other
-def _unpack(content: bytes) -> dict[str, Any]:
-    value: dict[str, Any] = json.decode(zlib.decompress(content))
+def _unpack(content: bytes, sample: bytes) -> dict[str, Any]:
+    value: dict[str, Any] = json.decode(zlib.decompressobj(zdict=sample).decompress(content))
     return value
 
 
-def packed(pod: Pod) -> Pod:
-    """Return an equal Pod that does not hold its parsed object."""
-    subjects = []
-    for group in by_workload(pod.subjects):
-        workload = group[0].workload
+class PodPacker:
+    """Makes the Pods of a listing small: their objects are compressed, and equal values are kept once."""
+
+    def __init__(self) -> None:
+        self._values: dict[Hashable, Any] = {}
+        self._labels: dict[Hashable, Mapping[str, str]] = {}
+        self._samples: dict[str, bytes] = {}  # the first object of each kind
+
+    def packed(self, pod: Pod) -> Pod:
+        """Return an equal Pod that does not hold its parsed object."""
+        shared = self._shared
+        subjects = []
+        for group in by_workload(pod.subjects):
+            workload = self._packed_workload(group[0].workload)
+            for subject in group:
+                image, pointer, container, path = map(
+                    shared, (subject.image, subject.pointer, subject.container, subject.path)
+                )
+                subjects.append(
+                    replace(subject, image=image, pointer=pointer, container=container, path=path, workload=workload)
+                )
+        images = tuple(map(shared, pod.images))
+        return replace(
+            pod, namespace=shared(pod.namespace), owner=shared(pod.owner), subjects=tuple(subjects), images=images
+        )
+
+    def _packed_workload(self, workload: Workload) -> Workload:
+        content = None
         if workload.object is not None:
-            workload = replace(workload, object=_PackedObject(workload.object))
-        subjects += [replace(subject, workload=workload) for subject in group]
-    return replace(pod, subjects=tuple(subjects))
+            text = json.encode(workload.object)
+            content = _PackedObject(text, self._samples.setdefault(workload.kind, text))
+        return replace(
+            workload,
+            namespace=self._shared(workload.namespace),
+            labels=self._labels.setdefault(tuple(workload.labels.items()), workload.labels),
+            pull_secrets=self._shared(workload.pull_secrets),
+            service_account=self._shared(workload.service_account),
+            object=content,
+        )
+
+    def _shared(self, value: _Value) -> _Value:
+        first: _Value = self._values.setdefault(value, value)
+        return first

@@ -14,7 +14,7 @@ from controller.base.errors import Code, Invalid, Undecided
 from controller.gate.admission.pods import ImageTable
 from controller.inspection.cluster.connection import LiveCluster
 from controller.inspection.cluster.policies import read_namespaces
-from controller.inspection.evaluation.packed_objects import packed
+from controller.inspection.evaluation.packed_objects import PodPacker
 from controller.inspection.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.named_images import in_containers
@@ -40,6 +40,7 @@ class _Listing(Struct):
         unread_kinds: The kinds of workloads that may not be listed.
         unread_owners: The owners of the further Pods and templates that were not read.
         named_images: The images in arguments and variables, by the owner of their Pod or template.
+        packer: Keeps `pods` and `idle` small.
     """
 
     pods: list[Pod] = field(default_factory=list)
@@ -49,6 +50,7 @@ class _Listing(Struct):
     unread_kinds: set[str] = field(default_factory=set)
     unread_owners: set[Regarding] = field(default_factory=set)
     named_images: dict[Regarding, dict[str, None]] = field(default_factory=dict)
+    packer: PodPacker = field(default_factory=PodPacker)
 
     def add(self, resource: resources.ApiResource, document: Document, table: ImageTable, *, is_idle: bool) -> None:
         """Read a Pod, or the template of a workload."""
@@ -57,7 +59,7 @@ class _Listing(Struct):
         else:
             pod = waiting_workloads.template_of(resource, document.value, table)
         if pod:
-            self.pods.append(packed(pod))
+            self.pods.append(self.packer.packed(pod))
             if is_idle:
                 self.idle_keys.add(pod.key)
             if named := in_containers(document.value, pod.subjects):
@@ -71,7 +73,7 @@ class _Listing(Struct):
         if len(self.idle) >= limit:
             self.left_out.append(left_out.entry("Workloads", f"only {limit} idle workloads were read (limits.scannedPods)"))
         elif template := waiting_workloads.template_of(resource, document.value, table):
-            self.idle.append(packed(template))
+            self.idle.append(self.packer.packed(template))
         else:
             title = f"{resource.kind} {document.namespace}/{document.name}"
             self.left_out.append(left_out.entry("Workloads", f"the images of the idle {title} could not be read"))

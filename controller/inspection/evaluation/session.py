@@ -10,7 +10,7 @@ from collections.abc import Set as AbstractSet
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -36,6 +36,9 @@ from controller.policy.compile.feeds import check_feed
 from controller.policy.compile.roots import ReadBuiltInRoot, ReadTufRoot
 from controller.registry.client import RegistryClient
 from controller.registry.transport import RegistryTransport
+
+_CACHED_IMAGES: Final = 1000
+_CACHED_VERDICTS: Final = 2000
 
 
 class Session(Struct, frozen=True):
@@ -69,6 +72,13 @@ async def open_session(settings: Settings, time_limit: float, named_registries: 
             yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit)
         finally:
             await gate.close()
+
+
+def for_one_pass(settings: Settings) -> Settings:
+    """Return settings with small caches, for a command that needs an image only for a short time (ADR 0083)."""
+    cache = settings.cache
+    sizes = {"entries": min(cache.entries, _CACHED_IMAGES), "verdicts": min(cache.verdicts, _CACHED_VERDICTS)}
+    return settings.model_copy(update={"cache": cache.model_copy(update=sizes)})
 
 
 def compile_flags(policy: FlagPolicy, images: Sequence[str], roots: CommandRoots, number: int = 1) -> Snapshot:

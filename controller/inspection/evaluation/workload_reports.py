@@ -38,7 +38,7 @@ async def evaluate_workloads(
     """Return the reports by workload. `time_limit` (seconds) applies to each workload."""
     policies, subfolders, settings = inventory.policies, inventory.subfolders, inventory.settings
     digests = DigestResolver(settings, time.time, _ignore_cache_metric)
-    async with session.open_session(settings, time_limit, policies.named_registries) as gate_session:
+    async with session.open_session(session.for_one_pass(settings), time_limit, policies.named_registries) as gate_session:
 
         async def evaluate(workload: OwnedWorkload) -> impact.EvaluatedWorkload:
             reports = await _evaluate_pods(workload, policies, gate_session, digests)
@@ -53,8 +53,12 @@ async def evaluate_workloads(
                 workload_object, workload.owner, (*present, *upcoming), upcoming, renamed, workload.is_idle
             )
 
+        # Workloads with the same images follow each other, so that their evidence is still cached.
+        order = sorted(range(len(workloads)), key=lambda position: [each.image for each in workloads[position].subjects])
         try:
-            return await map_parallel(evaluate, workloads, parallel, "workloads")
+            results = await map_parallel(evaluate, [workloads[position] for position in order], parallel, "workloads")
+            by_position = dict(zip(order, results, strict=True))
+            return [by_position[position] for position in range(len(workloads))]
         finally:
             await digests.close()
 

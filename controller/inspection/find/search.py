@@ -24,6 +24,7 @@ from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.checks.verification import Verification
 from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
+from controller.inspection.evaluation.session import for_one_pass
 from controller.inspection.find.collection import DocumentCollection, SearchTools
 from controller.inspection.find.coverage import WHOLE_IMAGE, ImageManifests, SearchedImage, UnknownPart, assess_coverage
 from controller.inspection.find.document_cache import CachingSource, DocumentCache
@@ -63,7 +64,7 @@ class ImageSearch:
         parser = EvidenceParser(settings.limits)
         known = KnownStatements(cache, query, settings.limits) if cache and isinstance(query, PredicateQuery) else None
         self._tools = SearchTools(
-            document_query, unverified, settings.limits, parser, Verification(settings, time.time), known
+            document_query, unverified, settings.limits, parser, Verification(for_one_pass(settings), time.time), known
         )
         self._searches: dict[object, asyncio.Task[SearchedImage]] = {}
         self._rate_limited: dict[str, Reason] = {}
