@@ -11,7 +11,7 @@ from controller.base.wording import counted, first_few
 from controller.output import html, left_out
 from controller.output.tables import Table
 from controller.report.findings import short_digests
-from controller.report.suggestion_models import Maturity, Share, Suggestion
+from controller.report.suggestion_models import Maturity, Share, Suggestion, SurveyedImage
 
 _MAX_LISTED_NAMES: Final = 3
 _REACHED_WORDS: Final = {"Reached": "yes", "NotReached": "no", "Unknown": "unknown"}
@@ -137,8 +137,13 @@ def _count_with_percentage(count: int, share: Share) -> str:
 def _image_table(document: Suggestion, state: str, remark: str = "") -> Table:
     """Return a table of the images in this state, sorted by owner."""
     images = (image for image in document.images if image.state == state)
-    rows = sorted((", ".join(image.owners), short_digests(image.image), _first_names(image.workloads)) for image in images)
+    rows = sorted((", ".join(image.owners), short_digests(image.image), _workload_names(image)) for image in images)
     return Table(f"{state} images", ("Owner", "Image", "Used by"), rows, remark, tone="bad")
+
+
+def _workload_names(image: SurveyedImage) -> str:
+    idle = set(image.idle_workloads)
+    return _first_names([f"{title} (idle)" if title in idle else title for title in image.workloads])
 
 
 def _first_names(names: Sequence[str]) -> str:

@@ -72,6 +72,7 @@ class SurveyedImage(Struct, frozen=True, rename="camel"):
     problem: str
     workloads: list[str]
     owners: list[str]
+    idle_workloads: list[str] = []  # those of `workloads` that are suspended or scaled to zero
 
 
 class SuggestedPolicy(Struct, frozen=True):

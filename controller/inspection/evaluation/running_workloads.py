@@ -27,6 +27,8 @@ from controller.policy.api.files import Document
 from controller.report.output_models import LeftOut
 
 _ALL_NAMESPACES: Final = ""
+_RESOURCES: Final = (resources.PODS, *sorted(waiting_workloads.RESOURCES, key=lambda each: each.kind == "Deployment"))
+"""Deployments are last, because their ReplicaSets decide whether their own templates are needed."""
 
 
 class _Listing(Struct):
@@ -138,6 +140,8 @@ async def read_running(
         subjects = tuple(subject for pod in workload_pods for subject in pod.subjects)
         team = owner_of(subjects[0], labels, settings)  # the responsible team, from a label of the Pod or the namespace
         kinds = {kind, *(pod.owner.kind for pod in workload_pods)}
+        if kind == "Deployment" and any(pod.key not in listing.idle_keys for pod in workload_pods):
+            kinds.add("ReplicaSet")
         is_partial = (namespace, kind, name) in partly_read or not kinds.isdisjoint(listing.unread_kinds)
         is_idle = not is_partial and all(pod.is_template and pod.key in listing.idle_keys for pod in workload_pods)
         items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods, is_partial, is_idle))
@@ -170,7 +174,8 @@ async def _read_pods(
     skipped_namespaces: set[str] = set()
     own_namespace = ""
     limit = cluster.settings.limits.scanned_pods  # as in the operator, it applies to each kind
-    for resource in (resources.PODS, *waiting_workloads.RESOURCES):
+    served: set[tuple[str, str]] = set()  # the Deployments with an active ReplicaSet, by namespace and name
+    for resource in _RESOURCES:
         is_pod = resource is resources.PODS
         count = 0
         try:
@@ -178,8 +183,11 @@ async def _read_pods(
                 document = Document(api_object)
                 owners.add_listed(resource, api_object["metadata"])
                 is_idle = not is_pod and _is_idle(resource, api_object)
-                if not (is_pod or is_idle or _creates_pods(resource, api_object)):
+                if not (
+                    is_pod or is_idle or _creates_pods(resource, api_object) or _is_unserved(resource, document, served)
+                ):
                     continue
+                served.update(_served_by(resource, document, table))
                 if not namespaces and document.namespace in excluded:
                     skipped_namespaces.add(document.namespace)
                     is_own = (api_object["metadata"].get("labels") or {}).get("app.kubernetes.io/name") == "sigward"
@@ -206,6 +214,22 @@ async def _read_pods(
 
 def _creates_pods(resource: resources.ApiResource, api_object: Any) -> bool:
     return waiting_workloads.has_template(api_object) and waiting_workloads.is_active(resource.kind, api_object)
+
+
+def _served_by(resource: resources.ApiResource, document: Document, table: ImageTable) -> list[tuple[str, str]]:
+    """Return the Deployment that controls the object, if this is a ReplicaSet."""
+    if resource.kind != "ReplicaSet":
+        return []
+    itself = Regarding(resource.api_version, resource.kind, document.name, document.namespace)
+    owner = controller_of(document.value["metadata"], itself, table)
+    return [(owner.namespace, owner.name)] if owner.kind == "Deployment" else []
+
+
+def _is_unserved(resource: resources.ApiResource, document: Document, served: set[tuple[str, str]]) -> bool:
+    """Whether this is a Deployment for which no ReplicaSet is known to create Pods."""
+    if resource.kind != "Deployment" or document.value["metadata"].get("deletionTimestamp"):
+        return False
+    return waiting_workloads.has_template(document.value) and (document.namespace, document.name) not in served
 
 
 def _is_idle(resource: resources.ApiResource, api_object: Any) -> bool:

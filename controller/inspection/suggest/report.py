@@ -203,6 +203,7 @@ def _surveyed_image(image: ObservedImage) -> models.SurveyedImage:
         problem=str(image.problem or ""),
         workloads=sorted({workload.title for workload in image.workloads}),
         owners=sorted({workload.owner for workload in image.workloads} - {""}),
+        idle_workloads=sorted({workload.title for workload in image.workloads if workload.is_idle}),
     )
 
 

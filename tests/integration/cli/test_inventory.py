@@ -89,7 +89,9 @@ async def test_every_workload_of_a_cluster_is_read_or_its_kind_is_named(seed: in
         document = named(kind, f"w{number}", f"team-{chance.randrange(8)}")
         if state != "active":
             document["spec"] |= {"paused": True} if (kind, state) == ("Deployment", "past") else IDLE[kind]
-        elif kind == "Deployment":  # its ReplicaSet creates the Pods
+        elif kind == "Deployment" and number % 2:  # the others have no ReplicaSet yet
+            if kind not in forbidden:
+                expected[f"w{number}"] = False
             api.put("deployments", document)
             kind, document = "ReplicaSet", named("ReplicaSet", f"w{number}-1", document["metadata"]["namespace"])
             document["metadata"]["ownerReferences"] = owned_by(f"w{number}")

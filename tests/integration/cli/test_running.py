@@ -194,7 +194,9 @@ async def test_an_idle_workload_counts_in_report_find_and_suggest(world: World) 
     assert report["policies"][0]["enforceableNamespaces"] == []
     found = await sigward("find", "--image", world.bad.reference, *flags)
     assert (found.code, "(idle" in found.out) == (1, True)
-    assert str(world.bad.reference) in (await sigward("suggest", *flags, "-o", "json")).out
+    images = (await sigward("suggest", *flags, "-o", "json")).document["images"]
+    assert [each["image"] for each in images if each["idleWorkloads"]] == [str(world.bad.reference)]
+    assert "(idle)" in (await sigward("suggest", *flags)).err
 
 
 async def test_a_list_of_images_is_in_the_given_namespace(world: World) -> None:
