@@ -336,7 +336,7 @@ def certificates(bench: ExampleBuilder) -> None:
     bench.blocks.append(release.root_pem)
     release.sign(bench.signer, bench.image("tools/lint:jws"))
     release.sign(bench.signer, bench.image("tools/lint:cose"), notation.COSE)
-    release.for_subject(f"{company}, OU=Test").sign(bench.signer, bench.image("tools/lint:other-team"))
+    Notary(f"{company}, OU=Test", authority=root).sign(bench.signer, bench.image("tools/lint:other-team"))
     Notary(f"{company}, OU=Release").sign(bench.signer, bench.image("tools/lint:other-root"))
 
 

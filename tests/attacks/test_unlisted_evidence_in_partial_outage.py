@@ -90,7 +90,7 @@ async def test_a_signature_that_is_listed_again_counts_again(site: Site) -> None
     assert await site.passes()
     site.registry.delete_tag(site.image.path, site.tag)
     assert not await site.passes(failing="/referrers/")
-    site.registry.put_tag(site.image.path, site.tag, stored.digest)
+    site.registry.put_manifest(site.image.path, stored.content, tag=site.tag)
     assert await site.passes(failing="/referrers/")
     assert await site.passes(failing="/v2/")
 

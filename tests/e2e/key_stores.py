@@ -14,6 +14,7 @@ from tests.e2e.processes import free_port, running, until
 from tests.e2e.replicas import fetch
 from tests.interop import tools
 from tests.support.drivers.signing import RELEASE
+from tests.support.signers.keys import private_pem
 
 SOFTHSM: Final = "/usr/lib/softhsm/libsofthsm2.so"
 PIN: Final = "4321"
@@ -23,7 +24,7 @@ def softhsm(folder: Path) -> dict[str, str]:
     """Create the token `sigward` with `RELEASE` as the key `release`. Return the environment for its library."""
     (folder / "hsm").mkdir()
     (folder / "hsm.conf").write_text(f"directories.tokendir = {folder / 'hsm'}\n")
-    (folder / "hsm.pem").write_text(RELEASE.private_pem)
+    (folder / "hsm.pem").write_text(private_pem(RELEASE))
     environment = {"SOFTHSM2_CONF": str(folder / "hsm.conf")}
     for arguments in (
         ["--init-token", "--free", "--label", "sigward", "--so-pin", "87654321"],

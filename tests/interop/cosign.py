@@ -11,6 +11,7 @@ from typing import Final
 from controller.tools.demo.signing_keys import SigningKey
 from tests.interop import tools
 from tests.interop.refusing_proxy import refusing_proxy
+from tests.support.signers.keys import private_pem
 
 _SECONDS: Final = 60.0
 _EMPTY_ROOT: Final = {"mediaType": "application/vnd.dev.sigstore.trustedroot+json;version=0.1"}
@@ -76,9 +77,9 @@ class Cosign:
     def import_key(self, name: str, key: SigningKey) -> KeyFiles:
         """`cosign import-key-pair` for an existing key. A repeated call returns the imported files."""
         pem, files = self._folder / f"{name}.pem", KeyFiles(self._folder / f"{name}.key", self._folder / f"{name}.pub")
-        if files.public.exists() and pem.exists() and pem.read_text() == key.private_pem:
+        if files.public.exists() and pem.exists() and pem.read_text() == private_pem(key):
             return files
-        pem.write_text(key.private_pem)
+        pem.write_text(private_pem(key))
         self._must("import-key-pair", "--yes", "--key", str(pem), "--output-key-prefix", str(self._folder / name))
         return files
 

@@ -23,7 +23,7 @@ from controller.tools.demo.signing_keys import KeyType, SigningKey
 from tests.interop.cosign import Cosign, KeyFiles, Storage
 from tests.interop.registry_client import PushedImage, Repository, push_image
 from tests.interop.tools import Product, RunningRegistry
-from tests.support.signers.keys import signing_key
+from tests.support.signers.keys import signing_key, with_cosign_defaults
 
 pytestmark = pytest.mark.interop
 
@@ -174,5 +174,5 @@ def test_ed25519_signs_images_prehashed(
     made = base64.b64decode(layer["annotations"][COSIGN_SIGNATURE])
     claim = image.repository.blob(layer["digest"])
     assert made != key.sign(claim)  # pure Ed25519 is deterministic
-    assert made == key.with_cosign_defaults().sign(claim)
+    assert made == with_cosign_defaults(key).sign(claim)
     assert not cosign.verify(image.by_digest, files.public).accepted

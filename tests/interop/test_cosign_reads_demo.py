@@ -17,7 +17,7 @@ from tests.interop.cosign import Cosign, Outcome, Storage
 from tests.interop.registry_client import Repository, mirror
 from tests.interop.tools import RunningRegistry
 from tests.support.signers.authorities import ISSUER, SUBJECT
-from tests.support.signers.keys import signing_key
+from tests.support.signers.keys import signing_key, with_cosign_defaults
 
 pytestmark = pytest.mark.interop
 
@@ -64,7 +64,7 @@ async def test_signature_by_every_kind_of_key(
 async def test_bundle_hashed_as_long_as_the_curve(
     cosign: Cosign, images: ImageBuilder, signer: Signer, tmp_path: Path, kind: KeyType, digest: str
 ) -> None:
-    image, key = images.image("shop/web", "1"), signing_key(kind=kind).with_cosign_defaults()
+    image, key = images.image("shop/web", "1"), with_cosign_defaults(signing_key(kind=kind))
     signer.sign(image, key, style=Style.BUNDLE)
     outcome = await verify(cosign, image, key, tmp_path, Style.BUNDLE, "--signature-digest-algorithm", digest)
     assert outcome.accepted, outcome.errors

@@ -73,10 +73,6 @@ class Notary:
         """The root certificate of the CA."""
         return self._authority.certificate.public_bytes(Encoding.PEM).decode()
 
-    def for_subject(self, subject: str) -> "Notary":
-        """Return a signer for another subject, with a certificate of the same CA."""
-        return Notary(subject, self._clock, self._authority)
-
     def sign(
         self, signer: Signer, image: Image, form: str = notation.JWS, *, valid: timedelta | None = None
     ) -> StoredManifest:

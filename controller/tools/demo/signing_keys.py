@@ -4,7 +4,7 @@ cosign has two forms of signatures, and Sigward must verify both:
 
 - Older versions use SHA-256 for all curves, and plain Ed25519. This is the default here.
 - cosign 2.6 and 3 sign with a hash as long as the curve, such as SHA-384 for P-384, and with Ed25519ph
-  (sigstore/pkg/signature, `GetDefaultPublicKeyDetails`). `SigningKey.with_cosign_defaults` selects this form.
+  (sigstore/pkg/signature, `GetDefaultPublicKeyDetails`). The fields `hash` and `prehash` select this form.
 
 `cosign verify --key` expects the older form, even in versions 2.6 and 3.
 """
@@ -16,11 +16,9 @@ from typing import Final, Self, assert_never
 
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, padding, rsa
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from msgspec import Struct
 from nacl import bindings
-
-from controller.base.structs import replace
 
 MlDsaKey = mldsa.MLDSA44PrivateKey | mldsa.MLDSA65PrivateKey | mldsa.MLDSA87PrivateKey
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey | ed25519.Ed25519PrivateKey | MlDsaKey
@@ -67,7 +65,6 @@ _CURVES: Final[dict[KeyType, ec.EllipticCurve]] = {
     KeyType.P384: ec.SECP384R1(),
     KeyType.P521: ec.SECP521R1(),
 }
-_CURVE_HASHES: Final = {"secp256r1": Hash.SHA256, "secp384r1": Hash.SHA384, "secp521r1": Hash.SHA512}
 _RSA_BITS: Final = {KeyType.RSA2048: 2048, KeyType.RSA3072: 3072, KeyType.RSA4096: 4096}
 
 
@@ -83,12 +80,6 @@ class SigningKey(Struct, frozen=True):
     def generate(cls, kind: KeyType = KeyType.P256, hash: Hash = Hash.SHA256, padding: Padding = Padding.PKCS1) -> Self:  # noqa: A002 - the field's name
         """Create a key. This is fast, except for RSA, which may take seconds."""
         return cls(_generate(kind), hash, padding)
-
-    def with_cosign_defaults(self) -> "SigningKey":
-        """Return the key with the defaults of cosign 2.6 and 3: an ECDSA hash as long as the curve, and Ed25519ph."""
-        if isinstance(self.private, ec.EllipticCurvePrivateKey):
-            return replace(self, hash=_CURVE_HASHES[self.private.curve.name])
-        return replace(self, prehash=isinstance(self.private, ed25519.Ed25519PrivateKey))
 
     def sign(self, message: bytes) -> bytes:
         """Sign `message`. ECDSA signatures are in ASN.1 DER."""
@@ -111,11 +102,6 @@ class SigningKey(Struct, frozen=True):
     def public_pem(self) -> str:
         """The public key as PEM, as `cosign public-key` prints it."""
         return self.private.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
-
-    @property
-    def private_pem(self) -> str:
-        """The private key as unencrypted PKCS #8 PEM, which `cosign import-key-pair` reads."""
-        return self.private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
 
     @property
     def fingerprint(self) -> str:

@@ -94,10 +94,6 @@ class Store:
             repository.tags[tag] = manifest.digest
         return manifest
 
-    def put_tag(self, path: str, tag: str, digest: Digest) -> None:
-        """Set a tag to `digest`, which need not exist."""
-        self._get_or_create_repository(path).tags[tag] = digest
-
     def manifest(self, path: str, reference: str | Digest) -> StoredManifest | None:
         """Return the manifest of a tag or digest; None if there is none."""
         repository = self._repositories.get(path)

@@ -18,6 +18,7 @@ from controller.tools.demo.signer import Signer, Style
 from controller.tools.demo.signing_keys import SigningKey
 from tests.support.drivers.commandline import CommandResult, run, sigward
 from tests.support.servers.authentication import Account, BasicAuthentication
+from tests.support.signers.keys import private_pem
 
 CYCLONEDX = "https://cyclonedx.org/bom"
 
@@ -391,7 +392,7 @@ def test_invalid_arguments_are_a_usage_error(tmp_path: Path) -> None:
     key = tmp_path / "cosign.pub"
     key.write_text(SigningKey.generate().public_pem, encoding="utf-8")
     private = tmp_path / "cosign.key"
-    private.write_text(SigningKey.generate().private_pem, encoding="utf-8")
+    private.write_text(private_pem(SigningKey.generate()), encoding="utf-8")
     empty = tmp_path / "empty"
     empty.mkdir()
     broken = tmp_path / "broken.yaml"

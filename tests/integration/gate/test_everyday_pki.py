@@ -21,6 +21,7 @@ from tests.support.drivers.gates import Clock, RunningGate, codes, local
 from tests.support.scenes.notation import cosign, notarize, target, trust
 from tests.support.signers import pki
 from tests.support.signers.authorities import CertifiedKey
+from tests.support.signers.keys import private_pem
 from tests.support.signers.notation import EnvelopeSpec
 from tests.support.signers.opensslca import OPENSSL
 from tests.support.signers.pki import NOW, Issued
@@ -54,8 +55,8 @@ def old(request: pytest.FixtureRequest, tmp_path: Path) -> MakeOld:
 
     def issue(certificate: Issued) -> Issued:
         issuer = certificate.issuer or certificate
-        (tmp_path / "ca.pem").write_text(issuer.pem.decode() + SigningKey(issuer.key).private_pem)
-        (tmp_path / "own.pem").write_text(SigningKey(certificate.key).private_pem)
+        (tmp_path / "ca.pem").write_text(issuer.pem.decode() + private_pem(SigningKey(issuer.key)))
+        (tmp_path / "own.pem").write_text(private_pem(SigningKey(certificate.key)))
         pem = certificate.pem
         for options in (("-signkey", "own.pem"), ("-CA", "ca.pem", *request.param)):  # -CA takes only a self-signed one
             command = [str(OPENSSL), "x509", "-preserve_dates", *options]

@@ -73,8 +73,8 @@ class Signers:
     def __init__(self, host: str, folder: Path) -> None:
         self.folder = folder
         self.sigstore, self.vendor = Sigstore(), Vendor("tools")
-        ca = CertificateAuthority.create("C=DE, O=Acme, CN=root", datetime.now(UTC))
-        self.notary = Notary("C=DE, ST=Berlin, O=Acme, CN=release", authority=ca)
+        self._ca = CertificateAuthority.create("C=DE, O=Acme, CN=root", datetime.now(UTC))
+        self.notary = Notary("C=DE, ST=Berlin, O=Acme, CN=release", authority=self._ca)
         root = self.sigstore.trusted_root()
         fulcio = root["certificateAuthorities"][0]["certChain"]["certificates"][0]["rawBytes"]
         rekor = textwrap.fill(root["tlogs"][0]["publicKey"]["rawBytes"], 64)
@@ -137,7 +137,7 @@ class Signers:
         elif name == "other-ca":
             Notary("C=DE, ST=Berlin, O=Acme, CN=release").sign(signer, image)
         else:
-            self.notary.for_subject(f"C=DE, ST=Berlin, O={name}, CN=release").sign(signer, image)
+            Notary(f"C=DE, ST=Berlin, O={name}, CN=release", authority=self._ca).sign(signer, image)
 
     def _sign(self, registry: ExtensionRegistry, image: Image, evidence: str) -> None:
         signer = Signer(registry)

@@ -8,7 +8,7 @@ from controller.base.errors import Code
 from controller.policy.compile import compile_policy
 from controller.policy.compile.effect import Effect
 from tests.support.builders.policies import LIMITS, authority_for, policy_document, spec
-from tests.support.signers.keys import signing_key
+from tests.support.signers.keys import private_pem, signing_key
 from tests.support.tables.policy_messages import NAMESPACED, RULES, SHAPES
 from tests.support.tables.policy_specs import refusal, with_key, with_require
 
@@ -88,7 +88,7 @@ def test_invalid_patterns_keys_and_rules_are_reported_together() -> None:
 
 
 def test_a_private_key_is_refused_without_being_repeated() -> None:
-    private = signing_key().private_pem
+    private = private_pem(signing_key())
     error = refusal(with_key(pem=private))
     assert (error.field, error.reason.code) == ("spec.authorities[0].keys[0].pem", Code.INVALID_KEY)
     assert private.splitlines()[1] not in str(error)

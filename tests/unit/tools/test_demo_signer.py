@@ -23,7 +23,7 @@ from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer, Style
 from controller.tools.demo.signing_keys import Hash, KeyType, Padding, SigningKey
 from controller.tools.demo.store import fallback_tag
-from tests.support.signers.keys import signing_key, variant
+from tests.support.signers.keys import signing_key, variant, with_cosign_defaults
 
 BUNDLE = "application/vnd.dev.sigstore.bundle.v0.3+json"
 IN_TOTO = "application/vnd.in-toto+json"
@@ -266,7 +266,7 @@ def test_every_kind_of_key_signs_in_every_style(kind: KeyType, style: Style) -> 
 )
 def test_the_hash_is_sha256_or_as_long_as_the_curve(kind: KeyType, curve_hash: Hash) -> None:
     plain = signing_key("hash", kind)
-    curve = plain.with_cosign_defaults()
+    curve = with_cosign_defaults(plain)
     check(plain, payloads.signature(b"m", plain), b"m", Hash.SHA256)
     check(curve, payloads.signature(b"m", curve), b"m", curve_hash)
     assert curve.public_der == plain.public_der
@@ -282,7 +282,7 @@ def test_ed25519ph_equals_the_test_vectors() -> None:
         "98a70222f0b8121aa9d30f813d683f809e462b469c7ff87639499bb94e6dae41"
         "31f85042463c2a355a2003d062adf5aaa10b8c61e636062aaad11c2a26083406"
     )
-    key = SigningKey(ed25519.Ed25519PrivateKey.from_private_bytes(seed)).with_cosign_defaults()
+    key = with_cosign_defaults(SigningKey(ed25519.Ed25519PrivateKey.from_private_bytes(seed)))
     assert key.sign(b"abc").hex() == expected
     with pytest.raises(InvalidSignature):
         check(key, payloads.signature(b"abc", key), b"abc", Hash.SHA512)
@@ -297,7 +297,7 @@ def test_rsa_uses_the_chosen_padding() -> None:
     check(longest, payloads.signature(b"m", longest), b"m", Hash.SHA256, salt=256 - 32 - 2)
     with pytest.raises(InvalidSignature):
         check(pss, payloads.signature(b"m", pss), b"m", Hash.SHA384)
-    assert plain.with_cosign_defaults() == plain
+    assert with_cosign_defaults(plain) == plain
 
 
 @pytest.mark.parametrize(

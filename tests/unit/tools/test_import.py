@@ -23,7 +23,7 @@ from controller.policy.compile.snapshot import compile_policies
 from controller.verify.authorities.identity import IdentityPattern
 from tests.support.builders.migration import CASES, MigrationCase, Signers
 from tests.support.drivers.commandline import CommandResult, run
-from tests.support.signers.keys import signing_key
+from tests.support.signers.keys import private_pem, signing_key
 
 _STRICTNESS = ("Allow", "Audit", "Warn", "Deny")
 _TITLES = {
@@ -179,7 +179,7 @@ def test_an_invalid_translation_refuses_its_images(world: Signers) -> None:
 
 
 def test_a_private_key_is_not_printed(world: Signers) -> None:
-    private = signing_key().private_pem
+    private = private_pem(signing_key())
     ran = _import(world, _policy(authorities=[{"key": {"data": private}}]))
     assert ran.code == 1
     assert private.splitlines()[1] not in ran.out + ran.err

@@ -29,7 +29,7 @@ from tests.support.builders.evidence import (
 )
 from tests.support.drivers.gates import START
 from tests.support.signers import rekor
-from tests.support.signers.keys import signing_key
+from tests.support.signers.keys import signing_key, with_cosign_defaults
 
 
 def verified(keyed: KeyedAuthority, evidence: Evidence, subject: Digest = IMAGE) -> Verified:
@@ -228,7 +228,7 @@ def test_message_signature_over_the_manifest(kind: KeyType) -> None:
 
 @pytest.mark.parametrize("kind", [KeyType.ED25519, KeyType.ML_DSA_44, KeyType.P384])
 def test_message_signature_that_needs_the_manifests_bytes(kind: KeyType) -> None:
-    key = signing_key(kind=kind).with_cosign_defaults()
+    key = with_cosign_defaults(signing_key(kind=kind))
     assert verified(keyed_verifier(key), message_evidence(key, filled=True)).claim is Claim.SIGNATURE
     assert refusal(keyed_verifier(key), message_evidence(key)).reason.code is Code.SIGNATURE_INVALID
 

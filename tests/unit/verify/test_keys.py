@@ -13,7 +13,7 @@ from controller.base.errors import Code, Invalid, Refused
 from controller.tools.demo.signing_keys import Hash, KeyType, Padding, PrivateKey
 from controller.verify import keys
 from controller.verify.keys import Message
-from tests.support.signers.keys import signing_key, variant
+from tests.support.signers.keys import signing_key, variant, with_cosign_defaults
 
 SPKI = PublicFormat.SubjectPublicKeyInfo
 RSA_NULL = bytes.fromhex("300d06092a864886f70d0101010500")
@@ -109,7 +109,7 @@ def test_rsa_pss_with_any_salt(padding: Padding) -> None:
 
 
 def test_ed25519ph_as_current_cosign_signs() -> None:
-    private = signing_key(kind=KeyType.ED25519).with_cosign_defaults()
+    private = with_cosign_defaults(signing_key(kind=KeyType.ED25519))
     assert keys.parse(private.public_der).verify(private.sign(TEXT), Message(TEXT)).name == "Ed25519ph"
 
 

@@ -32,7 +32,7 @@ from tests.support.builders.evidence import (
     signature,
 )
 from tests.support.builders.evidence import statement as about
-from tests.support.signers.keys import signing_key
+from tests.support.signers.keys import signing_key, with_cosign_defaults
 
 T = TypeVar("T")
 KINDS = (KeyType.P256, KeyType.P384, KeyType.P521, KeyType.ED25519, KeyType.RSA2048, KeyType.ML_DSA_44)
@@ -102,7 +102,7 @@ def signed_once(kind: KeyType, message: bytes) -> bytes:
 @given(key=some_keys, message=st.binary(max_size=200), curve_hash=st.booleans())
 @settings(max_examples=60)
 def test_a_key_verifies_its_own_signatures(key: SigningKey, message: bytes, *, curve_hash: bool) -> None:
-    private = key.with_cosign_defaults() if curve_hash else key
+    private = with_cosign_defaults(key) if curve_hash else key
     public = keys.parse(private.public_der)
     signed = private.sign(message)
     assert public.verifies(signed, Message(message))
