@@ -42,7 +42,7 @@ def _listing(*entries: dict[str, Any]) -> bytes:
     return json.dumps({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": entries}).encode()
 
 
-def _tag(night: Nightly, image: Image, tag: str) -> None:
+def _tag_image(night: Nightly, image: Image, tag: str) -> None:
     stored = night.registry.manifest(image.path, image.digest)
     assert stored
     night.registry.put_manifest(image.path, stored.content, media_type=stored.media_type, tag=tag)
@@ -142,7 +142,7 @@ async def test_a_signature_in_an_artifact_manifest(night: Nightly, more: dict[st
 
 async def test_an_entry_with_blake3_counts_only_through_the_signature_of_its_index(night: Nightly) -> None:
     platform, night.image = night.image, _index(night, night.image.descriptor(), BLAKE3)
-    _tag(night, night.image, "index")
+    _tag_image(night, night.image, "index")
     night.image = Image(platform.repository, night.image.digest, OCI_INDEX, night.image.size, "index")
     for image in (platform, night.image):
         night.signer.sign(image, signing_key())
@@ -185,7 +185,7 @@ async def test_nested_indexes_are_limited(night: Nightly) -> None:
 
 async def test_a_missing_nested_index_matters_only_to_policies_that_need_the_children(night: Nightly) -> None:
     index = _index(night, night.image.descriptor(), {"mediaType": OCI_INDEX, "digest": str(Digest.of(b"x")), "size": 1})
-    _tag(night, index, "partial")
+    _tag_image(night, index, "partial")
     night.signer.sign(night.image, signing_key())
     night.image = Image(index.repository, index.digest, OCI_INDEX, index.size, "partial")
     night.signer.sign(night.image, signing_key())
