@@ -14,7 +14,7 @@ from controller.base.errors import Code, Invalid, Undecided
 from controller.gate.admission.pods import ImageTable
 from controller.inspection.cluster.connection import LiveCluster
 from controller.inspection.cluster.policies import read_namespaces
-from controller.inspection.evaluation.packed_objects import packed
+from controller.inspection.evaluation.packed_objects import PodPacker
 from controller.inspection.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.named_images import in_containers
@@ -27,6 +27,8 @@ from controller.policy.api.files import Document
 from controller.report.output_models import LeftOut
 
 _ALL_NAMESPACES: Final = ""
+_RESOURCES: Final = (resources.PODS, *sorted(waiting_workloads.RESOURCES, key=lambda each: each.kind == "Deployment"))
+"""Deployments are last, because their ReplicaSets decide whether their own templates are needed."""
 
 
 class _Listing(Struct):
@@ -40,6 +42,7 @@ class _Listing(Struct):
         unread_kinds: The kinds of workloads that may not be listed.
         unread_owners: The owners of the further Pods and templates that were not read.
         named_images: The images in arguments and variables, by the owner of their Pod or template.
+        packer: Keeps `pods` and `idle` small.
     """
 
     pods: list[Pod] = field(default_factory=list)
@@ -49,6 +52,7 @@ class _Listing(Struct):
     unread_kinds: set[str] = field(default_factory=set)
     unread_owners: set[Regarding] = field(default_factory=set)
     named_images: dict[Regarding, dict[str, None]] = field(default_factory=dict)
+    packer: PodPacker = field(default_factory=PodPacker)
 
     def add(self, resource: resources.ApiResource, document: Document, table: ImageTable, *, is_idle: bool) -> None:
         """Read a Pod, or the template of a workload."""
@@ -57,7 +61,7 @@ class _Listing(Struct):
         else:
             pod = waiting_workloads.template_of(resource, document.value, table)
         if pod:
-            self.pods.append(packed(pod))
+            self.pods.append(self.packer.packed(pod))
             if is_idle:
                 self.idle_keys.add(pod.key)
             if named := in_containers(document.value, pod.subjects):
@@ -71,7 +75,7 @@ class _Listing(Struct):
         if len(self.idle) >= limit:
             self.left_out.append(left_out.entry("Workloads", f"only {limit} idle workloads were read (limits.scannedPods)"))
         elif template := waiting_workloads.template_of(resource, document.value, table):
-            self.idle.append(packed(template))
+            self.idle.append(self.packer.packed(template))
         else:
             title = f"{resource.kind} {document.namespace}/{document.name}"
             self.left_out.append(left_out.entry("Workloads", f"the images of the idle {title} could not be read"))
@@ -136,6 +140,8 @@ async def read_running(
         subjects = tuple(subject for pod in workload_pods for subject in pod.subjects)
         team = owner_of(subjects[0], labels, settings)  # the responsible team, from a label of the Pod or the namespace
         kinds = {kind, *(pod.owner.kind for pod in workload_pods)}
+        if kind == "Deployment" and any(pod.key not in listing.idle_keys for pod in workload_pods):
+            kinds.add("ReplicaSet")
         is_partial = (namespace, kind, name) in partly_read or not kinds.isdisjoint(listing.unread_kinds)
         is_idle = not is_partial and all(pod.is_template and pod.key in listing.idle_keys for pod in workload_pods)
         items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods, is_partial, is_idle))
@@ -168,7 +174,8 @@ async def _read_pods(
     skipped_namespaces: set[str] = set()
     own_namespace = ""
     limit = cluster.settings.limits.scanned_pods  # as in the operator, it applies to each kind
-    for resource in (resources.PODS, *waiting_workloads.RESOURCES):
+    served: set[tuple[str, str]] = set()  # the Deployments with an active ReplicaSet, by namespace and name
+    for resource in _RESOURCES:
         is_pod = resource is resources.PODS
         count = 0
         try:
@@ -176,8 +183,11 @@ async def _read_pods(
                 document = Document(api_object)
                 owners.add_listed(resource, api_object["metadata"])
                 is_idle = not is_pod and _is_idle(resource, api_object)
-                if not (is_pod or is_idle or _creates_pods(resource, api_object)):
+                if not (
+                    is_pod or is_idle or _creates_pods(resource, api_object) or _is_unserved(resource, document, served)
+                ):
                     continue
+                served.update(_served_by(resource, document, table))
                 if not namespaces and document.namespace in excluded:
                     skipped_namespaces.add(document.namespace)
                     is_own = (api_object["metadata"].get("labels") or {}).get("app.kubernetes.io/name") == "sigward"
@@ -204,6 +214,22 @@ async def _read_pods(
 
 def _creates_pods(resource: resources.ApiResource, api_object: Any) -> bool:
     return waiting_workloads.has_template(api_object) and waiting_workloads.is_active(resource.kind, api_object)
+
+
+def _served_by(resource: resources.ApiResource, document: Document, table: ImageTable) -> list[tuple[str, str]]:
+    """Return the Deployment that controls the object, if this is a ReplicaSet."""
+    if resource.kind != "ReplicaSet":
+        return []
+    itself = Regarding(resource.api_version, resource.kind, document.name, document.namespace)
+    owner = controller_of(document.value["metadata"], itself, table)
+    return [(owner.namespace, owner.name)] if owner.kind == "Deployment" else []
+
+
+def _is_unserved(resource: resources.ApiResource, document: Document, served: set[tuple[str, str]]) -> bool:
+    """Whether this is a Deployment for which no ReplicaSet is known to create Pods."""
+    if resource.kind != "Deployment" or document.value["metadata"].get("deletionTimestamp"):
+        return False
+    return waiting_workloads.has_template(document.value) and (document.namespace, document.name) not in served
 
 
 def _is_idle(resource: resources.ApiResource, api_object: Any) -> bool:
