@@ -22,7 +22,7 @@ from controller.inspection.evaluation.subfolder_policies import SubfolderPolicie
 from controller.inspection.evaluation.undated_exceptions import with_creation_time
 from controller.inspection.evaluation.workloads import Workloads, read_files, with_images
 from controller.inspection.inputs import left_out
-from controller.inspection.inputs.files import read_policies
+from controller.inspection.inputs.files import STANDARD_INPUT, read_policies
 from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.policy.compile import compile_policies
@@ -64,6 +64,14 @@ class Sources(Struct, frozen=True):
     def names_policies(self) -> bool:
         """Whether files or flags replace the policies of the cluster."""
         return bool(self.policy_files or self.flag_policy)
+
+    def describe_workloads(self, cluster: output_models.Cluster | None) -> str:
+        """Say where the workloads come from, such as `namespace shop of cluster prod`."""
+        if cluster and not self.names_workloads:
+            part = f"namespace {', '.join(self.namespaces)}" if self.namespaces else "all namespaces"
+            return f"{part} of cluster {cluster.context or cluster.server}"
+        files = ["standard input" if str(path) == STANDARD_INPUT else str(path) for path in self.files]
+        return f"{left_out.listed({*files, *self.images})} (not at the workloads of a cluster)"
 
 
 class Purpose(Enum):

@@ -130,3 +130,17 @@ async def test_requests_do_not_grow_with_the_cluster_and_lists_need_no_further_r
     api.faults["namespaces"] = lambda _, where: None if where.name else 403
     api.faults["trustpolicies"] = lambda _, where: None if where.namespace else 403
     assert (await report())[1] == result
+
+
+async def test_the_summary_of_a_search_says_where_it_looked(api: ApiServer, tmp_path: Path) -> None:
+    api.put("pods", running_pod("web", IMAGE, namespace="shop"))
+    (file := tmp_path / "pod.yaml").write_text(json.dumps(named("Pod", "a")))
+    scopes: dict[str, tuple[object, ...]] = {
+        "all namespaces of cluster ": (),
+        "namespace shop of cluster ": ("-n", "shop", "-o", "csv"),
+        f"{file} (not ": ("-f", file),
+        f"{IMAGE} (not ": (IMAGE,),
+    }
+    for scope, flags in scopes.items():
+        ran = await sigward("find", "--image", IMAGE, "--kubeconfig", api.kubeconfig(tmp_path), *flags)
+        assert f"Looked at: {scope}" in ran.out + ran.err

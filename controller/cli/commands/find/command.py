@@ -169,7 +169,7 @@ def run(arguments: argparse.Namespace) -> int:
     search_result.notes.extend(records.notes if records else ())
     if isinstance(query, PackageQuery) and (hint := query.wider_search_hint(search_result.similar)):
         search_result.notes.append(hint)
-    _print_result(search_result, query, arguments)
+    _print_result(search_result, query, sources.describe_workloads(inventory.cluster), arguments)
     if arguments.print_policy and isinstance(query, SbomQuery):
         _print_policies(answers, query, inventory)
     return search_result.exit_code
@@ -211,15 +211,15 @@ async def _search(query: Query | ImageQuery, inventory: Inventory, arguments: ar
     return [TargetAnswer(target, image) for target, image in zip(targets, images, strict=True)]
 
 
-def _print_result(search_result: SearchResult, query: Query | ImageQuery, arguments: argparse.Namespace) -> None:
+def _print_result(search_result: SearchResult, query: Query | ImageQuery, scope: str, arguments: argparse.Namespace) -> None:
     if arguments.output == "json":
         write(json.encode(search_result))
     elif arguments.output == "csv":
         write(result.as_csv(search_result, show_unknown=arguments.show_unknown))
-        for line in result.summary_lines(search_result, query.document, show_unknown=arguments.show_unknown):
+        for line in result.summary_lines(search_result, query.document, scope, show_unknown=arguments.show_unknown):
             note(line)
     else:
-        text = result.as_text(search_result, query.document, show_unknown=arguments.show_unknown)
+        text = result.as_text(search_result, query.document, scope, show_unknown=arguments.show_unknown)
         write(text, sys.stderr if arguments.print_policy else sys.stdout)
 
 

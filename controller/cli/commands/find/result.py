@@ -201,7 +201,7 @@ def _notes(answers: Sequence[TargetAnswer]) -> Iterator[str]:
         yield f"{oldest}, and knows no vulnerability that was published later"
 
 
-def as_text(result: SearchResult, document_kind: str, *, show_unknown: bool) -> str:
+def as_text(result: SearchResult, document_kind: str, scope: str, *, show_unknown: bool) -> str:
     """Return the tables and the summary. `document_kind` is the searched kind, such as "SBOM"."""
     parts = []
     if result.matches:
@@ -210,12 +210,12 @@ def as_text(result: SearchResult, document_kind: str, *, show_unknown: bool) -> 
     if result.unknown and show_unknown:
         rows = [(*_table_cells(row), _reason_text(row)) for row in result.unknown]
         parts.append(Table("Not searched completely", (*_TABLE_HEADINGS, "why"), rows).text())
-    parts.append("\n".join(map(clean, summary_lines(result, document_kind, show_unknown=show_unknown))))
+    parts.append("\n".join(map(clean, summary_lines(result, document_kind, scope, show_unknown=show_unknown))))
     return "\n\n".join(parts)
 
 
-def summary_lines(result: SearchResult, document_kind: str, *, show_unknown: bool) -> list[str]:
-    """Return the numbers of found and unknown images, and the notes."""
+def summary_lines(result: SearchResult, document_kind: str, scope: str, *, show_unknown: bool) -> list[str]:
+    """Return the numbers of found and unknown images, where the images come from (`scope`), and the notes."""
     summary = result.summary
     if summary.found:
         lines = [f"Found in {summary.found} of {_images_text(summary.images)}."]
@@ -233,6 +233,7 @@ def summary_lines(result: SearchResult, document_kind: str, *, show_unknown: boo
         has_further = any(omission.what == "NamedImage" for omission in result.left_out)
         lines.append("Images in arguments and variables were not searched." if has_further else "Every image was searched.")
     lines += [f"Unknown: {omission}." for omission in result.left_out if omission.incomplete]
+    lines.append(f"Looked at: {scope}.")
     if result.similar:
         lines.append(f"Similar names that occur: {', '.join(result.similar)}.")
     return lines + [f"Note: {note}." for note in result.notes]

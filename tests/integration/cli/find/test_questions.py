@@ -31,7 +31,7 @@ async def test_the_table_names_the_workload_and_the_match(scene: SearchScene) ->
 
     assert ran.code == 1
     assert ran.lines[2].split() == ["shop", "Deployment/web", str(image.reference), "-", LOG4J.purl]
-    assert ran.lines[3:] == [
+    assert ran.lines[3:-1] == [
         "",
         "Found in 1 of 3 images.",
         "Unknown: 1 image (1 without a usable SBOM, 0 not readable). --show-unknown names them.",
