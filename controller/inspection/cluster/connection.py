@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct, field
 
+from controller.base import file_status
 from controller.base.errors import API_SERVER, Code, Invalid, SigwardError, Undecided
 from controller.base.extras import install_command
 from controller.base.settings import Limits, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.inspection.inputs import left_out, settings_file
 from controller.inspection.inputs.compilation import compile_fetching
-from controller.inspection.inputs.files import new_namespaces
+from controller.inspection.inputs.files import file_errors, new_namespaces
 from controller.inspection.inputs.flag_policy import IDENTITY, ISSUER, NO_SIGNER
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.output.notes import note
@@ -80,7 +81,8 @@ def kubeconfig(given: Path | None, context: str = "") -> Path | None:
     if from_environment:
         return Path(from_environment)
     default_path = Path.home() / ".kube" / "config"
-    return default_path if default_path.is_file() else None
+    with file_errors(f"kubeconfig {default_path}"):
+        return default_path if file_status.is_file(default_path) else None
 
 
 def is_configured(environment: Environment) -> bool:
@@ -225,7 +227,7 @@ def _for_this_machine(settings: Settings) -> Settings:
     """
     registries = {}
     for host, registry in settings.registries.items():
-        ca_file = registry.ca_file if registry.ca_file and registry.ca_file.is_file() else None
+        ca_file = registry.ca_file if registry.ca_file and os.path.isfile(registry.ca_file) else None  # noqa: PTH113 - no OSError
         # Keep only the value "none", which turns the cloud login off. Any other value becomes None: not set.
         cloud_identity = "none" if registry.cloud_identity == "none" else None
         registries[host] = registry.model_copy(update={"ca_file": ca_file, "cloud_identity": cloud_identity})

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from controller.base import file_status
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -202,7 +203,7 @@ def _read_content(path: Path, for_one_image: str) -> bytes:
         Invalid: The file cannot be read, or is too long.
     """
     with file_errors(path):
-        if ":" in path.name and not path.exists():  # probably an image, as for `verify`
+        if ":" in path.name and not file_status.exists(path):  # probably an image, as for `verify`
             expected = f"manifests or a list of images; for one image: {for_one_image}"
             raise Invalid(Code.INVALID_FILE, f"{path} is not a file", expected=expected)
     limit = MAX_MANIFEST_BYTES

@@ -144,3 +144,11 @@ async def test_the_summary_of_a_search_says_where_it_looked(api: ApiServer, tmp_
     for scope, flags in scopes.items():
         ran = await sigward("find", "--image", IMAGE, "--kubeconfig", api.kubeconfig(tmp_path), *flags)
         assert f"Looked at: {scope}" in ran.out + ran.err
+
+
+async def test_a_kubeconfig_that_cannot_be_examined_is_not_absent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / ".kube").symlink_to("x" * 300)  # unlike missing permissions, this also stops root
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    ran = await find()
+    assert (ran.code, "config cannot be read" in ran.out) == (2, True)

@@ -104,6 +104,11 @@ def test_a_cluster_names_no_file_to_send_to_vault() -> None:
     assert used.token_file is None
 
 
+def test_a_ca_file_of_the_cluster_that_cannot_be_examined_is_dropped() -> None:
+    used = _for_this_machine(parse({"registries": {"a.test": {"caFile": "/" + "x" * 300}}}))
+    assert used.registries["a.test"].ca_file is None
+
+
 def test_default_addresses(all_clouds: None) -> None:
     assert identity("corp.test", cloudIdentity="aws") is None
     assert identity("corp.test", cloudIdentity="aws", cloudHost=ECR).sts() == "https://sts.eu-west-1.amazonaws.com/"
