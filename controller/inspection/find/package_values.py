@@ -45,9 +45,11 @@ _COLUMNS: Final = re.compile(
     r"(?P<name>(?:pkg:\w+/)?@?[\w*%./:+-]+)(?:\s*==\s*|[\s,;|]+)(?!\s*\d{4}-\d\d-\d\d)(?P<versions>(?:[<>=!~^\[(\s]*v?\d|\*).*)"
 )
 _HEADER: Final = re.compile(
+    r"(?!.*\b(?:all|any|every)\b)"  # `component-emitter, all versions` is a row
     r"[\W_]*(?:[a-z]+[ _])?(?:package|name|component|library|module)[^\d@]{0,20}[\s,;|][^\d@]{0,80}version[^\d@]*",
     re.IGNORECASE,
 )
+_IN_PARENTHESES: Final = re.compile(r"\(\s*(v?\d[\w.+-]*\s*,\s*v?\d[\w.+-]*)\s*\)")
 _SCOPE: Final = re.compile(r"@[a-z][\w.-]*/?")
 _TABLE_RULE: Final = re.compile(r"[-|:,;\s]+")
 _OPEN_END: Final = re.compile(r"(.+@)\s*(v?\d[\w.-]*)\+")
@@ -152,6 +154,9 @@ def _joined_columns(line: str) -> str:
     """Return `NAME@VERSIONS` for a row of a table, or a line of `pip freeze`. Other lines stay as they are."""
     row = re.sub(r'["`]', "", line).strip(" \t|,;")
     columns = _COLUMNS.fullmatch(row) if len(row) <= _MAX_VALUE_LENGTH else None
+    # Advisories list versions like this. Read as an open interval, `(1.0.1, 1.0.2)` would exclude both.
+    if columns and (listed := _IN_PARENTHESES.fullmatch(columns["versions"])):
+        raise _invalid("may be a list or an open interval", f"a list such as {columns['name']}@{listed[1]}", line)
     return f"{columns['name']}@{columns['versions']}" if columns else row or line
 
 

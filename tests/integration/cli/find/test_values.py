@@ -35,6 +35,8 @@ async def test_a_list_may_have_two_columns(scene: SearchScene, row: str) -> None
         "widget,4.1.0\n,4.1.1",
         "widget,2026-01-05",
         "widget 4.1.0 4.1.1",
+        "component-emitter,all versions\nother,1.0.0",
+        "widget (v4.1.0, v4.1.1)",
         "widget,= 4.1.0 || = 4.1.1",
         "widget==4.1.1",
         "widget>=4.1.0",
