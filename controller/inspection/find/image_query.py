@@ -104,7 +104,7 @@ class ImageQuery:
                 name.tag in {None, written.tag or "latest"} and any(map(name.matches, repositories)) for name in self._names
             ):
                 return
-        problem = "would be searched instead of the workloads, and --image does not match it"
+        problem = "is a place to search, and --image does not match it"
         expected = " ".join(["the flag before each image:", *(f"--image {image}" for image in images)])
         raise Invalid(Code.INVALID_USAGE, problem, field="IMAGE", expected=expected)
 

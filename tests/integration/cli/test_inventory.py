@@ -152,3 +152,9 @@ async def test_a_kubeconfig_that_cannot_be_examined_is_not_absent(tmp_path: Path
     monkeypatch.delenv("KUBECONFIG", raising=False)
     ran = await find()
     assert (ran.code, "config cannot be read" in ran.out) == (2, True)
+
+
+async def test_a_second_name_without_its_flag_is_an_error_with_files_too(tmp_path: Path) -> None:
+    (tmp_path / "pod.yaml").write_text(json.dumps(named("Pod", "a")))
+    ran = await sigward("find", "--image", "registry.example.com/shop/api:1", IMAGE, "-f", tmp_path)
+    assert (ran.code, f"--image {IMAGE}" in ran.err) == (2, True)

@@ -145,7 +145,7 @@ def run(arguments: argparse.Namespace) -> int:
     osv_paths = arguments.osv or arguments.public_osv
     records = read_records(osv_paths, is_public=not arguments.osv) if osv_paths else None
     query = _build_query(arguments, packages, records, Settings())
-    if isinstance(query, ImageQuery) and not arguments.filename:
+    if isinstance(query, ImageQuery):
         query.check_arguments(arguments.images)
     if arguments.print_policy and not isinstance(query, SbomQuery):
         raise Invalid(Code.INVALID_USAGE, "has nothing to deny", field="--print-policy", expected="--package or --license")
