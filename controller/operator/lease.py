@@ -1,8 +1,8 @@
 """Leader election by a Lease (coordination.k8s.io/v1), with the rules of client-go's leaderelection package.
 
 Clocks of different machines are never compared: an operator measures by its own clock how long the Lease has not changed. A
-leader that cannot renew the Lease in time stops before another operator may start, because `lease_renew_deadline` is shorter
-than `lease_duration`.
+leader that cannot renew the Lease in time stops writing before another operator may start, because `lease_renew_deadline`
+is shorter than `lease_duration`.
 """
 
 import asyncio
@@ -77,15 +77,19 @@ class LeaderElection:
         """Return whether this process holds the Lease and may write now."""
         return self._leading and not self._is_released and self._seconds_left() > 0
 
-    async def run(self, lead: Callable[[], Awaitable[None]]) -> None:
-        """Run `lead` whenever this process holds the Lease. It is cancelled when the Lease is lost."""
+    async def run(self, lead: Callable[[], Awaitable[None]], *, resumes: bool = False) -> None:
+        """Run `lead` whenever this process holds the Lease. It is cancelled when the Lease is lost.
+
+        With `resumes`, a late renewal gets one more attempt, during which `held` is false. If nobody has taken the Lease,
+        `lead` goes on. On a busy node, a large cluster can pause the operator for seconds, and starting again takes minutes.
+        """
         while True:
             while await self._try_acquire() is not _Result.HELD:
                 await self._pause()
             self._leading = True
             _LOG.info("leading as %s", self._identity)
             try:
-                await self._lead(lead)
+                await self._lead(lead, resumes=resumes)
             finally:
                 self._leading = False
                 self.edit_annotations = _keep_annotations
@@ -106,7 +110,7 @@ class LeaderElection:
                     await self._client.request("PUT", self._path, {**lease, "spec": spec})
                     _LOG.info("the Lease is released")
 
-    async def _lead(self, lead: Callable[[], Awaitable[None]]) -> None:
+    async def _lead(self, lead: Callable[[], Awaitable[None]], *, resumes: bool) -> None:
         """Run `lead` and renew the Lease, until either fails."""
         task = asyncio.ensure_future(lead())
         try:
@@ -114,6 +118,8 @@ class LeaderElection:
                 # Sleep until the next renewal, or until the task ends.
                 await asyncio.wait((task,), timeout=self._limits.lease_retry)
                 result = await self._try_acquire()
+                if resumes and result is not _Result.HELD_BY_ANOTHER and self._seconds_left() <= 0:
+                    result = await self._try_acquire(is_late=True)
                 if result is _Result.HELD_BY_ANOTHER or self._seconds_left() <= 0:
                     reason = "held by another operator" if result is _Result.HELD_BY_ANOTHER else "not renewed in time"
                     _LOG.error("the Lease is lost (%s); this process stops writing", reason)
@@ -132,15 +138,15 @@ class LeaderElection:
         """Return for how long this process may still write without another renewal; negative if that time is over."""
         return self._renewed_at + self._limits.lease_renew_deadline - asyncio.get_running_loop().time()
 
-    async def _try_acquire(self) -> _Result:
-        """Acquire or renew the Lease. While leading, this takes at most the time for which the process may still write."""
+    async def _try_acquire(self, *, is_late: bool = False) -> _Result:
+        """Acquire or renew the Lease. A renewal takes at most the remaining time to write, unless it `is_late`."""
         # Count from before the request. Other operators may see the renewal before we get the answer, and our time to write
         # must end before they consider the Lease expired.
         started = asyncio.get_running_loop().time()
-        timeout = self._seconds_left() if self._leading else self._limits.lease_renew_deadline
+        timeout = self._seconds_left() if self._leading and not is_late else self._limits.lease_renew_deadline
         try:
             async with asyncio.timeout(max(timeout, 0.0)):
-                result = await self._claim()
+                result = await self._claim(is_late=is_late)
         except SigwardError as error:
             if self.failure is None or self.failure.code is not error.reason.code:
                 _LOG.error("the Lease %s/%s: %s", self._metadata["namespace"], self._metadata["name"], error.reason)
@@ -154,12 +160,14 @@ class LeaderElection:
             self._renewed_at = started
         return result
 
-    async def _claim(self, conflicts: int = 0) -> _Result:
+    async def _claim(self, conflicts: int = 0, *, is_late: bool) -> _Result:
         """Read the Lease, and write this process into it, unless another process holds it and it has not expired.
 
         `conflicts` counts the earlier attempts that ended in a conflict.
         """
         answer = await self._client.get(self._path)
+        if is_late and (answer.json().get("spec") or {}).get("holderIdentity") != self._identity:
+            return _Result.HELD_BY_ANOTHER  # even if it is free again: the other leader may have changed anything
         if answer.status == NOT_FOUND:
             lease: dict[str, Any] = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": self._metadata}
             answer = await self._client.request("POST", self._collection, {**lease, "spec": self._new_spec({})})
@@ -177,7 +185,7 @@ class LeaderElection:
             # The Lease changed between our read and our write. For a candidate, another operator was faster. For the leader,
             # a user may only have annotated it, which must not end the lead: read it again.
             if self._leading and conflicts < _CONFLICT_RETRIES:
-                return await self._claim(conflicts + 1)
+                return await self._claim(conflicts + 1, is_late=is_late)
             return _Result.HELD_BY_ANOTHER
         if not answer.ok:
             raise status_error(answer.what, answer.status, answer.message())

@@ -70,7 +70,7 @@ class ClusterLimits(SettingsPart):
         default=15.0, ge=1, description="Time after which another operator may take a Lease that was not renewed."
     )
     lease_renew_deadline: Seconds = Field(
-        default=10.0, description="Time after which an operator that could not renew its Lease stops its work."
+        default=10.0, description="Time after which an operator that could not renew its Lease stops writing."
     )
     lease_retry: Seconds = Field(default=2.0, description="Time between two checks of the Lease, with jitter.")
     webhook_grace: Seconds = Field(

@@ -21,8 +21,8 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.support.builders.evidence import bill
 from tests.support.builders.policies import exception
-from tests.support.drivers.clocks import PATIENT
-from tests.support.drivers.cluster import QUICK, operating, running_pod
+from tests.support.drivers.clocks import PATIENT, set_forward
+from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, running_pod
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import named, put, until
 from tests.support.scenes.failing_workloads import put_workload, status_of
@@ -279,3 +279,18 @@ async def test_a_cron_job_is_evaluated_again_when_it_runs(cluster: Cluster, api:
         cluster.later = 60
         put_workload(api, "CronJob", "report", image, active=[{"name": "report-1"}])
         await until(lambda: status_of(api).get("failing") == 0)
+
+
+@pytest.mark.parametrize(("has_other_led", "rounds"), [(False, 1), (True, 2)])
+async def test_a_paused_operator_keeps_its_table_unless_another_has_led(
+    cluster: Cluster, api: ApiServer, rounds: int, *, has_other_led: bool
+) -> None:
+    async with cluster.operating():
+        await cluster.settled()
+        if has_other_led:
+            lease = api.get("leases", "sigward-operator", NAMESPACE) or {}
+            api.put("leases", {**lease, "spec": {**lease["spec"], "holderIdentity": ""}})
+        set_forward(QUICK.lease_renew_deadline + 1)
+        renewals = len(api.writes("leases"))
+        await until(lambda: len(api.writes("leases")) > renewals + 5)
+        await cluster.settled(rounds)
