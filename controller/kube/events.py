@@ -249,7 +249,7 @@ class EventRecorder:
                 async with asyncio.timeout(_BACKLOG_PAUSE if self._backlog else self._update_interval):
                     await self._added.wait()
             self._added.clear()
-            while queue := self._next_queue():
+            while self._writer.may_write() and (queue := self._next_queue()):  # a late leader may get its Lease back
                 _, (event, count) = queue.popitem(last=False)
                 await self._create(event, count)
             await self._update_counts()

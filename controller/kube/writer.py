@@ -46,7 +46,7 @@ class Writer:
     ) -> None:
         self._client = client
         self._telemetry = telemetry
-        self._may_write = may_write
+        self.may_write = may_write
         self._manager_query = {"fieldManager": manager}
         self._missing_permissions: set[tuple[str, str]] = set()  # verbs and resources that were logged
 
@@ -117,7 +117,7 @@ class Writer:
         subresource: str = "",
     ) -> dict[str, Any]:
         """Send a write if the Lease is held, and count its failure. `verb` is the RBAC verb, for the log."""
-        if not self._may_write():
+        if not self.may_write():
             raise Undecided(Code.BUSY, "the Lease is not held any more; nothing is written")
         rbac_resource = f"{resource.plural}/{subresource}" if subresource else resource.plural
         try:

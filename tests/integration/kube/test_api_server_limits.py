@@ -130,3 +130,13 @@ def test_a_report_fits_into_etcd_and_counts_all_results(character: str) -> None:
     made = report(resources.POLICY_REPORTS, "shop", results, 500)
     assert len(json.dumps(made, ensure_ascii=False).replace("<", r"\u003c").encode()) < 1.1 * MIB
     assert (made["summary"]["warn"], made["results"][0]["result"]) == (499, "fail")
+
+
+async def test_events_wait_while_a_leader_is_late_with_its_lease(api: ApiServer, client: ClusterClient) -> None:
+    telemetry, answers = Telemetry(), iter([False])
+    writer = Writer(client, telemetry, may_write=lambda: next(answers, True))
+    recorder = EventRecorder(writer, "sigward", "here", PATIENT, telemetry, backlog=1)
+    recorder.record(NewEvent(Regarding("v1", "Pod", "web", "shop"), "ImageFailsPolicy", "note", "Reverification"))
+    task = asyncio.create_task(recorder.run())
+    await until(lambda: api.all("events"))
+    await cancel(task)
