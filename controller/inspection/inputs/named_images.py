@@ -37,7 +37,7 @@ def in_containers(document: Mapping[str, Any], subjects: Iterable[Subject]) -> t
 
 
 def in_values(document: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return the images in an object's `spec`: as `repository` and `tag` like in most charts, or as the text of `image`."""
+    """Return the images in an object's `spec`: as `repository` and `tag` like in most charts, or in any text."""
     images: list[str] = []
     members: list[tuple[str, Any]] = [("", document.get("spec"))]
     for visited, (name, value) in enumerate(members):  # the list grows
@@ -48,7 +48,7 @@ def in_values(document: Mapping[str, Any]) -> tuple[str, ...]:
         elif isinstance(value, dict):
             members.extend((str(member), child) for member, child in value.items())
             images += _from_parts(name, value)
-        elif isinstance(value, str) and _IMAGE_LABEL.search(name):
+        elif isinstance(value, str):
             images += _in_text(name, value)
     return tuple(dict.fromkeys(images))
 
@@ -58,6 +58,8 @@ def _from_parts(name: str, parts: Mapping[str, Any]) -> Iterator[str]:
         str(value) if isinstance(value := parts.get(part), str | int | float) else ""
         for part in ("registry", "repository", "tag", "digest")
     )
+    if not repository and (tag or digest) and _IMAGE_LABEL.search(name) and isinstance(parts.get("name"), str):
+        repository = parts["name"]
     is_git = "://" in repository or repository.endswith(".git")
     if repository and not is_git and (tag or digest or _IMAGE_LABEL.search(name)):
         yield (registry and f"{registry}/") + repository + (tag and f":{tag}") + (digest and f"@{digest}")
