@@ -53,6 +53,10 @@ _IN_PARENTHESES: Final = re.compile(r"\(\s*(v?\d[\w.+-]*\s*,\s*v?\d[\w.+-]*)\s*\
 _SCOPE: Final = re.compile(r"@[a-z][\w.-]*/?")
 _TABLE_RULE: Final = re.compile(r"[-|:,;\s]+")
 _OPEN_END: Final = re.compile(r"(.+@)\s*(v?\d[\w.-]*)\+")
+_ARCHIVE: Final = re.compile(
+    r"(.+?)[-_@](\d+\.[\w.+-]*?)(?:-(?:py|cp)\d.*)?\.(?:[jwe]ar|tgz|tar\.gz|zip|whl|gem|crate|nupkg)"
+)
+_HYPHEN_RANGE: Final = re.compile(r"(\d+(?:\.\d+)+)-(\d+(?:\.\d+)+)")
 _ONLY_VERSION: Final = re.compile(r"v?\d+(\.\d+)+")
 _SEVERAL: Final = re.compile(r".+@.*[\s,;|]\S+@")
 _WORD: Final = re.compile(r"[a-z0-9_.-]+")
@@ -174,6 +178,7 @@ def parse_value(text: str) -> PackageValue:
         return parse_value(f"{text.rstrip('/')}/*")
     if open_end := _OPEN_END.fullmatch(text):
         raise _invalid("has unclear versions", f"a range such as {open_end[1]}>={open_end[2]}", text)
+    _refuse_archives_and_bare_ranges(text)
     if text.lower().startswith("pkg:"):
         entries = _entries_of_url(text)
         package = package_urls.parse_purl(text)
@@ -187,6 +192,18 @@ def parse_value(text: str) -> PackageValue:
     if not any(_read_versions(kind, versions).mistake in _ACCEPTED_MISTAKES for kind in ("npm", *_KINDS)):
         raise _invalid("has unclear versions", f"a range such as {name}@{_read_versions('npm', versions).correction}", text)
     return PackageValue(text, name, versions)
+
+
+def _refuse_archives_and_bare_ranges(text: str) -> None:
+    """Refuse `log4j-core-2.14.1.jar` and `log4j-core@2.0-2.17.0`. Each would be read as a version that does not exist."""
+    if archive := _ARCHIVE.fullmatch(text):
+        raise _invalid("names a file", f"{archive[1]}@{archive[2]}", text)
+    name, _, versions = text.rpartition("@")
+    if not text.lower().startswith("pkg:") and (ends := _HYPHEN_RANGE.fullmatch(versions.strip())):
+        low, high = (tuple(map(int, end.split("."))) for end in ends.groups())
+        if low < high and (low[0] == high[0] or ends[2].count(".") > 1):  # unlike Debian's revision in `1.2.11-4.1`
+            expected = f"a package URL for this single version, or the range {name}@>={ends[1]},<={ends[2]}"
+            raise _invalid("has unclear versions", expected, text)
 
 
 def _refuse_other_things(text: str) -> None:

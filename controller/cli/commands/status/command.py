@@ -128,6 +128,8 @@ def _missing_list_error(overview: "Overview", arguments: argparse.Namespace) -> 
         return error.advising(
             f"ask for the rights of platform operators ('Access' in the manual), or read the Events: {command}"
         )
+    if overview.namespace and not reason:
+        return error.advising("the operator writes this list: `kubectl sigward status` shows whether one runs")
     return error
 
 
