@@ -310,3 +310,8 @@
   test: tests/integration/webhook/test_exceptions.py::test_at_the_limit_only_a_further_unexpired_exception_is_refused
 - reason: verify --print-exception printed nothing, and needed no namespace, for a policy in mode Warn or Audit.
   test: tests/integration/cli/test_exceptions_and_modes.py::test_the_exception_for_enforce_is_printed_with_what_it_lifts
+- reason: A pushed feed took up to five minutes to count. Asking for an unchanged one costs no pull.
+  differences: |
+    settings: limits.feedRefresh: default: released 300.0, present 30.0
+- reason: The notification named a ReplicaSet in place of its Deployment, and a CronJob got none.
+  test: tests/integration/operator/test_following_changes.py::test_every_workload_is_reported_under_its_known_name_even_above_the_rate_limit

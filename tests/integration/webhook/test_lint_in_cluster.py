@@ -106,9 +106,9 @@ async def test_the_status_command_shows_the_findings(api: ApiServer, tmp_path: P
     async with operating(api, tmp_path):
         await until(lambda: all(condition(api, CTP, name, "Warning") for name in ("corp", "wrong")))
         await until(lambda: all(failing_workloads.decode(each).complete for each in api.all("configmaps")))
-    command = ("status", "--kubeconfig", str(api.kubeconfig(tmp_path)))
-    resources = (await sigward(*command, "-o", "json")).document["resources"]
-    assert {each["name"]: len(each["mistakes"]) for each in resources} == {"corp": 0, "wrong": 1}
-    shown = await sigward(*command)
+        command = ("status", "--kubeconfig", str(api.kubeconfig(tmp_path)))
+        resources = (await sigward(*command, "-o", "json")).document["resources"]
+        assert {each["name"]: len(each["mistakes"]) for each in resources} == {"corp": 0, "wrong": 1}
+        shown = await sigward(*command)
     assert "spec.match.images[0]" in shown.out
     assert shown.lines[-1].startswith("warnings (2), resources with likely mistakes (1)")
