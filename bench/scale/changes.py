@@ -64,6 +64,7 @@ class Changes:
     async def _job(self) -> AsyncIterator[Row]:
         (namespace, image), send, pid = self.bed.cluster.deployments[0], self.sigward.api.send, self.operator.pid
         jobs, pods = f"/apis/batch/v1/namespaces/{namespace}/jobs", f"/api/v1/namespaces/{namespace}/pods"
+        await self._until(self._is_quiet)
         started, before = time.monotonic(), cpu(pid)
         for name in (f"job-{number}" for number in range(_JOBS)):
             job = await send("POST", jobs, _object("Job", name, namespace, image))
@@ -169,6 +170,12 @@ class Changes:
 
     async def _is_idle(self) -> bool:
         return not await metric(self.operator, "sigward_reverification_pending") and (await self._list()).complete
+
+    async def _is_quiet(self) -> bool:
+        """Whether the reports and histories of the last round are written, too. No metric shows that."""
+        before = cpu(self.operator.pid)
+        await asyncio.sleep(_JOB_SECONDS)
+        return cpu(self.operator.pid) - before < 0.02 * _JOB_SECONDS
 
     async def _until_listed(self, workloads: set[str]) -> float:
         async def are_listed() -> bool:
