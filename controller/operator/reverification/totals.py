@@ -1,4 +1,4 @@
-"""The counts for the whole cluster. The update for a namespace takes no longer in a larger cluster. No I/O.
+"""The counts for the whole cluster. The update for a namespace does not read the others. No I/O.
 
 An image counts once, however many namespaces run it. So each namespace states *facts*, and the distinct facts about one
 name are counted together. The name of an image has no digest here, so that a template meets its Pods.
