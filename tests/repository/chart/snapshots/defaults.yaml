@@ -134,7 +134,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-d6527d3c
+  name: sigward-check-7290b9e2
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

@@ -159,7 +159,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-462a39ce
+  name: gate-check-e3a9ced5
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

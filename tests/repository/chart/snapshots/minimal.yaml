@@ -95,7 +95,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-546be052
+  name: sigward-check-43b6774b
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward
