@@ -13,7 +13,6 @@ from typing import Any, Final
 from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.model.validity import format_time
-from controller.base.structs import replace
 from controller.policy.api import predicate_types
 from controller.policy.predicates.fields import first_few
 from controller.policy.predicates.reading import ReadContext, ReadResult
@@ -188,7 +187,7 @@ class VexRule(Fingerprinted, frozen=True):
         for statement in openvex.read(predicate, self.max_statements):
             if statement.suppresses and statement.since > context.now + self.clock_skew:
                 read_again_at = min(read_again_at, statement.since - self.clock_skew)
-                statements.append(replace(statement, flaw=_FUTURE))  # a statement with a `flaw` suppresses nothing
+                statements.append(statement.disabled(_FUTURE))
             else:
                 statements.append(statement)
         return ReadResult(until=read_again_at, content=tuple(statements))

@@ -74,6 +74,10 @@ class VexStatement(Struct, frozen=True):
     flaw: str = ""
     repository_names: frozenset[str] = frozenset()
 
+    def disabled(self, flaw: str) -> "VexStatement":
+        """Return the statement with a flaw that `for_repository` cannot remove."""
+        return replace(self, flaw=flaw, repository_names=frozenset())
+
     def for_repository(self, repository: Repository | None, *, match_by_name: bool) -> "VexStatement":
         """Return the statement as it applies to an image of this repository.
 
@@ -82,7 +86,7 @@ class VexStatement(Struct, frozen=True):
         if not self.repository_names or repository is None:
             return self
         if not self.repository_names <= {str(repository), repository.path.rpartition("/")[2]}:
-            return replace(self, flaw=f"{_WITHOUT_DIGEST}, and the name is not that of {repository}")
+            return self.disabled(f"{_WITHOUT_DIGEST}, and the name is not that of {repository}")
         return replace(self, flaw="" if match_by_name else f"{_WITHOUT_DIGEST}, and the policy does not set vex.matchByName")
 
 
@@ -208,8 +212,11 @@ def _split_by_product(entry: Mapping[str, Any], statement: VexStatement) -> Iter
             images = frozenset(_digests(component))
             for_product = _limit_to_subcomponents(replace(for_product, images=images), subcomponents)
             if not images and not for_product.flaw:
-                flaw = f"{_WITHOUT_DIGEST}, so it may mean another image"
-                for_product = replace(for_product, flaw=flaw, repository_names=_repository_names(component))
+                names = _repository_names(component)
+                detail = (
+                    "so it may mean another image" if names else "and not by a repository alone (without tag or version)"
+                )
+                for_product = replace(for_product, flaw=f"{_WITHOUT_DIGEST}, {detail}", repository_names=names)
             yield for_product
 
 
@@ -290,6 +297,8 @@ def _repository_names(component: Mapping[str, Any]) -> frozenset[str]:
     members = {name for name, value in component.items() if value}
     if not members <= {"@id", "identifiers", "subcomponents", "supplier"} or not identifiers.keys() <= {"purl"}:
         return frozenset()
+    if "identifiers" in members and not identifiers:  # it is not an object, and may hide a digest
+        return frozenset()
     try:
         names = frozenset(_repository_name(text(name)) for name in (component.get("@id"), identifiers.get("purl")) if name)
     except Invalid:
@@ -315,6 +324,7 @@ def _repository_name(identifier: str) -> str:
     qualifier, _, location = next(iter(purl.details)).partition("=")
     if qualifier != "repository_url":
         return ""
+    location = location.removeprefix("https://").removesuffix("/")
     # For `oci`, the location includes the name (purl-spec), but some tools leave it out. For `docker`, it is the registry.
     includes_name = purl.kind == "oci" and location.endswith(f"/{purl.name}")
     return str(Repository.parse(location if includes_name else f"{location}/{purl.name}"))

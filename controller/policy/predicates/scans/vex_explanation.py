@@ -64,10 +64,19 @@ def _explanation(finding: ScanFinding, vex: TrustedVex) -> str:
         return f"for {matching.product} does not apply: {_why_not_in_force(matching, vex)}"
     if not suppressing:
         return ""
-    # Case 3. A statement that has at least the right package name was most likely meant for this finding.
+    # Case 3. Blame the missing digest only if the statement would match with it.
+    for statement in suppressing:
+        if vex.match(_as_if_by_digest(statement), occurrence) is ProductMatch.YES:
+            return f"for {statement.product} does not apply: {statement.flaw}"
+    # A statement that has at least the right package name was most likely meant for this finding.
     with_package_name = [statement for statement in suppressing if _names_package(statement, occurrence)]
     closest = with_package_name[0] if with_package_name else suppressing[0]
-    return f"for {closest.product} does not apply: {_describe_mismatch(closest, occurrence, vex)}"
+    return f"for {closest.product} does not apply: {_describe_mismatch(_as_if_by_digest(closest), occurrence, vex)}"
+
+
+def _as_if_by_digest(statement: VexStatement) -> VexStatement:
+    """Return the statement as it would count with `vex.matchByName`."""
+    return replace(statement, flaw="") if statement.repository_names else statement
 
 
 def _unsuppressed_occurrence(finding: ScanFinding, vex: TrustedVex) -> Occurrence:
