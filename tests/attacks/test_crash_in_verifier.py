@@ -119,6 +119,8 @@ LONG = bool(os.environ.get("SIGWARD_LONG"))
 LEAST = 30
 FAULTS = (UnforeseenError, NativePanicError)
 CAUGHT = (ValueError, KeyError, TypeError, StopIteration) if LONG else (ValueError, StopIteration)
+READS_EVERY_COMPONENT = {("candidates_by_source", KeyError), ("candidates_by_source", TypeError)}
+"""After these faults, the filter skips no component, and the whole check decides."""
 
 
 def code_of(answer: VerificationResult | NeedsStatus) -> Code | None:
@@ -148,9 +150,10 @@ def test_exceptions_that_the_code_handles_fail_the_verification_too(name: str) -
     verifier_call = VERIFIER_CALLS[name]
     assert code_of(verifier_call()) is None  # also fills the caches, so that every later call enters the same functions
     functions = [each for each in called(verifier_call) if each.co_filename != check_threads.__file__]
-    for each in functions if LONG else functions[::10]:
+    for each in functions:
         for fault in CAUGHT:
-            assert code_of(broken(verifier_call, each, fault)), each.co_qualname
+            if (each.co_name, fault) not in READS_EVERY_COMPONENT:
+                assert code_of(broken(verifier_call, each, fault)), each.co_qualname
 
 
 @pytest.mark.parametrize("fault", FAULTS)

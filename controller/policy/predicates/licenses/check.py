@@ -120,7 +120,7 @@ class LicenseLists(Struct, frozen=True):
         # The address, or else the component's other licences (`sibling_identifiers`), can tell which licence the name means.
         # Accept it if the name fits them, and they are all accepted.
         identifiers = [address_identifier] if address_identifier else list(licence.sibling_identifiers)
-        if identifiers and licence.name_fits(identifiers) and not any(map(self.problem, identifiers)):
+        if identifiers and licence.name_fits(identifiers) and not any(self.problem(each) for each in identifiers):
             return ""
         return name_problem
 
@@ -208,7 +208,7 @@ class LicenseLists(Struct, frozen=True):
         if len(parts) > 1 and not any(self._is_unrecognized(part) for part in parts if part):
             return True
         names = split_into_names(text)  # unlike the split above, it keeps `Apache License, Version 2.0` together
-        return bool(names) and not any(map(self._is_unrecognized, names))
+        return bool(names) and not any(self._is_unrecognized(name) for name in names)
 
     def _is_unrecognized(self, licence: str) -> bool:
         """Whether a name is unknown, or is so vague that it fits a denied licence, as `GPL` fits `GPL-3.0-only`."""
@@ -240,10 +240,10 @@ class LicenseLists(Struct, frozen=True):
             return False  # too long to compare as a whole, and its end could contradict an allowed name at its start
         if self._allows_name(text):
             return True
-        if all(map(self._allows_name, _SEPARATOR.split(text))):
+        if all(self._allows_name(part) for part in _SEPARATOR.split(text)):
             return True
         names = split_into_names(text)
-        return bool(names) and all(map(self._allows_name, names))
+        return bool(names) and all(self._allows_name(name) for name in names)
 
     def _allows_name(self, text: str) -> bool:
         """Whether `allow` has the licence that a name means, or all licences that it may mean."""

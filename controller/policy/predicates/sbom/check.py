@@ -125,7 +125,8 @@ class SbomRule(Fingerprinted, frozen=True):
         licence_problem = (evaluation or LicenseEvaluation(self.licences)).problem
 
         def accepts_licences(licences: Sequence[License]) -> bool:
-            return not any(map(licence_problem, licences or _WITHOUT_LICENCE))
+            # With `map`, a stray StopIteration would end the loop and accept the licences.
+            return not any(licence_problem(licence) for licence in licences or _WITHOUT_LICENCE)
 
         return ComponentFilter(
             denied=DeniedPackages(self.denied) if self.denied else None,
