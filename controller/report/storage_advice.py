@@ -38,7 +38,9 @@ _AS_REFERRER: Final = (
     "create the document from {image}, attach it there (oras attach --artifact-type {media_type}), "
     "and sign the digest that oras prints as a signer that the policy trusts"
 )
-_FOR_EACH_PLATFORM: Final = "for an index, do this for the digest of each platform, which needs platforms: IndexOrEach"
+_FOR_EACH_PLATFORM: Final = (
+    "for an index, do this for the digest of each platform, which needs platforms: Each or IndexOrEach"
+)
 _SIGN_AGAIN: Final = re.compile(r"attest (?:this digest )?again\b")
 _IMAGE_CORRECTION: Final = re.compile(r"(?:build|correct) .*?(?=, and attest|; then)")
 _ASK_PLATFORM_TEAM: Final = re.compile(r"ask the platform team [^;]*")

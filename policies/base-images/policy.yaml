@@ -24,11 +24,12 @@ spec:
         validations:
           # `all` is true for an empty list, so require a base image first.
           - expression: >-
-              predicate.buildDefinition.resolvedDependencies.exists(d, d.uri.startsWith('pkg:docker/registry.example.com/base/'))
+              predicate.buildDefinition.?resolvedDependencies.orValue([])
+              .exists(d, d.uri.startsWith('pkg:docker/registry.example.com/base/'))
             message: the provenance names no allowed base image
           # BuildKit also lists its frontend and its SBOM scanner. `pkg:oci` is an image from a local folder.
           - expression: >-
-              predicate.buildDefinition.resolvedDependencies.all(d, !d.uri.startsWith('pkg:')
+              predicate.buildDefinition.?resolvedDependencies.orValue([]).all(d, !d.uri.startsWith('pkg:')
               || d.uri.startsWith('pkg:docker/registry.example.com/base/')
               || d.uri.matches('^pkg:docker/docker/(dockerfile|buildkit-syft-scanner)[@?]'))
             message: the build used an image outside registry.example.com/base

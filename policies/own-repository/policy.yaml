@@ -5,6 +5,7 @@ metadata:
   name: own-repository
 spec:
   match:
+    # The expressions below read NAME from the third part. Add no pattern that has it elsewhere, such as that of a mirror.
     images: ["ghcr.io/acme/**"]
   authorities:
     - name: workflows

@@ -188,12 +188,13 @@ def _check_slsa_level(policy: LintedPolicy, requirement: Requirement, field: str
 
 
 def _check_summary_result(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
-    """Report a SLSA verification summary whose result no validation mentions. Before v1, it is `verification_result`."""
+    """Report a SLSA verification summary whose result no validation compares. Before v1, it is `verification_result`."""
     attestation = requirement.attestation
     if attestation is None or not attestation.predicate_type.startswith("https://slsa.dev/verification_summary/"):
         return
-    expressions = " ".join(validation.expression for validation in attestation.validations)
-    if "verificationResult" not in expressions and "verification_result" not in expressions:
+    expressions = " ".join(validation.expression for validation in attestation.validations).lower()
+    names_result = "verificationresult" in expressions or "verification_result" in expressions
+    if not (names_result and ("passed" in expressions or "failed" in expressions)):
         yield policy.finding(
             "summary-result-unchecked", f"{field}.attestation", attestation.predicate_type[:MAX_FOUND_LENGTH]
         )

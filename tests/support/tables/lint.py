@@ -343,6 +343,8 @@ def summary(version: str, *expressions: str) -> dict[str, Any]:
 
 CASES += [
     ("summary-result-unchecked", summary("v1"), summary("v1", "predicate.verificationResult == 'PASSED'")),
+    ("summary-result-unchecked", summary("v1", "has(predicate.verificationResult)"),
+     summary("v1", "predicate.verificationResult != 'FAILED'")),
     ("summary-result-unchecked", summary("v0.2", "has(predicate.verifier)"),
      summary("v0.2", "has(predicate.verifier)", "predicate.verification_result == 'PASSED'")),
 ]  # fmt: skip
