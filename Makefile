@@ -3,6 +3,7 @@
 PYTHON ?= python3
 VENV   ?= .venv
 BIN    := $(VENV)/bin
+IMAGE_PYTHON = $(shell sed -n 's/^ARG BASE=.*python:\([0-9.]*\)-.*/\1/p' Dockerfile)
 # Keep compiled Python files, whatever the environment sets: tests and benchmarks start many processes.
 unexport PYTHONDONTWRITEBYTECODE
 PYTEST := $(BIN)/python -m pytest
@@ -18,7 +19,7 @@ OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repos
 QUICK_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 
 .DEFAULT_GOAL := help
-.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-pythons test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-unit test-pythons test-image-python test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -52,7 +53,7 @@ demo: env ## Send signed and unsigned images through the real webhook, and expla
 	@$(BIN)/sigward demo $(DEMO_FLAGS)
 
 # The tests write about 17,000 files. On a disk, deleting them can take longer than 15 seconds.
-test test-long test-pythons test-package: export SIGWARD_FILES_IN_MEMORY := 1
+test test-long test-unit test-package: export SIGWARD_FILES_IN_MEMORY := 1
 
 test: dev ## Run all tests that need no other program
 	@$(MAKE) --no-print-directory --keep-going --jobs=2 test-short-suites test-other-suites
@@ -69,8 +70,15 @@ test-other-suites:
 test-long: dev ## Run the same tests with longer searches
 	SIGWARD_LONG=1 $(PYTEST) $(PARALLEL) $(QUICK_SUITES)
 
-test-pythons: dev ## Run the unit tests on the oldest and the newest Python (needs micromamba)
-	VENV=$(VENV) .ci/other-pythons
+test-unit: dev
+	MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -p no:cacheprovider tests/unit
+
+test-pythons: ## Run the unit tests on the oldest and the newest Python (needs micromamba)
+	.ci/with-python 3.11 test-unit
+	.ci/with-python 3.14 test-unit
+
+test-image-python: ## Run `make test` on the image's version of Python (needs micromamba)
+	.ci/with-python $(IMAGE_PYTHON) test
 
 # The order of sets must be the same in every run, so that a seed can be repeated.
 simulate: dev ## Check the laws on new generated histories (options: MINUTES=10, ARGS=--help)
@@ -128,7 +136,7 @@ POLICY_CONTROLLER ?= .build/tools/policy-controller
 
 .build/compare/python/bin/python: requirements.lock
 	rm -rf .build/compare/python
-	micromamba create --quiet --yes --prefix $(abspath .build/compare/python) --channel conda-forge python=3.13 pip
+	micromamba create --quiet --yes --prefix $(abspath .build/compare/python) --channel conda-forge python=$(IMAGE_PYTHON) pip
 	$@ -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r $< || { rm -f $@; exit 1; }
 	@touch $@
 
