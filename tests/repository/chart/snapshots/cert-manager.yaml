@@ -389,14 +389,7 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # To write an Event on the object that a user applied: the Deployment of a ReplicaSet, the CronJob of a Job.
-  - apiGroups: [apps]
-    resources: [replicasets]
-    verbs: [get]
-  - apiGroups: [batch]
-    resources: [jobs]
-    verbs: [get]
-  # To find workloads that cannot start.
+  # To find the owners of Pods, and workloads that cannot start. Only an operator up to 0.3.0 uses `get`, during an upgrade.
   - apiGroups: [""]
     resources: [replicationcontrollers]
     verbs: [get, list, watch]
