@@ -1,6 +1,6 @@
 """Compare Sigward with an earlier commit and with another webhook. bench/compare/README.md describes the method.
 
-Exit status: 0 if all verdicts were right (also with missed goals), 1 if a side failed, 2 for wrong usage.
+Exit status: 0 if all verdicts were right (also with missed budgets), 1 if a side failed, 2 for wrong usage.
 """
 
 import argparse

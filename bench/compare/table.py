@@ -8,26 +8,26 @@ from statistics import median
 
 @dataclass(frozen=True)
 class Row:
-    """The values of two sides in each round (NaN if unknown), and the highest ratio that meets the goal."""
+    """The values of two sides in each round (NaN if unknown), and the highest ratio that meets the budget."""
 
     what: str
     rounds: Sequence[tuple[float, float]]
-    goal: float | None = None
+    budget: float | None = None
 
     def __str__(self) -> str:
         values = [_number(median(side)) for side in zip(*self.rounds, strict=True)]
         ratios = [ours / theirs for ours, theirs in self.rounds if theirs > 0]
         ratio = f"{median(ratios):.2f}" if ratios else "-"
         spread = f"{min(ratios):.2f} to {max(ratios):.2f}" if len(ratios) > 1 else ""
-        goal = "" if self.goal is None else f"<= {self.goal:g}"
-        return f"| {' | '.join([self.what, *values, ratio, spread, goal, self._result(ratios)])} |"
+        budget = "" if self.budget is None else f"<= {self.budget:g}"
+        return f"| {' | '.join([self.what, *values, ratio, spread, budget, self._result(ratios)])} |"
 
     def _result(self, ratios: Sequence[float]) -> str:
-        if self.goal is None:
+        if self.budget is None:
             return ""
         if not ratios:
             return "not measured"
-        return "met" if median(ratios) <= self.goal else "**missed**"
+        return "met" if median(ratios) <= self.budget else "**missed**"
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ class Table:
     rows: list[Row] = field(default_factory=list)
 
     def __str__(self) -> str:
-        head = f"| what | {self.first} | {self.second} | ratio | spread | goal | |\n|---|---|---|---|---|---|---|"
+        head = f"| what | {self.first} | {self.second} | ratio | spread | budget | |\n|---|---|---|---|---|---|---|"
         return "\n".join([head, *map(str, self.rows)])
 
 

@@ -1,4 +1,4 @@
-"""Measure rounds, outages and commands in a generated cluster. The exit status is 1 if a goal is missed."""
+"""Measure rounds, outages and commands in a generated cluster. The exit status is 1 if a budget is missed."""
 
 import argparse
 import asyncio

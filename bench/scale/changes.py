@@ -203,5 +203,5 @@ def _object(kind: str, name: str, namespace: str, image: Image, *owners: Documen
     return document | {"status": {"phase": "Running"} if kind == "Pod" else {}}
 
 
-def _at_most(what: str, value: float, goal: int, unit: str) -> Row:
-    return Row(what, f"{value:,.0f} {unit}", f"<= {goal:,}", value <= goal)
+def _at_most(what: str, value: float, budget: int, unit: str) -> Row:
+    return Row(what, f"{value:,.0f} {unit}", f"<= {budget:,}", value <= budget)

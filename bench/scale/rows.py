@@ -1,4 +1,4 @@
-"""The rows of `make scale`, and their goals. Rows share an operator and its first round where they can."""
+"""The rows of `make scale`, and their budgets. Rows share an operator and its first round where they can."""
 
 import asyncio
 import time
@@ -151,8 +151,8 @@ async def _outage(what: str, sigward: Installation, operator: Server, *, must_al
     prediction = await sigward.prediction(int(counts[0]))
     answers, total = await sigward.outage(), len(sigward.cluster.images)
     yield _admissions(f"{what}: new replica in an outage", answers)
-    goal, is_met = ("all", not answers.refused) if must_all_start else ("as many as fit", None)
-    yield Row(f"{what}: images that start", f"{answers.images:,} of {total:,}", goal, is_met)
+    budget, is_met = ("all", not answers.refused) if must_all_start else ("as many as fit", None)
+    yield Row(f"{what}: images that start", f"{answers.images:,} of {total:,}", budget, is_met)
     yield Row(f"{what}: the metric's {' / '.join(states)}", " / ".join(f"{count:,.0f}" for count in counts), "", None)
     covered, running = prediction or (0, 0)
     is_close = running == total and abs(covered - answers.images) <= 0.02 * answers.images
@@ -174,8 +174,8 @@ def _admissions(what: str, answers: Admissions) -> Row:
     return Row(what, f"{pods}; {_shown(answers.cost)}", "", None)
 
 
-def _ratio(what: str, ratio: float, goal: float) -> Row:
-    return Row(what, f"{ratio:.3f}", f"<= {goal:g}", ratio <= goal)
+def _ratio(what: str, ratio: float, budget: float) -> Row:
+    return Row(what, f"{ratio:.3f}", f"<= {budget:g}", ratio <= budget)
 
 
 def _shown(cost: Cost) -> str:

@@ -1,4 +1,4 @@
-"""Small models of the clusters of `make scale` meet its goals for counts. Sigward runs in its own processes."""
+"""Small models of the clusters of `make scale` meet its budgets for counts. Sigward runs in its own processes."""
 
 from pathlib import Path
 
@@ -13,7 +13,7 @@ from tests.support.builders.clusters import LARGE, ORDINARY, Size
 
 
 async def measured(size: Size, shared_bytes: int, folder: Path, *chosen: str) -> dict[str, str]:
-    """Check the goals of the chosen rows, and return their values. Pauses are short, and timeouts long."""
+    """Check the budgets of the chosen rows, and return their values. Pauses are short, and timeouts long."""
     timeouts = dict.fromkeys(("objectTimeout", "clusterTimeout", "connectTimeout", "readTimeout", "followTimeout"), "60s")
     lease = {"leaseRetry": "200ms", "leaseRenewDeadline": "100s", "leaseDuration": "150s"}
     settings = {

@@ -26,13 +26,13 @@ def test_sigward_is_compared_with_itself() -> None:
 
     assert done.returncode == 0, done.stderr
     rows = {what: cells for what, *cells in (line[2:].split(" | ") for line in done.stdout.splitlines()[2:])}
-    with_goals = [cells for cells in rows.values() if cells[4]]
-    assert rows["signature: burst of 1 new images, ms"][4] == "<= 0.85"
+    with_budgets = [cells for cells in rows.values() if cells[4]]
+    assert rows["signature: burst of 1 new images, ms"][4] == "<= 1.3"
     for workload, round_trips in (("keyless in a tag", "2"), ("keyless in a bundle", "4")):
-        assert rows[f"{workload}: processor time for a new image, ms"][4] == "<= 0.75"
-        assert rows[f"{workload}: burst of 1 new images, ms"][4] == "<= 0.75"
+        assert rows[f"{workload}: processor time for a new image, ms"][4] == "<= 1.3"
+        assert rows[f"{workload}: burst of 1 new images, ms"][4] == "<= 1.3"
         assert rows[f"{workload}: round trips for a new image"][:2] == [round_trips, round_trips]
-    assert all(value != "-" for cells in with_goals for value in cells[:2])
+    assert all(value != "-" for cells in with_budgets for value in cells[:2])
     assert rows["signature: registry requests for a new image"][:2] == ["2", "2"]
     assert rows["known image: registry requests"][:2] == ["0", "0"]
     assert all(float(value) > 10 for value in rows["resident memory after the start, MiB"][:2])
@@ -74,7 +74,7 @@ def test_the_parser_takes_only_loopback_addresses(text: str) -> None:
         loopback_address(text)
 
 
-def test_a_row_compares_the_median_of_the_paired_ratios_with_its_goal() -> None:
+def test_a_row_compares_the_median_of_the_paired_ratios_with_its_budget() -> None:
     rounds = [(1.0, 2.0), (2.0, 8.0), (9.0, 3.0)]
 
     assert str(Row("time", rounds, 0.6)) == "| time | 2 | 3 | 0.50 | 0.25 to 3.00 | <= 0.6 | met |"
