@@ -313,6 +313,10 @@ class SigwardError(Exception):
         self.reason = replace(self.reason, clues=(*self.reason.clues, *clues))
         return self
 
+    def drop_frames(self) -> None:
+        """Forget the traceback and the causes, whose local variables would stay in memory as long as this error."""
+        self.__traceback__ = self.__context__ = self.__cause__ = None
+
 
 class Invalid(SigwardError):  # noqa: N818 - reads better without the suffix "Error"
     """The input is wrong, and its author must correct it.

@@ -256,6 +256,7 @@ class RegistryClient:
                         holds_image = lookup.holds_image(repository)
                         content = await self._try_logins(requests, logins, read, evidence_of, holds_image=holds_image)
                 except (Refused, Undecided) as error:
+                    error.drop_frames()  # they hold the answer, and only a garbage collection frees a stored error
                     if lookup.remaining <= 0 or (is_image and is_block(error)):
                         raise
                     # An unavailable host must not hide the final answer of an earlier host, such as a block.

@@ -1,8 +1,10 @@
 """Attacks 7 and 8: endless or huge answers. Requests, memory and time stay limited, and the reason names the limit."""
 
 import asyncio
+import gc
 import json
 import sys
+import tracemalloc
 from typing import Any
 
 import pytest
@@ -21,10 +23,13 @@ from controller.registry.discovery import discover
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.media_types import OCI_INDEX, OCI_MANIFEST
 from controller.tools.demo.request_log import Kind
+from controller.tools.demo.signer import Signer, Style
 from tests.support.drivers.clients import QUICK, transport
+from tests.support.drivers.gates import RunningGate, authority, local, policy, snapshot
 from tests.support.servers import faults
 from tests.support.servers.faults import MIB, Call
 from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.keys import signing_key
 
 _BUNDLE = f"{media_types.BUNDLE_PREFIX}.v0.3+json"
 _GROWTH = 32.0
@@ -330,6 +335,30 @@ async def test_memory_stays_limited_for_every_response() -> None:
         assert answer["reasons"] or answer["case"] == "manifest one/string", answer
         assert codes <= {Code.LIMIT_EXCEEDED, Code.MALFORMED, Code.REGISTRY_ERROR, Code.DIGEST_MISMATCH}, answer
         assert answer["growth"] < _GROWTH, answer
+
+
+@pytest.mark.parametrize("kind", [Kind.MANIFEST, Kind.REFERRERS])
+@pytest.mark.parametrize("body", [b"[" * MIB, b'{"a": "' + b"x" * MIB], ids=["deep", "cut off"])
+@pytest.mark.parametrize("by_digest", [False, True])
+async def test_a_refused_answer_is_freed_without_a_garbage_collection(kind: Kind, body: bytes, *, by_digest: bool) -> None:
+    """A collection starts after a number of objects, whatever their size. So it may come after hundreds of answers."""
+    policies = snapshot(policy(authorities=[authority("release", signing_key())]))
+    async with FaultyRegistry() as registry, RunningGate(local(registry.host)) as gate:
+        images = [ImageBuilder(registry).image(f"shop/app{number}", "1") for number in range(8)]
+        for image in images:
+            Signer(registry).sign(image, signing_key(), style=Style.BUNDLE)
+        registry.inject(faults.status(200, {"Content-Type": OCI_INDEX}, body), kind)
+        gc.disable()
+        tracemalloc.start()
+        try:
+            for image in images:
+                report = await gate.evaluate(image.pinned if by_digest else image.reference, policies)
+                assert report.verdict == "Deny"
+            kept = tracemalloc.get_traced_memory()[0]
+        finally:
+            tracemalloc.stop()
+            gc.enable()
+    assert kept < len(images) * len(body) / 2
 
 
 async def _endless_error(call: Call) -> web.StreamResponse:

@@ -92,8 +92,7 @@ def run_check(check: Check, authority_name: str, key: CheckKey) -> VerificationR
     except UnreadableStatement as error:
         facts = (error.fact, *error.cosigned)  # the signatures are valid; these facts record the unreadable statement
     except (Refused, Undecided) as error:
-        # The error is cached for minutes. Its traceback and its causes would keep their stack frames in memory.
-        error.__traceback__ = error.__context__ = error.__cause__ = None
+        error.drop_frames()  # the error is cached for minutes
         return error
     except STOP_EXCEPTIONS:
         raise
