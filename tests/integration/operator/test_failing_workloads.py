@@ -87,17 +87,20 @@ async def test_audit_names_the_workloads_that_enforce_would_refuse(
     assert (await sigward("status", "--failing")).code == 3, "no operator has seen the change"
 
 
-async def test_a_new_or_changed_policy_has_no_count_until_its_round(api: ApiServer, tmp_path: Path) -> None:
+async def test_a_new_or_changed_policy_has_no_count_until_its_round(
+    api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry, bad: Image
+) -> None:
+    api.put("pods", running_pod("web-a", str(bad.reference)))  # without a workload, the round would end at once
     for name in ("corp", "same"):
         api.put(CTP, policy(name, mode="Audit", authorities=TRUSTED))
-    async with operating(api, tmp_path, local(limits=QUICK, reverification=ReverificationSettings(delay=3600))):
-        await listed()
-        await until(lambda: "failing" in status_of(api, "same"))
+    settings = local(registry.host, limits=QUICK, reverification=ReverificationSettings(delay=3600))
+    async with operating(api, tmp_path, settings):
+        await until(lambda: status_of(api, "same").get("failing") == 1)
         api.put(CTP, policy(mode="Audit", authorities=[authority("release", signing_key("other"))]))
         api.put(CTP, policy("new", authorities=TRUSTED))
         await until(lambda: status_of(api, "new") and status_of(api)["conditions"][0]["observedGeneration"] == 2)
         assert not {"images", "failing"} & {*status_of(api), *status_of(api, "new")}
-        assert status_of(api, "same")["failing"] == 0
+        assert status_of(api, "same")["failing"] == 1
         assert (await sigward("status", "--failing")).code == 3
 
 

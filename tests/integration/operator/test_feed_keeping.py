@@ -181,7 +181,8 @@ async def test_a_bad_feed_changes_nothing_and_status_and_metrics_say_why(site: S
         assert (in_use(replica), site.reason(), sample(replica, "stale")) == (good.digest, "Loaded", 0), what
         assert {**site.status(), "conditions": None} == recorded, what
     await until(lambda: any(event["reason"] == "TooOld" for event in site.api.all("events")))
-    await until(lambda: ARTIFACT_TYPE in condition(site.api, FEEDS, "daily", "Refreshed")["message"])
+    # Several bad feeds have the same code, so wait for the message of the last one.
+    await until(lambda: "found application/vnd.oci.image" in condition(site.api, FEEDS, "daily", "Refreshed")["message"])
     done = await sigward("status", "--kubeconfig", site.api.kubeconfig(site.folder / "user"))
     for text in ("Feeds of advisories: 1", "entries: 1", "the last good feed stays in use", ARTIFACT_TYPE):
         assert text in " ".join(done.out.split())
