@@ -32,7 +32,7 @@ from controller.base.structs import replace
 from controller.registry.blocks import is_block
 from controller.registry.http.calls import Answer, SentAs, undecided
 from controller.registry.manifests import read_manifest
-from controller.registry.tasks import retrieve_exception
+from controller.registry.tasks import retrieve_exception, shared_result
 
 _EVIDENCE_TAG: Final = re.compile(r"sha256-([0-9a-f]{64})(?:\.[a-z]+)?")
 _UNAUTHORIZED: Final = 401
@@ -167,7 +167,7 @@ class LoginProof:
             if request is None:
                 request = self._proof_requests[sent_as] = asyncio.create_task(self._prove(sent_as))
                 request.add_done_callback(retrieve_exception)
-            return await asyncio.shield(request)
+            return await shared_result(request)
         finally:
             self._open_read()
 

@@ -34,7 +34,7 @@ from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.lookaside import Lookaside, SignatureExtension
 from controller.registry.referrer_listing import list_referrers
 from controller.registry.repository_requests import RepositoryRequests
-from controller.registry.tasks import retrieve_exception
+from controller.registry.tasks import retrieve_exception, shared_result
 from controller.registry.transport import RegistryTransport
 
 T = TypeVar("T")
@@ -310,7 +310,7 @@ class RegistryClient:
                 started, test = lookup.login_checks[key] = asyncio.get_running_loop().time(), asyncio.create_task(run_test())
                 test.add_done_callback(retrieve_exception)
                 lookup.login_searches[key, started] = test  # the end of the lookup cancels it
-            return bool(await asyncio.shield(test))
+            return bool(await shared_result(test))
 
     async def _find_login_for_image(
         self, requests: RepositoryRequests, access: RepositoryAccess, logins: Logins, image: Digest, *, holds_image: bool
@@ -334,7 +334,7 @@ class RegistryClient:
                 search = lookup.login_searches[access, image] = asyncio.create_task(search_logins())
                 search.add_done_callback(retrieve_exception)
             try:
-                await asyncio.shield(search)
+                await shared_result(search)
             except Refused as error:
                 # A block is final. After another refusal, such as a manifest that is too long, the evidence may still be
                 # readable, so that error is ignored.

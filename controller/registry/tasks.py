@@ -7,6 +7,16 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 
 
+async def shared_result(future: asyncio.Future[T]) -> T:
+    """Wait for work that others share, and that goes on if this waiter is cancelled.
+
+    From Python 3.14, `asyncio.shield` logs a later error of that work with a traceback, even if another waiter handles it.
+    """
+    if not future.done():
+        await asyncio.wait([future])
+    return future.result()
+
+
 def retrieve_exception(task: asyncio.Future[Any]) -> None:
     """Keep asyncio from logging the exception of a task that is never awaited. Pass this to `add_done_callback`."""
     if not task.cancelled():

@@ -22,6 +22,7 @@ from controller.base.settings import Limits, RootSettings
 from controller.gate.root_refresh import mirror
 from controller.gate.root_refresh.mirror import Mirror
 from controller.gate.root_refresh.saved import folder_of, save_last_good
+from controller.registry.tasks import shared_result
 from controller.verify.roots.trusted_root import TrustedRoot
 from controller.verify.roots.trusted_root_json import parse
 
@@ -142,7 +143,7 @@ class RootKeeper:
         if self._running is None:
             self._running = asyncio.create_task(self._refresh_all())
             self._running.add_done_callback(self._clear_running)
-        return await asyncio.shield(self._running)
+        return await shared_result(self._running)
 
     async def run(self) -> None:
         """Refresh at intervals until cancelled. Return at once if refreshing is disabled, or if there are no mirrors."""

@@ -27,6 +27,7 @@ from controller.base.settings import Limits
 from controller.registry.http.addresses import registrable_domain
 from controller.registry.http.calls import Answer, Call, Credential, undecided, unreachable
 from controller.registry.http.endpoints import Endpoint, host_and_port, hosts_setting
+from controller.registry.tasks import shared_result
 
 _CLIENT_ID: Final = "sigward"
 _DEFAULT_LIFETIME: Final = 60.0
@@ -114,7 +115,7 @@ class BearerTokens:
             try:
                 with lookup.requesters.depending_on(request.requesters):
                     async with asyncio.timeout_at(lookup.deadline):
-                        return await asyncio.shield(request.task)  # other lookups may wait for the same token
+                        return await shared_result(request.task)  # other lookups may wait for the same token
             except TimeoutError:
                 what = f"token for {endpoint.name}"
                 # If Sigward's own queue used up the time, report that: the token service must not count as unreachable.

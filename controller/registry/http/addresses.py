@@ -25,6 +25,7 @@ from publicsuffixlist import PublicSuffixList
 from controller.base.concurrency.budgets import Budget, Reservation, Share
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.settings import Limits
+from controller.registry.tasks import shared_result
 
 _GLOBAL_V6: Final = ipaddress.IPv6Network("2000::/3")
 _NAT64: Final = ipaddress.IPv6Network("64:ff9b::/96")
@@ -166,7 +167,7 @@ class SystemResolver(AbstractResolver):
                 reservation.release()
             else:
                 self._start_lookup(key, reservation)
-        return list(await asyncio.shield(self._lookups[key]))
+        return (await shared_result(self._lookups[key])).copy()
 
     def _start_lookup(self, key: tuple[str, int, int], reservation: Reservation) -> None:
         """Resolve a name in a thread. Its reservation lasts until the thread ends, even if the callers give up."""
@@ -193,7 +194,7 @@ class SystemResolver(AbstractResolver):
         if self._suffixes_loaded is None:
             # The first call of `registrable_domain` loads the list, which takes a fifth of a second: do that in a thread.
             self._suffixes_loaded = asyncio.get_running_loop().run_in_executor(self._threads, registrable_domain, name)
-        await asyncio.shield(self._suffixes_loaded)
+        await shared_result(self._suffixes_loaded)
         return f"domain {registrable_domain(name) or name}"
 
     async def _reserve_thread(self, share_owner: str) -> Reservation:

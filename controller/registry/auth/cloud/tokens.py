@@ -23,6 +23,7 @@ from controller.base.concurrency.lookup import begin_lookup, current_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Undecided
 from controller.base.settings import Limits
+from controller.registry.tasks import shared_result
 
 _RENEW_AFTER_FRACTION: Final = 0.75
 _USE_UNTIL_FRACTION: Final = 0.98
@@ -110,7 +111,7 @@ class Tokens:
             lookup.waiting("the cloud's login service"),
             lookup.requesters.depending_on(running.requesters),
         ):
-            return await asyncio.shield(running.task)
+            return await shared_result(running.task)
 
     def _ensure_request(self, issuer: str, request: Request) -> _Running:
         """Return the running request for the issuer, or start one in the background."""
