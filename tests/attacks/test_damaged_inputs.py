@@ -12,6 +12,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
+from controller.verify import certificates
 from controller.verify.pki import crl, crl_lookup, distribution_points
 from tests.support.builders.evidence import LIMITS, statement
 from tests.support.drivers.gates import Clock, RunningGate, codes, local, policy, snapshot
@@ -66,3 +67,9 @@ def test_a_delta_list_with_a_huge_number_does_not_continue_the_full_list() -> No
     with pytest.raises(Refused, match="does not continue") as refusal:
         crl_lookup.check_delta_list(signer.read, full, delta, None, None)
     assert refusal.value.reason.code is Code.REVOCATION_UNKNOWN
+
+
+def test_a_distribution_point_that_is_not_ascii_does_not_hide_the_next_one() -> None:
+    signer = pki.signer(lists=("http://127.0.0.1/xx.crl", "http://127.0.0.1/list.crl"))
+    damaged = certificates.parse(signer.der.replace(b"xx.crl", "ä.crl".encode()), "input", limit=LIMITS.certificate_bytes)
+    assert "http://127.0.0.1/list.crl" in distribution_points.for_full_lists(damaged)[-1].urls

@@ -88,7 +88,7 @@ def normalize_names(
 
 def _normalize_name(name: x509.GeneralName) -> x509.GeneralName:
     """Return a URL with its host in lower case and without port 80. A name that is no URL is returned unchanged."""
-    if not isinstance(name, x509.UniformResourceIdentifier):
+    if not isinstance(name, x509.UniformResourceIdentifier) or not name.value.isascii():
         return name
     try:
         parts = urlsplit(name.value)
