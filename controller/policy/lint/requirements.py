@@ -192,9 +192,9 @@ def _check_summary_result(policy: LintedPolicy, requirement: Requirement, field:
     attestation = requirement.attestation
     if attestation is None or not attestation.predicate_type.startswith("https://slsa.dev/verification_summary/"):
         return
-    expressions = " ".join(validation.expression for validation in attestation.validations).lower()
-    names_result = "verificationresult" in expressions or "verification_result" in expressions
-    if not (names_result and ("passed" in expressions or "failed" in expressions)):
+    expressions = " ".join(validation.expression for validation in attestation.validations)
+    names_result = "verificationResult" in expressions or "verification_result" in expressions
+    if not (names_result and ("PASSED" in expressions or "FAILED" in expressions)):
         yield policy.finding(
             "summary-result-unchecked", f"{field}.attestation", attestation.predicate_type[:MAX_FOUND_LENGTH]
         )

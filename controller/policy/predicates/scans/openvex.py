@@ -324,7 +324,6 @@ def _repository_name(identifier: str) -> str:
     qualifier, _, location = next(iter(purl.details)).partition("=")
     if qualifier != "repository_url":
         return ""
-    location = location.removeprefix("https://").removesuffix("/")
     # For `oci`, the location includes the name (purl-spec), but some tools leave it out. For `docker`, it is the registry.
     includes_name = purl.kind == "oci" and location.endswith(f"/{purl.name}")
     return str(Repository.parse(location if includes_name else f"{location}/{purl.name}"))
