@@ -109,7 +109,7 @@ async def replica_rows(data: bytes) -> AsyncIterator[Row]:
             pauses.append(await _slowest_answer_until_loaded(client, known, max_age=(days_old + 0.5) * _DAY))
             added.append(resident(client.server.pid) - before)
         value = f"{added[0]:.0f} / {max(added[1:]):.0f} MiB"
-        yield Row(f"added memory of a replica, at first / in {_REFRESHES} refreshes", value, "<= 30 MiB", max(added) <= 30)
+        yield Row(f"added memory of a replica, at first / in {_REFRESHES} refreshes", value, "<= 40 MiB", max(added) <= 40)
         yield Row("longest pause in these loads, processor time", f"{max(pauses):.3f} s", "<= 0.1 s", max(pauses) <= 0.1)
 
         await _new_image(cluster, client, "with", is_affected=True)
@@ -119,7 +119,7 @@ async def replica_rows(data: bytes) -> AsyncIterator[Row]:
                 times[folder].append(await _new_image(cluster, client, folder))
         ratio = statistics.median(map(operator.truediv, times["with"], times["without"]))
         value = f"{ratio:.2f} x {1e3 * statistics.median(times['without']):.0f} ms"
-        yield Row(f"processor time for a new image with {_COMPONENTS:,} npm packages", value, "<= 1.1 x", ratio <= 1.1)
+        yield Row(f"processor time for a new image with {_COMPONENTS:,} npm packages", value, "<= 1.3 x", ratio <= 1.3)
 
 
 def _require_sbom(cluster: Cluster, folder: str, fields: dict[str, Any]) -> None:

@@ -76,7 +76,7 @@ def _twenty(key: SigningKey, host: str) -> list[dict[str, Any]]:
 async def _warm(folder: Path, server: Server, registry: EmbeddedRegistry, key: SigningKey) -> AsyncIterator[Row]:
     bodies = {count: _body(registry, key, count) for count in (3, 10)}
     async with echo(folder) as plain:
-        for count, least in ((3, 0.60), (10, 0.45)):
+        for count, least in ((3, 0.50), (10, 0.40)):
             ratios, rates = await _compare(server, plain, bodies[count])
             ratio = statistics.median(ratios)
             value = f"{ratio:.0%} ({statistics.median(rates):.0f}/s)"

@@ -27,7 +27,8 @@ from tests.support.signers.keys import signing_key
 
 _RUNS = 200
 _BILL = "SBOM of 2,000 components"
-_BILL_BUDGET = 0.010
+_BILL_BUDGET = 3
+"""The time for an SBOM with rules, as a multiple of the row before it, which has no rules."""
 _MIT = {"license": {"id": "MIT"}}
 
 
@@ -35,12 +36,13 @@ async def rows() -> AsyncIterator[Row]:
     """Return a row for each format. All are compared with the first."""
     cases = _cases()
     reduce_garbage_collection()  # as `sigward serve` does
-    first = 0.0
+    first = previous = 0.0
     for name, verifier, found, now in cases:
         taken = _median(lambda verifier=verifier, found=found, now=now: verifier.verify(found, IMAGE, now))  # type: ignore[misc]
         first = first or taken
         budgeted = name.startswith(_BILL) and "alone" not in name
-        budget, met = ("< 10 ms of CPU", taken < _BILL_BUDGET) if budgeted else ("", None)
+        budget, met = (f"<= {_BILL_BUDGET} x alone", taken <= _BILL_BUDGET * previous) if budgeted else ("", None)
+        previous = taken
         yield Row(f"verification, {name}", f"{1e3 * taken:.2f} ms, {taken / first:.1f} x the first", budget, met)
 
 

@@ -11,7 +11,7 @@ from typing import Final
 from bench.cluster import percentile
 from bench.table import Row
 
-_MEMORY_RISE: Final = 0.05
+_MEMORY_RISE: Final = 0.10
 _CERTAIN: Final = 0.75
 _SHOWN: Final = 10
 

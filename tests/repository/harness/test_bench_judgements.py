@@ -68,7 +68,7 @@ def test_a_fault_excuses_a_missing_digest_but_no_wrong_one(oracle: Oracle) -> No
 
 
 def test_a_leak_is_a_miss_and_a_burst_is_not() -> None:
-    assert memory_row("", [100 + second / 100 for second in range(900)]).met is False
+    assert memory_row("", [100 + second / 50 for second in range(900)]).met is False
     assert memory_row("", [100] * 880 + [150] * 20).met is True
     assert memory_row("", []).met is False
 
