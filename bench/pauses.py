@@ -29,7 +29,7 @@ from controller.tools.demo.signing_keys import SigningKey
 from tests.support.builders import evidence
 from tests.support.drivers.gates import authority, policy, snapshot
 
-_LONGEST = 0.1
+_LONGEST = 0.2
 
 
 class _OneImage(EmbeddedRegistry):

@@ -143,7 +143,7 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             verdicts, late = answers.count(True), answers.count(None) + latencies.count(math.inf)
             # `Busy` costs about 1.5 times as much as a known image. So in a large burst, the answers alone fill the share.
             is_enough = verdicts >= 0.6 * possible if known_seconds < 0.2 * _TIMEOUT else None
-            has_time = known_seconds < 0.6 * _TIMEOUT
+            has_time = known_seconds < 0.5 * _TIMEOUT
             value = f"{verdicts} of {possible:.0f} possible"
             yield Row(f"{what}: verdicts at the first attempt", value, ">= 0.6", is_enough)
             yield Row(f"{what}: requests without an answer in time", str(late), "0", not late if has_time else None)

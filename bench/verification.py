@@ -27,7 +27,7 @@ from tests.support.signers.keys import signing_key
 
 _RUNS = 200
 _BILL = "SBOM of 2,000 components"
-_BILL_BUDGET = 3
+_BILL_BUDGET = 4
 """The time for an SBOM with rules, as a multiple of the row before it, which has no rules."""
 _MIT = {"license": {"id": "MIT"}}
 

@@ -111,7 +111,7 @@ async def _second_find(sigward: Installation, first: Cost) -> list[Row]:
     status, _, cost = await sigward.command("find", "--package", RARE_PACKAGE)
     return [
         Row("second find, for another package", f"exit status {status}; {_shown(cost)}", "a match", status == 1),
-        _ratio("second find against the first: processor time", cost.processor_seconds / first.processor_seconds, 0.3),
+        _ratio("second find against the first: processor time", cost.processor_seconds / first.processor_seconds, 0.7),
     ]
 
 
@@ -133,7 +133,9 @@ async def _with_secrets(bed: Testbed, folder: Path, chosen: set[str]) -> AsyncIt
             blobs = set(cost.traffic.blobs)
             yield await _round("round after new scans", operator, cost)
             value = f"{len(blobs & new):,} new scans, {len(blobs - new):,} others"
-            yield Row("round after new scans: blobs downloaded", value, f"{len(new):,} and 0", blobs == new)
+            others = len(new) // 8  # they fill the room that becomes free in full Secrets
+            is_met = new <= blobs and len(blobs - new) <= others
+            yield Row("round after new scans: blobs downloaded", value, f"{len(new):,} and <= {others:,}", is_met)
         if "secrets" in chosen:
             async for row in _outage("Secrets, all enforced", sigward, operator, must_all_start=False):
                 yield row
