@@ -65,10 +65,12 @@ class _RecompilationInput(Struct, frozen=True):
     """The documents to compile again when a trusted root, KMS key or feed changes.
 
     `roots_version` is the result of `Engine._roots_version` before the documents were last compiled.
+    `recompiled_number` is the number of the snapshot from their last recompilation, or 0.
     """
 
     documents: Sequence[Document]
     roots_version: object
+    recompiled_number: int = 0
 
 
 class Engine:
@@ -263,8 +265,11 @@ class Engine:
         documents = recompilation_input.documents
         roots_version = self._roots_version()
         snapshot_before = policies.current
-        if not documents or roots_version == recompilation_input.roots_version:
+        # Changed policies that were compiled with the old roots may have been put in force after their recompilation.
+        is_overwritten = snapshot_before is not None and snapshot_before.number < recompilation_input.recompiled_number
+        if not documents or (roots_version == recompilation_input.roots_version and not is_overwritten):
             return
+        recompiled_number = 0
         try:
             snapshot = await asyncio.to_thread(self._compile, documents)
         except Exception:  # noqa: BLE001 - the next change must still be noticed
@@ -275,8 +280,9 @@ class Engine:
                 return
             policies.put(snapshot)
             self.use(snapshot)
+            recompiled_number = snapshot.number
         if self._recompilation_input is recompilation_input:
-            self._recompilation_input = _RecompilationInput(documents, roots_version)
+            self._recompilation_input = _RecompilationInput(documents, roots_version, recompiled_number)
 
     def use(self, snapshot: Snapshot) -> None:
         """Announce that a snapshot is in force.

@@ -357,7 +357,8 @@ async def test_a_keyless_feed_in_a_folder_of_policies_counts_only_with_the_right
         await until(lambda: in_use(replica) is None and sample(replica, "refresh_failing", code="WrongSubject"))
 
 
-async def test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lost(site: Site) -> None:
+@pytest.mark.parametrize("earlier", ["policies", "feed"])
+async def test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lost(site: Site, earlier: str) -> None:
     push_feed(site.registry, naming("a"))
     engine = Engine(site.settings(), Telemetry(), time.time)
     site.stack.push_async_callback(engine.close)
@@ -367,7 +368,7 @@ async def test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lo
     changed = engine.compile(documents)
     await engine.refresh_feeds()
     recompiling = asyncio.create_task(engine.recompile_if_roots_changed(in_force))
-    await asyncio.sleep(0)
+    await (recompiling if earlier == "feed" else asyncio.sleep(0))
     in_force.put(changed)
     await recompiling
     await engine.recompile_if_roots_changed(in_force)
