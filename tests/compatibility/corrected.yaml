@@ -315,3 +315,5 @@
     settings: limits.feedRefresh: default: released 300.0, present 30.0
 - reason: The notification named a ReplicaSet in place of its Deployment, and a CronJob got none.
   test: tests/integration/operator/test_following_changes.py::test_every_workload_is_reported_under_its_known_name_even_above_the_rate_limit
+- reason: A feed, KMS key or trusted root that changed at the same moment as a policy could stay without effect.
+  test: tests/integration/operator/test_feed_keeping.py::test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lost
