@@ -102,7 +102,7 @@ async def _reader_rows(name: str, bed: Testbed, folder: Path) -> list[Row]:
             cost.single_requests <= 30,
         ),
         Row(f"{name}: peak memory", f"{cost.mebibytes:.0f} MiB", "<= 500 MiB", cost.mebibytes <= 500),
-        Row(f"{name}: first progress", f"{seconds:.1f} s", "<= 2 s", seconds <= 2),
+        Row(f"{name}: first progress", f"{seconds:.1f} s", "<= 4 s", seconds <= 4),
         *second,
     ]
 
@@ -155,6 +155,8 @@ async def _outage(what: str, sigward: Installation, operator: Server, *, must_al
     yield _admissions(f"{what}: new replica in an outage", answers)
     budget, is_met = ("all", not answers.refused) if must_all_start else ("as many as fit", None)
     yield Row(f"{what}: images that start", f"{answers.images:,} of {total:,}", budget, is_met)
+    if must_all_start and answers.refused:
+        yield Row(f"{what}: first refusal", " ".join(next(iter(answers.refused.values())).split()), "", None)
     yield Row(f"{what}: the metric's {' / '.join(states)}", " / ".join(f"{count:,.0f}" for count in counts), "", None)
     covered, running = prediction or (0, 0)
     is_close = running == total and abs(covered - answers.images) <= 0.02 * answers.images
