@@ -13,13 +13,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, Protocol
 
-from msgspec import Struct
-
 from controller.base.concurrency.load import Load
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.model.source import Source
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.feeds.state import FeedState
 from controller.gate.pipeline.caller import SharedCache
@@ -61,18 +60,6 @@ class CurrentPolicies(Protocol):
         """Replace the snapshot by a new compilation of the same policies."""
 
 
-class _RecompilationInput(Struct, frozen=True):
-    """The documents to compile again when a trusted root, KMS key or feed changes.
-
-    `roots_version` is the result of `Engine._roots_version` before the documents were last compiled.
-    `recompiled_number` is the number of the snapshot from their last recompilation, or 0.
-    """
-
-    documents: Sequence[Document]
-    roots_version: object
-    recompiled_number: int = 0
-
-
 class Engine:
     """Compiles policies and evaluates images. A process needs only one engine.
 
@@ -112,7 +99,7 @@ class Engine:
 
         # Compilation.
         self._snapshot_numbers = itertools.count(1)
-        self._recompilation_input = _RecompilationInput(documents=(), roots_version=None)
+        self._tried_roots_version: object = None  # the last one with which the policies in force were compiled, even in vain
         self._compilation_cache = CompilationCache()
         self._roots = RefreshedRoots(settings.roots, settings.limits, telemetry, clock, settings.proxy)
         self._kms_keys = RefreshedKmsKeys(settings, telemetry, clock)
@@ -183,7 +170,7 @@ class Engine:
         return RegistryClient(self._transport, credentials, self._telemetry.count_registry_request)
 
     def compile(self, documents: Sequence[Document], no_policy_error: str = "") -> Snapshot:
-        """Compile policies. This may run in any thread.
+        """Compile policies. This may run in any thread, and has no effect on the policies in force.
 
         Args:
             documents: Policies, trust roots, exceptions, and the objects that they name.
@@ -201,8 +188,8 @@ class Engine:
         # Keep the documents only if they name a root, key or feed that is refreshed. Otherwise they never need to be
         # compiled again.
         names_refreshed = snapshot.built_in_roots or snapshot.tuf_repositories or snapshot.kms_keys or snapshot.feeds
-        self._recompilation_input = _RecompilationInput(documents if names_refreshed else (), roots_version)
-        return snapshot
+        kept = tuple(documents) if names_refreshed else ()
+        return replace(snapshot, documents_to_recompile=kept, roots_version=roots_version)
 
     def _roots_version(self) -> object:
         """Return a value that changes with the refreshed roots, keys and feeds."""
@@ -243,7 +230,7 @@ class Engine:
 
     def _expects_new_roots(self) -> bool:
         """Whether a root is still to be fetched or compiled. The outdated built-in copy may refuse a good feed."""
-        return bool(self._roots.missing()) or self._roots_version() != self._recompilation_input.roots_version
+        return bool(self._roots.missing()) or self._roots_version() != self._tried_roots_version
 
     def feed_states(self) -> dict[str, FeedState]:
         """Return the states of the valid AdvisoryFeeds by name. Any thread may call this."""
@@ -261,28 +248,22 @@ class Engine:
 
     async def recompile_if_roots_changed(self, policies: CurrentPolicies) -> None:
         """Compile the policies in force again if a trusted root, a KMS key or a feed has changed."""
-        recompilation_input = self._recompilation_input
-        documents = recompilation_input.documents
-        roots_version = self._roots_version()
-        snapshot_before = policies.current
-        # Changed policies that were compiled with the old roots may have been put in force after their recompilation.
-        is_overwritten = snapshot_before is not None and snapshot_before.number < recompilation_input.recompiled_number
-        if not documents or (roots_version == recompilation_input.roots_version and not is_overwritten):
+        before, roots_version = policies.current, self._roots_version()
+        if before is None or not before.documents_to_recompile or roots_version == self._tried_roots_version:
             return
-        recompiled_number = 0
         try:
-            snapshot = await asyncio.to_thread(self._compile, documents)
+            snapshot = await asyncio.to_thread(self.compile, before.documents_to_recompile)
         except Exception:  # noqa: BLE001 - the next change must still be noticed
             _LOG.exception("policies could not be compiled with the new trusted roots; the policies in force are unchanged")
+            snapshot = None
+        # Newer policies that were loaded meanwhile must not be overwritten. The next call checks their roots.
+        if policies.current is None or policies.current.number != before.number:
+            return
+        if snapshot is None:
+            self._tried_roots_version = roots_version
         else:
-            # Newer policies that were loaded meanwhile must not be overwritten. The next call checks their roots.
-            if not (policies.current and snapshot_before and policies.current.number == snapshot_before.number):
-                return
             policies.put(snapshot)
             self.use(snapshot)
-            recompiled_number = snapshot.number
-        if self._recompilation_input is recompilation_input:
-            self._recompilation_input = _RecompilationInput(documents, roots_version, recompiled_number)
 
     def use(self, snapshot: Snapshot) -> None:
         """Announce that a snapshot is in force.
@@ -290,6 +271,7 @@ class Engine:
         Its registries may then have private addresses, and its trusted roots, KMS keys and feeds are refreshed in the
         background. Its errors are logged.
         """
+        self._tried_roots_version = snapshot.roots_version
         self._policy_registries = snapshot.named_registries
         self._policy_hosts = frozenset(map(api_host, snapshot.named_registries))
         _log_errors(snapshot, self._clock())
@@ -315,7 +297,7 @@ class Engine:
             )
             self._feeds = RefreshedFeeds(self._settings, source, self._telemetry, self._clock)
         if self._feeds is not None:
-            self._feeds.set_refreshed(snapshot, self._recompilation_input.documents)
+            self._feeds.set_refreshed(snapshot, snapshot.documents_to_recompile)
 
     async def close(self) -> None:
         """Cancel everything in progress and close all connections."""

@@ -444,6 +444,8 @@ class Snapshot(Struct, frozen=True):
         feed_signers: For every valid feed, the policy that its file must pass.
         policy_fingerprint: The fingerprint without the files of feeds, which replicas fetch at different times.
         surplus_exceptions: The other valid TrustExceptions. They have no effect.
+        documents_to_recompile: All documents, if they name a trusted root, KMS key or feed that an engine refreshes.
+        roots_version: Stands for the state of these roots, keys and feeds before the compilation.
     """
 
     number: int
@@ -461,6 +463,8 @@ class Snapshot(Struct, frozen=True):
     feed_signers: Mapping[str, CompiledPolicy] = field(default_factory=dict)
     policy_fingerprint: str = ""
     surplus_exceptions: tuple[TrustException, ...] = ()
+    documents_to_recompile: tuple[Document, ...] = ()
+    roots_version: object = None
 
     def void_exceptions(self, now: float) -> list[tuple[str, Reason]]:
         """Return the names of the exceptions that are invalid, or unexpired and beyond the limit, with the reason."""

@@ -370,10 +370,26 @@ async def test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lo
     recompiling = asyncio.create_task(engine.recompile_if_roots_changed(in_force))
     await (recompiling if earlier == "feed" else asyncio.sleep(0))
     in_force.put(changed)
+    engine.use(changed)
     await recompiling
     await engine.recompile_if_roots_changed(in_force)
     assert in_force.current
     assert in_force.current.feeds["daily"].loaded
+
+
+async def test_a_new_feed_does_not_bring_back_the_policies_of_an_abandoned_compilation(site: Site) -> None:
+    push_feed(site.registry, naming("a"))
+    engine = Engine(site.settings(), Telemetry(), time.time)
+    site.stack.push_async_callback(engine.close)
+    old = [Document(advisory_feed(site.registry))]
+    in_force = InForce(newest := engine.compile([*old, Document(policy())]))
+    engine.use(newest)
+    engine.compile(old)  # a thread runs to its end, even after its task is cancelled
+    await engine.refresh_feeds()
+    await engine.recompile_if_roots_changed(in_force)
+    assert in_force.current
+    assert in_force.current.feeds["daily"].loaded
+    assert len(in_force.current.policies) == 1
 
 
 async def test_an_error_of_the_api_server_is_not_taken_for_an_absence_of_feeds(site: Site) -> None:
