@@ -99,7 +99,7 @@ class Engine:
 
         # Compilation.
         self._snapshot_numbers = itertools.count(1)
-        self._tried_roots_version: object = None  # the last one with which the policies in force were compiled, even in vain
+        self._tried_roots_version: object = None  # from the last attempt to compile the policies in force
         self._compilation_cache = CompilationCache()
         self._roots = RefreshedRoots(settings.roots, settings.limits, telemetry, clock, settings.proxy)
         self._kms_keys = RefreshedKmsKeys(settings, telemetry, clock)

@@ -317,3 +317,5 @@
   test: tests/integration/operator/test_following_changes.py::test_every_workload_is_reported_under_its_known_name_even_above_the_rate_limit
 - reason: A feed, KMS key or trusted root that changed at the same moment as a policy could stay without effect.
   test: tests/integration/operator/test_feed_keeping.py::test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lost
+- reason: A new feed, KMS key or trusted root could bring back older policies.
+  test: tests/integration/operator/test_feed_keeping.py::test_a_new_feed_does_not_bring_back_the_policies_of_an_abandoned_compilation
