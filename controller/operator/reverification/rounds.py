@@ -1,4 +1,4 @@
-"""Tracks which evaluations are still owed, and sets the pace of the regular round. No I/O.
+"""Tracks which evaluations are still owed, and sets the pace of retries and of the regular round. No I/O.
 
 A *round* is a set of groups that were queued together: all groups, or those that a change for the whole cluster affects.
 """
@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from controller.base.settings import Settings
 from controller.operator.reverification.recheck import Recheck
 from controller.operator.reverification.table import Group
 
@@ -19,6 +20,19 @@ _BURST: Final = 150.0
 _SHORT_LIFE: Final = 900.0
 _MAX_SHORT_LIVES: Final = 3
 """Some results always expire within minutes, such as that of a rule that reads `now`. They are left to the regular round."""
+_LONGEST_RETRY_PAUSE: Final = 3600.0
+"""Seconds. It takes the place of `reverification.interval` if there are no regular rounds."""
+_MAX_DOUBLINGS: Final = 32
+
+
+def retry_pause(retries: int, settings: Settings) -> float:
+    """Return the seconds until the next attempt for a group that has had this many retries without a definite result.
+
+    The pause doubles, so that wrong credentials do not lock their account. A long pause does not delay the recovery from an
+    outage, because `RegistryProbes` notices that.
+    """
+    longest = settings.reverification.interval or _LONGEST_RETRY_PAUSE
+    return min(settings.limits.lookup_timeout * 2.0 ** min(retries, _MAX_DOUBLINGS), longest)
 
 
 class Owed:

@@ -22,6 +22,7 @@ from functools import partial
 from typing import Final
 
 from controller.base.concurrency.background import run_with_restarts, yielding
+from controller.base.errors import Code
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
@@ -41,7 +42,7 @@ from controller.operator.reverification.pod_evaluator import Evaluation, PodEval
 from controller.operator.reverification.policy_reports import Reports
 from controller.operator.reverification.recheck import Recheck
 from controller.operator.reverification.registry_probes import RegistryProbes
-from controller.operator.reverification.rounds import Cause, Expiries, Owed, Pace, Round
+from controller.operator.reverification.rounds import Cause, Expiries, Owed, Pace, Round, retry_pause
 from controller.operator.reverification.second_opinions import opinions_in
 from controller.operator.reverification.shapes import ReadsByNamespace
 from controller.operator.reverification.summaries import Summaries
@@ -56,8 +57,10 @@ _TICK: Final = 0.5
 _PUBLISH_PAUSE: Final = 1.0
 _PUBLISH_SHARE: Final = 0.2
 """The results are published at most once a second, and with at most this share of the processor time."""
-_MAX_RETRIES: Final = 3
-"""Retries of a new Pod that is undecided. An image needs up to three lookups in a row: digest, evidence, contents."""
+_MISSING_IN_SNAPSHOT: Final = frozenset(
+    {Code.FEED_STALE, Code.FEED_UNAVAILABLE, Code.KEY_UNAVAILABLE, Code.ROOT_UNAVAILABLE}
+)
+"""Only a new snapshot can end these reasons for an undecided result, and it queues the groups that it affects."""
 _LOG: Final = logging.getLogger("sigward.reverification")
 
 
@@ -188,7 +191,6 @@ class Reverification:
         self._has_news.set()
 
     def _row_changed(self, group: Group) -> None:
-        group.retries = _MAX_RETRIES
         self._put([group], Priority.NAMESPACE, self._settings.reverification.follow)
 
     def _listed(self, scope: str, groups: Collection[Group], was_stale: bool) -> None:  # noqa: FBT001 - a callback
@@ -334,40 +336,48 @@ class Reverification:
         return 0.0 if is_behind else self._pace.seconds_to_wait(now)
 
     async def _do(self, work: Work) -> None:
+        """Evaluate a group. Unless that gives a definite result, retry it after a pause that grows with every attempt."""
+        group, is_done = work.group, False
         try:
-            if self._table.is_current(work.group):
-                await self._judge(work)
-            else:  # a list will replace the group, unless the policies change back first
-                self._queue.retry(work.group, work.priority, self._settings.limits.follow_timeout)
+            # A list will replace a group that is not current, unless the policies change back first.
+            is_done = self._table.is_current(group) and await self._judge(work)
         except Exception:  # noqa: BLE001 - one Pod must not stop the work on the others
-            _LOG.exception("a Pod in namespace %s could not be verified", work.group.shape.namespace)
-            self._table.leave_out(work.group)
-            self._settle(work.group, ())
-            self._queue.retry(work.group, Priority.CLUSTER, self._settings.limits.lookup_timeout)
+            _LOG.exception("a Pod in namespace %s could not be verified", group.shape.namespace)
+            self._table.leave_out(group)
+            self._settle(group, ())
         finally:
             self._queue.done(work)
             self._has_work.set()
+        if is_done:
+            group.retries = 0
+        elif group.names:
+            self._queue.retry(group, min(work.priority, Priority.CLUSTER), retry_pause(group.retries, self._settings))
+            group.retries += 1
 
-    async def _judge(self, work: Work) -> None:
-        """Evaluate a group. A lookup that outlasts the short timeout continues, and its result is cached."""
+    async def _judge(self, work: Work) -> bool:
+        """Evaluate a group, and return whether a retry is unnecessary.
+
+        A lookup that outlasts the short timeout continues, and its result is cached.
+        """
         group, limits, now = work.group, self._settings.limits, asyncio.get_running_loop().time
         namespace, started = group.shape.namespace, now()
-        is_new = work.priority is Priority.NAMESPACE and group.result is None and group.retries == _MAX_RETRIES
+        is_outdated = group in self._outdated.get(namespace, ())
+        is_new = work.priority is Priority.NAMESPACE and group.result is None and not is_outdated
         seconds = limits.follow_timeout if is_new or namespace in self._slow_namespaces else limits.lookup_timeout
         extra_age = self._clock() - self._evidence_from if work.keeps_evidence else 0.0
         evaluation = await self._evaluate(group.shape.pod(with_object=True), started + seconds, extra_age)
         if not group.names:
-            return
+            return True
         self._record(group, evaluation)
-        if not any(report.undecided for report in evaluation.reports):
-            group.retries = 0
-            return
-        was_slow = now() - started >= limits.follow_timeout
-        if was_slow and not is_new:
-            self._slow_namespaces.add(namespace)
-        if group.retries:
-            group.retries -= 1
-            self._queue.retry(group, Priority.NAMESPACE, 0 if is_new and was_slow else limits.lookup_timeout)
+        reasons = [part.reason for report in evaluation.reports for part in report.undecided_parts()]
+        if all(reason.code in _MISSING_IN_SNAPSHOT for reason in reasons if reason):
+            return True
+        if now() - started >= limits.follow_timeout:
+            if is_new:  # it has a first result, and gets the long timeout next
+                self._put([group], Priority.NAMESPACE)
+            else:
+                self._slow_namespaces.add(namespace)
+        return False
 
     def _evaluate(self, pod: Pod, deadline: float, extra_age: float = 0.0) -> Awaitable[Evaluation]:
         return self._evaluator.evaluate(pod, self._rules.snapshot, deadline, extra_age)

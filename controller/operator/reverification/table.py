@@ -42,7 +42,7 @@ class Group(Struct, eq=False):
         names: Their names. Without any, the group has left the table.
         result: The result of the last evaluation.
         starts: The number of evaluations that have begun.
-        retries: How often an undecided result may still be evaluated again before the next round.
+        retries: The number of retries since its last definite result.
     """
 
     shape: Shape

@@ -1,7 +1,8 @@
 """The queue of the groups that must be evaluated. No I/O.
 
 Each priority has a *lane* for each set of registries, and each lane has its own room for evaluations. So urgent work never
-waits for other work to end, no priority can starve another, and a slow registry fills only its own lanes.
+waits for other work to end, no priority can starve another, and a slow registry fills only its own lanes. It is in several
+lanes if Pods have sidecars from other registries, so the lane that uses the least room goes first.
 
 A namespace gets half of a lane. It keeps its turn for many groups, because these share logins, tokens and often images.
 """
@@ -27,7 +28,7 @@ _MAX_LANES: Final = 64
 _MAX_WEIGHT: Final = 4
 """A group counts as at most this many images. Otherwise a single Pod could fill a lane."""
 _FULL_LANES: Final = 4
-"""All lanes of a priority together have the room of this many."""
+"""All lanes of a priority together have the room of this many. Beyond that, only a lane with nothing running may start."""
 
 
 class Priority(IntEnum):
@@ -108,9 +109,10 @@ class WorkQueue:
     def take(self, priority: Priority) -> Work | None:
         """Return the next work that has room. The caller must call `done`."""
         self._fire_timers()
-        for name, lane in self._lanes[priority].items():
-            if self._used[priority] >= self._room * _FULL_LANES or self._used[priority, name] >= self._room:
-                continue
+        is_full = self._used[priority] >= self._room * _FULL_LANES
+        for name, lane in sorted(self._lanes[priority].items(), key=lambda entry: self._used[priority, entry[0]]):
+            if self._used[priority, name] >= (1 if is_full else self._room):
+                break
             for namespace, groups in lane.namespaces.items():
                 if self._used[priority, namespace] >= self._room or 2 * self._used[priority, name, namespace] >= self._room:
                     continue
@@ -118,7 +120,7 @@ class WorkQueue:
                     lane.taken += 1
                     if lane.taken % _TURN == 0:
                         lane.namespaces.move_to_end(namespace)
-                    self._lanes[priority][name] = self._lanes[priority].pop(name)  # the lanes take turns, too
+                    self._lanes[priority][name] = self._lanes[priority].pop(name)  # equal lanes take turns, too
                     return self._start(Work(group, priority, name, self._requested.get(group, False)))
         return None
 

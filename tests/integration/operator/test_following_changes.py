@@ -16,6 +16,7 @@ from controller.base.settings import CacheSettings
 from controller.base.settings.operator import ReverificationSettings
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.pod_evaluator import PodEvaluator
+from controller.operator.reverification.rounds import retry_pause
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
@@ -258,6 +259,30 @@ async def test_an_internal_error_holds_up_no_round(cluster: Cluster, monkeypatch
     monkeypatch.setattr(PodEvaluator, "evaluate", create_autospec(PodEvaluator.evaluate, side_effect=RuntimeError))
     async with cluster.operating():
         await until(lambda: cluster.rounds() == 1 and cluster.unknown_namespaces() == ("shop",))
+
+
+@pytest.mark.parametrize("fault", ["rejected credentials", "unreadable pull secret", "internal error"])
+async def test_a_result_that_is_not_definite_is_retried_whatever_has_queued_it(
+    cluster: Cluster, api: ApiServer, monkeypatch: pytest.MonkeyPatch, fault: str
+) -> None:
+    pod = running_pod("web", str(cluster.run("web", None).reference), owner="web")
+    api.put("pods", pod | {"spec": pod["spec"] | {"imagePullSecrets": [{"name": "pull"}]}})
+    original = PodEvaluator.evaluate
+    evaluate = create_autospec(original, side_effect=RuntimeError if fault == "internal error" else original)
+    monkeypatch.setattr(PodEvaluator, "evaluate", evaluate)
+    cluster.registry.inject(faults.status(401))
+    if fault == "unreadable pull secret":
+        api.faults["secrets"] = lambda _, where: 500 if where.name == "pull" else None
+    pauses = create_autospec(retry_pause, return_value=0.05)
+    monkeypatch.setattr("controller.operator.reverification.runner.retry_pause", pauses)
+    async with cluster.operating():
+        await until(lambda: evaluate.call_count > 3)
+        assert [call.args[0] for call in pauses.call_args_list[:3]] == [0, 1, 2]
+        evaluate.side_effect = original
+        api.faults.clear()
+        cluster.registry.heal()
+        await until(lambda: status_of(api).get("failing") == 1)
+        await cluster.settled(rounds=1)
 
 
 async def test_a_refused_watch_is_tried_again(cluster: Cluster, api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:

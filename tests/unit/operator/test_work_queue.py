@@ -6,10 +6,11 @@ from functools import partial
 from hypothesis import given
 from hypothesis import strategies as st
 
-from controller.base.settings import Limits
+from controller.base.settings import Limits, Settings
+from controller.base.settings.operator import ReverificationSettings
 from controller.gate.admission.pods import ImageTable
 from controller.kube.running_pods import pod_of
-from controller.operator.reverification.rounds import Cause, Expiries, Owed, Pace, Round
+from controller.operator.reverification.rounds import Cause, Expiries, Owed, Pace, Round, retry_pause
 from controller.operator.reverification.shapes import Reads, Shape
 from controller.operator.reverification.table import Group
 from controller.operator.reverification.work_queue import Priority, Work, WorkQueue
@@ -18,8 +19,9 @@ from tests.support.drivers.cluster import running_pod
 TABLE = ImageTable((), Limits())
 
 
-def group(namespace: str = "shop", registry: str = "a.example.com") -> Group:
-    pod = pod_of(running_pod("web", f"{registry}/web:1", namespace=namespace), TABLE)
+def group(namespace: str = "shop", *registries: str) -> Group:
+    images = [f"{registry}/web:1" for registry in registries or ["a.example.com"]]
+    pod = pod_of(running_pod("web", *images, namespace=namespace), TABLE)
     assert pod
     return Group(Shape.of(pod, Reads(), 1), {"web"})
 
@@ -58,6 +60,31 @@ def test_work_that_never_ends_leaves_room_for_other_tenants_registries_and_prior
     for each, priority in others:
         queue.put(each, priority)
     assert {work.group for work in take_all(queue)} == {each for each, _ in others}
+
+
+@given(st.integers(1, 12), st.booleans())
+def test_a_slow_registry_with_sidecars_delays_no_other_workload(sidecars: int, is_first: bool) -> None:  # noqa: FBT001 - generated
+    queue = WorkQueue(16, lambda: 0)
+    for number in range(120):
+        queue.put(group(f"slow-{number}", "slow.example.com", f"r{number % sidecars}.example.com"), Priority.CLUSTER)
+    if is_first:
+        take_all(queue)
+    healthy = {group(f"team-{number}") for number in range(120)}
+    for each in healthy:
+        queue.put(each, Priority.CLUSTER)
+    batches = []
+    while batch := [work for work in take_all(queue) if work.group in healthy]:
+        batches.append(len(batch))
+        for work in batch:
+            queue.done(work)
+    assert sum(batches) == len(healthy)
+    assert is_first or min(batches[:-1]) >= 64 // (sidecars + 1) // 4, "it keeps its part of the common room"
+
+
+def test_the_pause_before_a_retry_doubles_up_to_the_interval() -> None:
+    for interval, longest in ((600, 600), (0, 3600)):
+        settings = Settings(reverification=ReverificationSettings(interval=interval))
+        assert [retry_pause(retries, settings) for retries in (0, 1, 2, 10**6)] == [60, 120, 240, longest]
 
 
 @given(st.lists(st.integers(1, 200), min_size=1, max_size=5))
