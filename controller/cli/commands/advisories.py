@@ -12,7 +12,7 @@ from typing import Final
 from controller.base.errors import Code, Invalid
 from controller.base.model.validity import format_time
 from controller.cli.inputs import options
-from controller.inspection.inputs.advisory_omissions import counted, ineffective_lines, omission_lines
+from controller.inspection.inputs.advisory_omissions import counted, ineffective_lines, omission_lines, partial_answers
 from controller.inspection.inputs.advisory_sources import AdvisorySources
 from controller.inspection.inputs.files import file_errors
 from controller.output import exit_codes
@@ -103,6 +103,8 @@ def run(arguments: argparse.Namespace) -> int:
     write("\n".join(f"  {clean(line)}" for line in lines))
     write("\nnext: push the feed to a registry, and sign the digest that oras prints")
     write(f"  {_push_command(target)}\n  cosign sign --key KEY IMAGE@DIGEST")
+    if unread := partial_answers(sources):
+        note(f"warning: {unread}")
     if not counts.entries:
         note("warning: the feed is empty, and denies nothing")
     return exit_codes.PASS

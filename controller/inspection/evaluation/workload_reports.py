@@ -49,8 +49,9 @@ async def evaluate_workloads(
             )
             present, upcoming = _present_and_upcoming(workload, reports)
             renamed = _renamed_images(workload, reports)
+            different = tuple(report for report in upcoming if _is_another_image(report, present))
             return impact.EvaluatedWorkload(
-                workload_object, workload.owner, (*present, *upcoming), upcoming, renamed, workload.is_idle
+                workload_object, workload.owner, (*present, *upcoming), different, renamed, workload.is_idle
             )
 
         # Workloads with the same images follow each other, so that their evidence is still cached.
@@ -120,6 +121,13 @@ def _present_and_upcoming(
     known_results = {_result_key(report) for report in of_pods}
     of_templates = [report for report in compress(reports, is_template) if _result_key(report) not in known_results]
     return of_pods, _distinct_reports(of_templates)
+
+
+def _is_another_image(of_template: "Report", of_pods: Sequence["Report"]) -> bool:
+    """Whether a template is known to name an image that no Pod runs. A tag that was not resolved may name the same one."""
+    name = of_template.container_image.image.partition("@")[0]
+    digests = {report.digest for report in of_pods if report.container_image.image.partition("@")[0] == name}
+    return not digests or (of_template.digest is not None and of_template.digest not in digests)
 
 
 def _result_key(report: "Report") -> Hashable:

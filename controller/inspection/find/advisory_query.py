@@ -12,7 +12,7 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.inspection.find import listed
 from controller.inspection.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
-from controller.inspection.inputs.advisory_omissions import ineffective_lines, omission_lines
+from controller.inspection.inputs.advisory_omissions import ineffective_lines, omission_lines, partial_answers
 from controller.inspection.inputs.advisory_sources import AdvisorySources
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed, Match
@@ -25,14 +25,19 @@ from controller.policy.predicates.sbom.check import SbomRule, components, read_s
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_lists import PackageList
+from controller.report.output_models import LeftOut
 
 
 class Records(Struct, frozen=True):
-    """A feed, notes about what it lacks, and the identifiers of the user's own records that cannot match."""
+    """A feed, notes about what it lacks, and the identifiers of the user's own records that cannot match.
+
+    `unread` describes records that exist, but were not given.
+    """
 
     feed: Feed
     notes: list[str]
     ineffective: list[str]
+    unread: LeftOut | None
 
 
 def read_records(paths: Sequence[Path], *, is_public: bool) -> Records:
@@ -50,7 +55,8 @@ def read_records(paths: Sequence[Path], *, is_public: bool) -> Records:
     notes = [*omission_lines(builder, sources), *sources.warnings, *ineffective_lines(builder)]
     if not feed.counts.records:
         raise Invalid(Code.INVALID_USAGE, "no record can match a package", field=flag, found="; ".join(notes))
-    return Records(feed, [f"{flag}: {line}" for line in notes], [record.id for record in builder.ineffective()])
+    ineffective = [record.id for record in builder.ineffective()]
+    return Records(feed, [f"{flag}: {line}" for line in notes], ineffective, partial_answers(sources))
 
 
 class AdvisoryQuery(PredicateQuery):

@@ -19,6 +19,7 @@ from controller.base.errors import Code, Invalid
 from controller.base.parsing import text_files
 from controller.base.structs import replace
 from controller.base.units import MIB
+from controller.inspection.find.package_tables import PackageTable
 from controller.inspection.inputs.files import read_file, with_origin
 from controller.policy.predicates.sbom import entry_mistakes, go_versions, package_urls
 from controller.policy.predicates.sbom.package_spellings import TYPE_ALIASES
@@ -141,14 +142,19 @@ def read_values(flags: Iterable[str], files: Iterable[Path]) -> list[PackageValu
         raw = read_file(path, "list of packages", limit=_MAX_FILE_BYTES, field="--package-file")
         lines = [_COMMENT.sub("", line).strip() for line in text_files.decode(raw, str(path), len(raw)).splitlines()]
         rows = [(number, line) for number, line in enumerate(lines, start=1) if line]
+        table = None
         if rows and _HEADER.fullmatch(rows[0][1]):
-            del rows[0]
+            number, header = rows.pop(0)
+            try:
+                table = PackageTable.of_header(header)
+            except Invalid as error:
+                raise with_origin(error, f"{path}:{number}") from None
         rows = [(number, line) for number, line in rows if not _TABLE_RULE.fullmatch(line)]
         if not rows:
             raise Invalid(Code.INVALID_USAGE, f"{path} names no package", field="--package-file", expected=_FORMS)
         for number, line in rows:
             try:
-                values.append(parse_value(_joined_columns(line)))
+                values.append(parse_value(_joined_columns(table.name_and_versions(line) if table else line)))
             except Invalid as error:
                 raise with_origin(error, f"{path}:{number}") from None
     return list({value.text: value for value in values}.values())

@@ -4,9 +4,11 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from controller.inspection.inputs import left_out
 from controller.inspection.inputs.advisory_sources import MAX_WARNINGS, AdvisorySources
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.osv import LeftOut, Omission
+from controller.report import output_models
 
 _MAX_EXAMPLES: Final = 3
 _REASONS: Final[Mapping[Omission, str]] = {
@@ -34,6 +36,15 @@ def ineffective_lines(builder: FeedBuilder) -> Iterator[str]:
     if len(records) > MAX_WARNINGS:
         rest = counted(len(records) - MAX_WARNINGS, "more record")
         yield f"{rest} cannot match as written; pass a public database with --public-osv"
+
+
+def partial_answers(sources: AdvisorySources) -> output_models.LeftOut | None:
+    """Describe answers of OSV's API that have a further page. A page does not show whether the next one was given, too."""
+    if not sources.partial_answers:
+        return None
+    message = f"an answer of OSV's API has a further page (next_page_token): {left_out.listed(sources.partial_answers)}"
+    advice = "fetch all pages, and join them: `jq -s '{vulns: map(.vulns[]?)}' page-*.json`"
+    return left_out.entry("Documents", message, advice, incomplete=True)
 
 
 def omission_lines(builder: FeedBuilder, sources: AdvisorySources) -> Iterator[str]:

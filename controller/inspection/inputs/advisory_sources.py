@@ -36,6 +36,7 @@ class AdvisorySources:
 
     Attributes:
         other_files: The names of the files in folders and archives that were not read.
+        partial_answers: The names of the files with an answer of OSV's API that has a further page.
         damaged_records: The number of skipped records.
         damaged_parts: The number of skipped parts of public records.
         warnings: The errors of the first skipped records and parts.
@@ -45,6 +46,7 @@ class AdvisorySources:
         self._builder = builder
         self._skips_damaged = skips_damaged
         self.other_files: list[str] = []
+        self.partial_answers: list[str] = []
         self.damaged_records = self.damaged_parts = 0
         self.warnings: list[str] = []
 
@@ -89,6 +91,8 @@ class AdvisorySources:
             self._damaged(error, name, is_public=is_public)
             return
         if isinstance(document, dict) and "id" not in document:
+            if document.get("next_page_token"):
+                self.partial_answers.append(name)
             document = document.get("vulns", document)
         is_list = isinstance(document, list)
         for number, item in enumerate(document if is_list else [document], start=1):

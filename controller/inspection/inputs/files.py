@@ -92,7 +92,7 @@ def file_errors(
 
 
 def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = POLICY_KINDS) -> list[Document]:
-    """Read all objects in files, folders and standard input (`-`).
+    """Read all objects in files, folders, pipes and standard input (`-`).
 
     At least one object must have a kind in `kinds`. Subfolders are not read, and a warning names the policy files in them.
 
@@ -107,6 +107,8 @@ def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = 
         if str(path) == STANDARD_INPUT:
             raw = sys.stdin.buffer.read(limits.policy_file_bytes + 1)
             documents_by_path.append((path, read_text(raw, "standard input", limits)))
+        elif _is_pipe(path):
+            documents_by_path.append((path, read_text(read_file(path, limit=limits.policy_file_bytes), str(path), limits)))
         else:
             documents_by_path.append((path, read_directory(path, limits).documents))
     documents = [document for _, part in documents_by_path for document in part]
@@ -121,6 +123,12 @@ def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = 
     if kinds and (unread := find_unread([path for path, _ in documents_by_path])):
         note(f"warning: {describe_unread(unread)}; add --policy for each folder, or move the files")
     return documents
+
+
+def _is_pipe(path: Path) -> bool:
+    """Whether the user has named a pipe, as `<(…)` in a shell does. A pipe within a folder is never read."""
+    with file_errors(path):
+        return path.is_fifo()
 
 
 def _explain_missing_policies(path: Path, documents: Sequence[Document], limits: Limits) -> str:

@@ -4,7 +4,9 @@ The fields come from https://github.com/kubernetes-sigs/kustomize/blob/04e51ad9/
 reads their names in any letter case.
 """
 
+import os
 import shlex
+from collections.abc import Iterator
 from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import Final
@@ -46,7 +48,7 @@ def check(kustomization: Document, folder: Path, files: AbstractSet[Path]) -> No
     Raises:
         Invalid: `InvalidManifest`, with the command that checks the images which Kustomize deploys.
     """
-    command = f"kustomize build {shlex.quote(str(folder))} | sigward verify -f -"
+    command = build_command(folder)
     for name, value in kustomization.value.items():
         key, location = str(name).lower(), kustomization.line_of(str(name))
         if not value or key in _HARMLESS_FIELDS:
@@ -61,6 +63,35 @@ def check(kustomization: Document, folder: Path, files: AbstractSet[Path]) -> No
                 continue
             problem = f"the Kustomization deploys {str(unread[0])[:120]}, which is not among the given files"
         raise Invalid(Code.INVALID_MANIFEST, f"{problem}; check its result: {command}", field=location)
+
+
+def build_command(folder: Path) -> str:
+    """Return the command that checks the images which the Kustomization in `folder` deploys."""
+    return f"kustomize build {shlex.quote(str(folder))} | sigward verify -f -"
+
+
+def data_files(kustomization: Document, folder: Path) -> Iterator[Path]:
+    """Yield the resolved paths of the files that a Kustomization reads as data, and not as manifests."""
+    for entry in _data_entries(kustomization):
+        if isinstance(entry, str) and entry.isprintable():
+            yield Path(os.path.realpath(folder / entry.rpartition("=")[2]))  # an entry may be `KEY=FILE`
+
+
+def _data_entries(kustomization: Document) -> Iterator[object]:
+    fields = _lower_case_fields(kustomization.value)
+    yield _lower_case_fields(fields.get("openapi")).get("path")
+    yield from _as_list(fields.get("crds"))
+    for generator in (*_as_list(fields.get("configmapgenerator")), *_as_list(fields.get("secretgenerator"))):
+        for name in ("files", "envs", "env"):
+            yield from _as_list(_lower_case_fields(generator).get(name))
+
+
+def _lower_case_fields(value: object) -> dict[str, object]:
+    return {str(name).lower(): part for name, part in value.items()} if isinstance(value, dict) else {}
+
+
+def _as_list(value: object) -> list[object]:
+    return value if isinstance(value, list) else [value]
 
 
 def _is_among_files(folder: Path, entry: object, files: AbstractSet[Path]) -> bool:

@@ -51,12 +51,32 @@ def read_objects(paths: Sequence[Path], limits: Limits, contents: Mapping[Path, 
     _refuse_charts(paths, files)
     resolved_files = {Path(os.path.realpath(file)) for file in files}
     # Kustomizations come first: their patches are incomplete objects, and an error about those would not help.
+    folders_by_data_file: dict[Path, Path] = {}
     for file in sorted(files, key=lambda manifest: manifest.name not in KUSTOMIZATION_FILES):
-        for document, template in _read_objects_of_file(file, contents.get(file), file_limits):
+        objects = _read_objects_of_file(file, contents.get(file), file_limits)
+        if folder := folders_by_data_file.get(Path(os.path.realpath(file))):
+            objects = _refuse_data(objects, file, folder)
+        for document, template in objects:
             if is_kustomization(document.value, file.name):
                 kustomizations.check(document, file.parent, resolved_files)
+                folders_by_data_file |= dict.fromkeys(kustomizations.data_files(document, file.parent), file.parent)
             else:
                 yield document, template
+
+
+def _refuse_data(objects: Iterator[tuple[Document, str]], file: Path, folder: Path) -> Iterator[tuple[Document, str]]:
+    """Pass on the objects of a file that the Kustomization in `folder` reads as data. For other content, advise a build."""
+    message = (
+        f"this is data of a Kustomization, and not a manifest; check its result: {kustomizations.build_command(folder)}"
+    )
+    error = Invalid(Code.INVALID_MANIFEST, message, field=str(file))
+    try:
+        for document, template in objects:
+            if not (document.kind and document.value.get("apiVersion")):
+                raise error
+            yield document, template
+    except Invalid:
+        raise error from None
 
 
 def _list_files(path: Path) -> list[Path]:

@@ -1,5 +1,6 @@
 """Kustomizations in folders of manifests and of policies. No policy matches the images, so no registry is asked."""
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -85,3 +86,32 @@ def test_a_folder_of_policies_skips_its_kustomization(app: Path, head: dict[str,
 def test_a_policy_in_a_file_with_that_name_is_read(app: Path) -> None:
     (app.parent / "policies/corp.yaml").rename(app.parent / "policies/kustomization.yaml")
     assert verify(app).code == 0
+
+
+@pytest.mark.parametrize("content", ["port: 80", "- a\n- b", "{{ not: [yaml"])
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"configMapGenerator": [{"name": "a", "files": ["data/app.yaml"]}]},
+        {"secretGenerator": [None, {"name": "a", "Files": [7, "key=./data/app.yaml"]}]},
+        {"openapi": {"path": "data/app.yaml"}},
+    ],
+)
+def test_a_data_file_leads_to_the_build_command(app: Path, fields: dict[str, Any], content: str) -> None:
+    write(app / "kustomization.yaml", {**HEAD, "resources": ["pod.yaml"], **fields})
+    (app / "data").mkdir()
+    (app / "data/app.yaml").write_text(content)
+    ran = verify(app)
+    assert (ran.code, f"kustomize build {app} | sigward verify -f -" in ran.err) == (2, True)
+
+
+@pytest.mark.parametrize("command", ["lint", "verify"])
+def test_policies_may_come_through_a_pipe(app: Path, command: str) -> None:
+    """As from `<(kustomize build policies)`."""
+    reading, writing = os.pipe()
+    os.write(writing, (app.parent / "policies/corp.yaml").read_bytes())
+    os.close(writing)
+    flags = ("-f", app, "--unmatched", "allow", "--policy") if command == "verify" else ()
+    ran = run(command, *flags, f"/dev/fd/{reading}")
+    os.close(reading)
+    assert ran.code == 0, ran.err

@@ -214,3 +214,17 @@ async def test_expressions_read_the_objects_of_running_pods(world: World) -> Non
         assert (await world.results(*world.policy(match={"images": ["*/**"], "matchConditions": conditions})))[
             "web"
         ] == result
+
+
+async def test_only_a_resolved_tag_is_said_to_name_another_image(world: World) -> None:
+    tag = str(world.good.reference)
+    document = workload("StatefulSet", pod_spec(tag), namespace="lab")
+    document["metadata"] |= {"name": "db", "uid": "uid-db"}
+    world.api.put("statefulsets", {**document, "status": {"replicas": 1}})
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "uid-db", "controller": True}
+    world.api.put("pods", running_pod("db-0", f"{tag}@{world.bad.digest}", namespace="lab", ownerReferences=[owner]))
+    flags = (*world.policy(authorities=[authority("release", signing_key("other"))]), "-n", "lab")
+    assert "the running Pods have another one" in " ".join((await world.run(*flags)).out.split())
+    world.registry.inject(faults.status(401))
+    ran = await world.run(*flags)
+    assert ("StatefulSet lab/db" in ran.out, "another one" in " ".join(ran.out.split())) == (True, False)

@@ -114,3 +114,14 @@ async def test_the_keys_of_the_cluster_are_tried(world: SuggestScene, api: ApiSe
     put(api, policy(authorities=KEYS, require=ONE_SIGNER, **specs.get(case, {})))
     flags = ("--kubeconfig", api.kubeconfig(world.folder), "--insecure-registry", world.registry.host)
     assert len((await sigward("suggest", *flags, "-o", "json")).document["signers"]) == (case == "trusted")
+
+
+@pytest.mark.parametrize("is_named", [True, False])
+async def test_a_cluster_policy_allows_a_private_address(world: SuggestScene, api: ApiServer, *, is_named: bool) -> None:
+    api.put("namespaces", {"metadata": {"name": "shop"}})
+    api.put("pods", running_pod("web", str(world.image().reference), ownerReferences=[]))
+    pattern = f"{world.registry.host}/**" if is_named else "*/**"
+    put(api, policy(authorities=KEYS, require=ONE_SIGNER, match={"images": [pattern]}))
+    settings = world.write("settings.json", json.dumps({"registries": {world.registry.host: {"insecure": True}}}))
+    ran = await sigward("suggest", "--kubeconfig", api.kubeconfig(world.folder), "--config", settings, "-o", "json")
+    assert ran.document["total"]["unread"] == (0 if is_named else 1)

@@ -156,6 +156,8 @@ def run(arguments: argparse.Namespace) -> int:
     inventory = read_inventory(sources, Purpose.FIND, needs_policies=needs_policies)
     if arguments.image:  # no policy can change the answer
         inventory = replace(inventory, left_out=tuple(item for item in inventory.left_out if item.what != "Policies"))
+    if records and records.unread:
+        inventory = replace(inventory, left_out=(*inventory.left_out, records.unread))
     query = _build_query(arguments, packages, records, inventory.settings)
     # Parsing SBOMs creates many objects, for which the garbage collector would run very often.
     thresholds = gc.get_threshold()

@@ -222,7 +222,11 @@ def summary_lines(result: SearchResult, document_kind: str, scope: str, *, show_
     elif summary.images and summary.unknown == summary.images:
         lines = ["No image could be searched completely."]
     else:
-        lines = [f"Nothing found in {summary.images - summary.unknown} of {_images_text(summary.images)}."]
+        outcome = "No exact match" if result.similar else "Nothing found"
+        doubt = ", but the search is incomplete" if result.gaps else ""
+        lines = [f"{outcome} in {summary.images - summary.unknown} of {_images_text(summary.images)}{doubt}."]
+    if result.similar:
+        lines[0] += f" Only similar names or other versions occur: {', '.join(result.similar)}."
     if summary.unknown:
         counts = f"{summary.without_document} without a usable {document_kind}, {summary.unreadable} not readable"
         hint = "" if show_unknown else " --show-unknown names them."
@@ -234,8 +238,6 @@ def summary_lines(result: SearchResult, document_kind: str, scope: str, *, show_
         lines.append("Images in arguments and variables were not searched." if has_further else "Every image was searched.")
     lines += [f"Unknown: {omission}." for omission in result.left_out if omission.incomplete]
     lines.append(f"Looked at: {scope}.")
-    if result.similar:
-        lines.append(f"Similar names that occur: {', '.join(result.similar)}.")
     return lines + [f"Note: {note}." for note in result.notes]
 
 

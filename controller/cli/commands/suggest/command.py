@@ -122,9 +122,9 @@ async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> Sugge
     signer_finder = SignerFinder(
         keys, trusted_roots, command_roots, needs_second_opinion=settings.second_opinion is SecondOpinion.REQUIRE
     )
-    # Other people chose these images, so an image name must not make us call an internal host. No registry counts as named
-    # by the user, and only flags and settings can allow a private address.
-    async with session.open_session(settings, arguments.timeout, named_registries=frozenset()) as gate_session:
+    # Other people chose these images, so an image name must not make us call an internal host. Only flags, settings and
+    # the cluster's policies can allow a private address.
+    async with session.open_session(settings, arguments.timeout, inventory.policies.named_registries) as gate_session:
         survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()), cluster_policies)
         images = await survey.images(inventory.workloads.items, arguments.parallel)
         # A source is a group of repositories with their chosen signers. Here it only tells step 3 whose documents to look

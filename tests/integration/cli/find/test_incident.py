@@ -141,7 +141,8 @@ async def test_an_empty_search_lists_similar_names_that_occur(scene: SearchScene
     assert await similar("unrelated") == await similar("lodash") == []
     assert "--package" not in (await scene.find("--package", "unrelated")).out
     ran = await scene.find("--package", "widget.io")
-    assert (ran.code, "Similar names that occur: pkg:npm/widget.io-client@4.7.0." in ran.out) == (0, True)
+    assert (ran.code, ran.lines[0].startswith("No exact match in ")) == (0, True)
+    assert ran.lines[0].endswith("Only similar names or other versions occur: pkg:npm/widget.io-client@4.7.0.")
     (hint,) = re.findall("--package '.*?'", ran.out)
     assert await scene.answer(*shlex.split(hint)) == (1, ["web"], [])
 

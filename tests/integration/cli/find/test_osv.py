@@ -8,6 +8,7 @@ from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.predicates import DemoComponent
 from tests.support.advisories import INEFFECTIVE_RECORDS, osv_record
 from tests.support.builders.node_sboms import syft_cyclonedx
+from tests.support.drivers.commandline import sigward
 from tests.support.scenes.find import CLEAN, LOG4J, SearchScene
 
 HIJACKED = osv_record("MAL-2026-1", "npm", "left-pad", versions=["1.3.1"])
@@ -102,3 +103,16 @@ async def test_capitals_in_an_own_npm_name_get_a_note(scene: SearchScene) -> Non
     for flag in ("--osv", "--public-osv"):
         ran = await scene.find(flag, path)
         assert (ran.code, "Widget in ACME-1" in ran.out) == (0, flag == "--osv")
+
+
+async def test_a_page_of_an_answer_proves_no_absence(scene: SearchScene) -> None:
+    scene.image("web", CLEAN)
+    path = scene.folder / "answer.json"
+    path.write_text(json.dumps({"vulns": [HIJACKED], "next_page_token": "abc"}))
+    for flag in ("--osv", "--public-osv"):
+        ran = await scene.find(flag, path)
+        assert (ran.code, ran.lines[0]) == (3, "Nothing found in 1 of 1 image, but the search is incomplete.")
+        assert f"has a further page (next_page_token): {path}" in ran.out
+    assert "has a further page" in (await sigward("advisories", "--osv", path, "-o", scene.folder / "feed")).err
+    path.write_text(json.dumps({"vulns": [HIJACKED], "next_page_token": ""}))
+    assert (await scene.find("--osv", path)).code == 0

@@ -70,7 +70,7 @@ async def test_a_search_without_a_match_says_how_to_widen_it(scene: SearchScene)
 
     ran = await scene.find("--package", "log4j")
 
-    assert ran.lines[0] == "Nothing found in 1 of 1 image."
+    assert ran.lines[0].startswith("No exact match in 1 of 1 image. Only similar names")
     assert "--package '*log4j*'" in ran.lines[-1]
 
 

@@ -133,3 +133,34 @@ async def test_a_terminal_shows_a_match_before_the_search_ends(scene: SearchScen
         os.close(screen)
         os.close(terminal)
     assert shown.index("Deployment shop/api") < shown.index("1/2 images")
+
+
+@pytest.mark.parametrize(
+    "row", ["{}\t{}\t{}", '{},"{}","{}"', "{};{};{}", "| {} | {} | {} |\n|---|---|---|", "{}   {}   {}"]
+)
+@pytest.mark.parametrize("headings", [("Affected versions", "Patched versions"), ("Version", "Fixed in")])
+async def test_fixed_versions_are_not_affected(scene: SearchScene, row: str, headings: tuple[str, str]) -> None:
+    scene.image("web", WIDGET)
+    path = scene.folder / "list.csv"
+    for versions, status in ((("4.1.0", "4.1.1"), 0), (("< 4.1.1", "4.1.1"), 0), (("4.0.0 || 4.1.1", "4.1.2"), 1)):
+        for step in (1, -1):  # the order of the columns
+            rows = [("Package", *headings[::step]), ("@acme/widget", *versions[::step])]
+            path.write_text("\n".join(row.format(*cells) for cells in rows), encoding="utf-8")
+            ran = await scene.find("--package-file", path)
+            assert ran.code == status, ran.err
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("Package,Patched versions\nwidget,4.1.1", ":1: --package-file: the header does not show"),
+        ("Package Affected versions Patched versions\nwidget 4.1.0 4.1.1", ":1: --package-file: the header does not show"),
+        ("Package,Old version,New version\nwidget,4.1.0,4.1.1", ":1: --package-file: the header does not show"),
+        ("Package,Affected versions,Fixed\nwidget,4.1.0,4.1.1,4.1.2", ":2: --package-file: the row does not fit"),
+        ("Package,Affected versions,Fixed\nwidget,,4.1.2", ":2: --package-file: the row does not fit"),
+    ],
+)
+async def test_an_unclear_table_is_an_error(scene: SearchScene, text: str, message: str) -> None:
+    (scene.folder / "list.csv").write_text(text, encoding="utf-8")
+    ran = await scene.find("--package-file", scene.folder / "list.csv")
+    assert (ran.code, message in ran.err) == (2, True), ran.err
