@@ -1,16 +1,19 @@
-"""Record the stored data: shared evidence, a SignerHistory, entries of the shared cache, and signing requests.
+"""Record the stored data: evidence for outages, a SignerHistory, failing workloads, the shared cache, signing requests.
 
 The registry listens on port 1, where nothing listens during tests. So a later version admits the image only from this data.
 """
 
 import base64
 import json
+import secrets
 import time
 from pathlib import Path
 from typing import Any, Final
 
-from controller.base.settings import Limits, Settings
+from controller.base.settings import Limits, Settings, SharedCacheSettings
 from controller.base.settings.operator import ReverificationSettings
+from controller.base.units import KIB
+from controller.operator.reverification.failing_workloads import decode
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer, Style
@@ -34,6 +37,11 @@ def settings() -> Settings:
     return local(HOST, limits=limits, reverification=ReverificationSettings(delay=0.1, follow=0.1))
 
 
+def settings_with(server: CacheServer) -> Settings:
+    """As `settings`, with a server for the evidence that does not fit into the Secrets."""
+    return settings().model_copy(update={"shared_cache": SharedCacheSettings.model_validate(server.settings(outages=True))})
+
+
 def read(release: Path) -> dict[str, Any]:
     """Return the result of `record` for a release."""
     return dict(json.loads((release / "stored.json").read_text(encoding="utf-8")))
@@ -53,7 +61,38 @@ async def record(folder: Path) -> dict[str, Any]:
             images.append(f"{image.reference}@{image.digest}")
         written = await _by_the_operator(folder, corp, images)
         cache, signing = await _shared_cache(corp, images), await _signing(registry)
-    return {"time": time.time(), "policy": corp, "images": images, **written, "cache": cache, "signing": signing}
+        large = await _with_large_evidence(folder / "large", registry, corp)
+    return {"time": time.time(), "policy": corp, "images": images, **written, "cache": cache, "signing": signing, **large}
+
+
+async def _with_large_evidence(folder: Path, registry: EmbeddedRegistry, corp: dict[str, Any]) -> dict[str, Any]:
+    """The content of an SBOM on the server of the shared cache, and the list with an unsigned workload."""
+    image, unsigned = (ImageBuilder(registry).image(f"shop/{name}", "1") for name in ("large", "unsigned"))
+    Signer(registry).sign(image, signing_key("release"))
+    predicate = bill(_CYCLONEDX, description=secrets.token_hex(80 * KIB))
+    Signer(registry).attest(image, signing_key("release"), predicate_type=_CYCLONEDX, predicate=predicate)
+    with cache_server() as server:
+        async with ApiServer() as api:
+            put(api, named("shop"), corp)
+            api.put("pods", running_pod("large", str(image.pinned), owner="large-1"))
+            api.put("pods", running_pod("unsigned", str(unsigned.pinned), owner="unsigned-1"))
+            async with operating(api, folder, settings_with(server)) as operator:
+                sample = operator.telemetry.registry.get_sample_value
+                await until(lambda: sample("sigward_outage_images", {"state": "covered"}))
+                await until(lambda: sample("sigward_shared_evidence_pending") == 0)
+                await until(lambda: any(decode(each).complete for each in api.all("configmaps")))
+                (workloads,) = api.all("configmaps")
+        content = {"image": str(image.pinned), "evidence": _evidence_secrets(api), **_entries(server)}
+    return {"content": content, "workloads": workloads}
+
+
+def _evidence_secrets(api: ApiServer) -> list[dict[str, Any]]:
+    return [each for each in api.all("secrets") if each["metadata"]["name"].startswith("sigward-evidence-")]
+
+
+def _entries(server: CacheServer) -> dict[str, Any]:
+    entries = {name.decode(): base64.b64encode(entry).decode() for name, entry in server.entries().items()}
+    return {"keys": server.keys_file.read_text(encoding="utf-8"), "entries": entries}
 
 
 async def _by_the_operator(folder: Path, corp: dict[str, Any], images: list[str]) -> dict[str, Any]:
@@ -64,8 +103,7 @@ async def _by_the_operator(folder: Path, corp: dict[str, Any], images: list[str]
             sample = operator.telemetry.registry.get_sample_value
             await until(lambda: sample("sigward_reverification_rounds_total", {"outcome": "done"}))
             await until(lambda: sample("sigward_shared_evidence_pending") == 0 and api.all("signerhistories"))
-        evidence = [each for each in api.all("secrets") if each["metadata"]["name"].startswith("sigward-evidence-")]
-        return {"evidence": evidence, "histories": api.all("signerhistories")}
+        return {"evidence": _evidence_secrets(api), "histories": api.all("signerhistories")}
 
 
 async def cached_verdicts(server: CacheServer, now: float, corp: dict[str, Any], images: list[str]) -> list[bool]:
@@ -87,8 +125,7 @@ async def _shared_cache(corp: dict[str, Any], images: list[str]) -> dict[str, An
     now = time.time()
     with cache_server() as server:
         assert all(await cached_verdicts(server, now, corp, images))
-        entries = {name.decode(): base64.b64encode(entry).decode() for name, entry in server.entries().items()}
-        return {"time": now, "keys": server.keys_file.read_text(encoding="utf-8"), "entries": entries}
+        return {"time": now, **_entries(server)}
 
 
 async def _signing(registry: EmbeddedRegistry) -> dict[str, Any]:

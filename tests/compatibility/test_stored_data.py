@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 
 from controller.cli.commands.demo.signing import MemoryCluster
+from controller.operator.reverification.failing_workloads import decode
 from controller.tools.signing.keys.base import KeyAccess
 from controller.tools.signing.workflow import Workflow
 from tests.compatibility import stored
-from tests.compatibility.releases import STORING
+from tests.compatibility.releases import LISTING, STORING, Release
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.commandline import run
 from tests.support.drivers.signing import PLACE
@@ -45,6 +46,14 @@ async def test_a_signer_history_is_read(data: dict[str, Any], api: ApiServer, tm
     expected = [signer["signer"] for each in history["spec"]["repositories"] for signer in each["signers"]]
     assert [each["signer"] for each in shown.document["signers"]] == expected
     assert len(expected) == len(data["images"])
+
+
+@pytest.mark.parametrize("release", LISTING, ids=str)
+def test_the_list_of_failing_workloads_is_read_whole(release: Release) -> None:
+    workloads = decode(stored.read(release.folder)["workloads"])
+    assert [(each.namespace, each.state) for each in workloads.images] == [("shop", "CannotRestart")]
+    assert "shop/unsigned" in workloads.images[0].image
+    assert workloads.has_all_failures
 
 
 @pytest.mark.parametrize("phase", ["Waiting", "Signed"])

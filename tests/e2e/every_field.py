@@ -259,8 +259,8 @@ def _requirements() -> list[dict[str, Any]]:
     source = {"repository": provenances.SHOP, "refs": [provenances.MAIN]}
     built = {"builders": [provenances.BUILDER], "buildTypes": [provenances.workflow()["buildDefinition"]["buildType"]]}
     ignored = [{"id": "CVE-2026-12345", "until": at(36000), "reason": "the affected code is never called"}]
-    scan = {"failOn": "High", "onlyFixable": True, "ignore": ignored, "select": "All", "vex": _OF}
-    scan |= {"advisories": ["daily"], "grace": "168h"}
+    scan = {"failOn": "High", "onlyFixable": True, "ignore": ignored, "select": "All"}
+    scan |= {"advisories": ["daily"], "grace": "168h", "vex": {**_OF, "matchByName": True}}
     named: dict[str, dict[str, Any]] = {
         "signed": {"signature": {"threshold": 1, "of": signers, "perRole": {"engineering": 1}, "annotations": _ANNOTATIONS}},
         "review": {
