@@ -135,6 +135,7 @@ class Engine:
             is_replica=is_replica,
             load=self.load if is_replica else None,
         )
+        self._transport.had_content = self.gate.had_content
         # An empty name prefix for the Secrets, or a maximum age of 0, turns the stored evidence off.
         stores_evidence = in_cluster and settings.cache.shared_secrets and settings.cache.max_stale
         self.outage_gate = self.gate if stores_evidence else None

@@ -248,6 +248,8 @@ class RegistryClient:
                     requests = RepositoryRequests(
                         self._transport, endpoint, repository_at_host, login=None, note=note, saves_pulls=self._saves_pulls
                     )
+                    if self._transport.had_content and endpoint.is_authoritative:  # a mirror's 404 erases nothing
+                        requests = replace(requests, had_content=partial(self._transport.had_content, self, repository))
                     # A single login is used directly, unless a pull secret was unreadable (`read_failure`). That secret
                     # might hold a better login, so `_try_logins` raises `read_failure` instead of reporting absent content.
                     if len(logins.candidates) == 1 and not logins.read_failure:

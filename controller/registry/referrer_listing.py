@@ -55,14 +55,19 @@ async def list_referrers(
     tag_request.add_done_callback(retrieve_exception)
     listing = _ReferrerListing(requests, digest, proof, tag_request, is_second_attempt)
     try:
-        return await listing.read()
+        referrers = await listing.read()
     except Undecided as error:
         has_api_outage = error.reason.code in UNAVAILABLE and not isinstance(error, PartialListing)
-        if has_api_outage and (referrers := await listing.referrers_in_tag()) is not None:
-            raise PartialListing(error, referrers, is_from_tag=True) from None
+        if has_api_outage and (in_tag := await listing.referrers_in_tag()) is not None:
+            raise PartialListing(error, in_tag, is_from_tag=True) from None
         raise
     finally:
         tag_request.cancel()
+    # While its storage fails, zot lists no referrers. Only the 404 for the tag shows that this listing must not count.
+    if not referrers and tag_request.done() and not tag_request.exception():
+        what = f"referrers of {digest.short} in {requests.repository}"
+        await requests.confirm_absence(tag_request.result(), fallback_tag(digest), what)
+    return referrers
 
 
 async def _request_fallback_tag(requests: RepositoryRequests, digest: Digest, sent_as: SentAs | None = None) -> Answer:

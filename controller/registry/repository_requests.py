@@ -23,16 +23,20 @@ from controller.base.model.source import UNCHANGED, Descriptor, Manifest
 from controller.base.structs import replace
 from controller.registry.absence import LoginProof, first_tag
 from controller.registry.blocks import check_not_blocked
+from controller.registry.half_down import check_not_half_down
 from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, Login, SentAs, undecided
 from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.manifests import over_limit, read_manifest
 from controller.registry.redirects import after_redirect
+from controller.registry.storage_failures import HadContent, check_storage, may_hide_known_image
 from controller.registry.transport import RegistryTransport
 
 _UNAUTHORIZED: Final = 401
 _FORBIDDEN: Final = 403
 _NOT_FOUND: Final = 404
 _SERVER_ERROR: Final = 500
+_REFUSED_METHOD: Final = frozenset({_UNAUTHORIZED, _FORBIDDEN, 405})
+"""Statuses for the HEAD of a blob that a GET would serve: of ECR Public, of ECR, and of storage that is signed for GET."""
 _MANIFEST_LIMIT_NAME: Final = "limits.manifestBytes"
 
 
@@ -46,6 +50,7 @@ class RepositoryRequests(Struct, frozen=True):
         login: The login.
         note: Added to the error for a rejected login, for example that a credential helper has failed; may be empty.
         saves_pulls: Whether every manifest is requested by HEAD first, also at a host that announces no quota.
+        had_content: Tells which images are known. Without it, no 404 is doubted.
     """
 
     transport: RegistryTransport
@@ -54,6 +59,7 @@ class RepositoryRequests(Struct, frozen=True):
     login: Login
     note: str = ""
     saves_pulls: bool = False
+    had_content: HadContent | None = None
 
     def with_login(self, login: Login) -> "RepositoryRequests":
         """Return the requests to the same repository with a different login."""
@@ -67,10 +73,11 @@ class RepositoryRequests(Struct, frozen=True):
         what = f"manifest {name.short if isinstance(name, Digest) else name} of {self.repository}"
         accept = media_types.ACCEPT_BY_DIGEST if isinstance(name, Digest) else media_types.ACCEPT_MANIFEST
         referrer_key = (self.endpoint.name, self.repository, self.login, name)
-        if isinstance(name, Digest) and (known := self.transport.referrers.get(referrer_key)):
+        known = self.transport.referrers.get(referrer_key) if isinstance(name, Digest) else None
+        if known and isinstance(name, Digest):
             media_type, raw = known.value
             call = Call(self.endpoint, self.url_of(f"manifests/{name}"), what, limit=0, limit_name="", accept=accept)
-            if await self._still_serves(call, name, len(raw)):
+            if _confirms(await self._head(call), name, len(raw)):
                 return read_manifest(raw, self.transport.limits, content_type=media_type, expected=name)
             self.transport.referrers.forget(referrer_key)
         is_image_tag = isinstance(name, str) and proof is None
@@ -81,6 +88,7 @@ class RepositoryRequests(Struct, frozen=True):
         else:
             answer = await self.request(f"manifests/{name}", what, accept=accept, proof=proof)
         if answer.absent:
+            await self.confirm_absence(answer, None if known else name, what)
             return None
         self.check_status(answer, what)
         expected = name if isinstance(name, Digest) else None
@@ -103,6 +111,7 @@ class RepositoryRequests(Struct, frozen=True):
         # A "final" answer is an error that a GET would only repeat. Any other unusable answer leads to the GET at the end.
         if answer.is_final_for_head:
             if answer.absent:
+                await self.confirm_absence(answer, tag, what)
                 return None
             self.check_status(answer, what)
         media_type = answer.headers.get("Content-Type", "").partition(";")[0].strip()
@@ -141,29 +150,45 @@ class RepositoryRequests(Struct, frozen=True):
         call = Call(
             self.endpoint, url, what, limit=descriptor.size, limit_name="the size in its descriptor", is_long=is_long
         )
-        if descriptor.is_known and await self._still_serves(call, descriptor.digest, descriptor.size):
-            return UNCHANGED
+        head_answer, host_and_login = None, (self.endpoint.name, self.login)
+        if descriptor.is_known and host_and_login not in self.transport.refuses_blob_head:
+            head_answer = await self._head(call)
+            if _confirms(head_answer, descriptor.digest, descriptor.size):
+                return UNCHANGED
         answer = await self._send(call)
         if answer.absent:
+            await self.confirm_absence(answer, None, what)
             return None
         self.check_status(answer, what)
         descriptor.digest.check(answer.body, what)
+        # If the GET needed a new token, the HEAD was refused for its token, and not for its method.
+        if head_answer and head_answer.status in _REFUSED_METHOD and head_answer.sent_as == answer.sent_as:
+            self.transport.refuses_blob_head[host_and_login] = True
         return answer.body
 
-    async def _still_serves(self, call: Call, digest: Digest, size: int) -> bool:
-        """Whether a HEAD confirms content (distribution specification, "Checking if content exists in the registry").
+    async def confirm_absence(self, answer: Answer, name: Digest | str | None, what: str) -> None:
+        """Raise `Undecided` if the 404 for the manifest `name` is a failure of the storage (`storage_failures.py`).
 
-        If not, a GET must follow: only its body tells a block from a rejected login, and some storage allows no HEAD.
+        None stands for content that the repository is known to have had, such as the layer of a signature.
+        """
+        if self.had_content is None or answer.status != _NOT_FOUND or self.endpoint.name in self.transport.quotas.registries:
+            return  # zot announces no quota, and other registries would charge a pull for the confirmation
+        if name is None or await may_hide_known_image(answer, name, self.had_content):
+            await check_storage(self.transport, self.endpoint, answer, what)
+
+    async def _head(self, call: Call) -> Answer:
+        """Ask whether known content exists (distribution specification, "Checking if content exists in the registry").
+
+        Unless the answer `_confirms` it, a GET must follow: only its body tells a block from a rejected login. And some
+        hosts refuse every HEAD of a blob, so only the GET decides that a token or password has expired.
 
         Raises:
             Undecided: The host has an outage.
         """
-        answer = await self._send(replace(call, head=True, is_long=False))
+        answer = await self._send(replace(call, head=True, is_long=False), renews=False)
         if answer.status in RETRIED_STATUSES and answer.status != _SERVER_ERROR:  # a 500 may be due to the method
             self.check_status(answer, call.what)
-        # A web page with a login form has the status 200, too.
-        announced = answer.headers.get("Docker-Content-Digest")
-        return answer.good and (announced == str(digest) if announced else answer.headers.get("Content-Length") == str(size))
+        return answer
 
     async def request(
         self,
@@ -212,8 +237,13 @@ class RepositoryRequests(Struct, frozen=True):
             quotas.cache_manifest(repository, answer.body)
         return answer
 
-    async def _send(self, call: Call, sent_as: SentAs | None = None) -> Answer:
-        """Send a request with the login, and answer a challenge. Raise `Refused` if the host blocks the content."""
+    async def _send(self, call: Call, sent_as: SentAs | None = None, *, renews: bool = True) -> Answer:
+        """Send a request with the login. With `renews`, answer a challenge, and renew an expired token or password.
+
+        Raises:
+            Refused: The host blocks the content.
+            Undecided: The host gives no answer or no token, or is half down.
+        """
         endpoint, repository, login = self.endpoint, self.repository, self.login
         url, authenticator = call.url, self.transport.authenticator
 
@@ -239,7 +269,7 @@ class RepositoryRequests(Struct, frozen=True):
                     answer = await self.transport.fetch(call)
 
         # 3. If the host itself demands a login, answer its challenge, and send the request once more.
-        if answer.status == _UNAUTHORIZED and answer.url.origin() == url.origin():
+        if renews and answer.status == _UNAUTHORIZED and answer.url.origin() == url.origin():
             new_header = await self._await_header(authenticator.answer(endpoint, repository, login, answer, header))
             if new_header:
                 header = new_header
@@ -247,7 +277,7 @@ class RepositoryRequests(Struct, frozen=True):
         answer = replace(answer, sent_as=SentAs(login, header, host_and_port(url)))
 
         # 4. The password of a cloud login is short-lived. If it may have expired, renew it and repeat the request.
-        if header and login and login.cloud:
+        if renews and header and login and login.cloud:
             answer = await login.cloud.repeat_if_expired(
                 answer, call.what, lambda: self._repeat_with_new_token(call, header)
             )
@@ -259,6 +289,7 @@ class RepositoryRequests(Struct, frozen=True):
         if "RateLimit-Remaining" in answer.headers:
             self.transport.quotas.record_quota(endpoint.name, answer)
         check_not_blocked(answer, call.what)
+        check_not_half_down(answer, call.what)
         return answer
 
     async def _repeat_with_new_token(self, call: Call, sent_header: str) -> Answer | None:
@@ -305,6 +336,13 @@ class RepositoryRequests(Struct, frozen=True):
         if "?" in path or "/." in path:  # a query, or possibly a dot segment such as `/..`
             return self.endpoint.url.join(URL(target, encoded=True))
         return self.endpoint.url.with_path(target, encoded=True)  # faster than `join`, but takes no query
+
+
+def _confirms(head_answer: Answer, digest: Digest, size: int) -> bool:
+    """Whether a HEAD announces this content. A web page with a login form has the status 200, too."""
+    headers = head_answer.headers
+    announced = headers.get("Docker-Content-Digest")
+    return head_answer.good and (announced == str(digest) if announced else headers.get("Content-Length") == str(size))
 
 
 def _is_manifest_url(url: URL) -> bool:

@@ -9,7 +9,7 @@ another origin does not receive the credentials. `fetch` returns answers with an
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Callable, Hashable
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import TYPE_CHECKING, Final, Self
 
@@ -22,6 +22,7 @@ from aiohttp import (
     TCPConnector,
 )
 from aiohttp.abc import AbstractResolver
+from cachetools import TTLCache
 from msgspec import Struct
 from multidict import CIMultiDict
 from yarl import URL
@@ -33,7 +34,7 @@ from controller.base.concurrency.lending import LendingBudget, RecalledError
 from controller.base.concurrency.load import REQUEST_LAG_SHARE, lag_error
 from controller.base.concurrency.lookup import Lookup, current_lookup
 from controller.base.errors import Code, Undecided
-from controller.base.model.reference import registry_name
+from controller.base.model.reference import Digest, Repository, registry_name
 from controller.base.net.request_log import log_request
 from controller.base.settings import Settings
 from controller.registry.auth.challenges import Authenticator
@@ -46,7 +47,7 @@ from controller.registry.http.addresses import (
     TimedResolver,
 )
 from controller.registry.http.bodies import read_limited_body
-from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, read_url
+from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, Login, read_url
 from controller.registry.http.connection_errors import (
     broken_connection_error,
     busy_error,
@@ -63,12 +64,15 @@ from controller.registry.manifests import over_limit
 if TYPE_CHECKING:
     from ssl import SSLContext
 
+    from controller.base.model.source import Source
     from controller.registry.auth.cloud.logins import CloudLogins
 
 _SEE_OTHER: Final = 303
 _REDIRECTS: Final = frozenset({301, 302, _SEE_OTHER, 307, 308})
 _KEEP_ALIVE_SECONDS: Final = 60.0
 """A rollout admits its Pods over minutes, and a new connection costs two additional round trips."""
+_BLOB_HEAD_PAUSE: Final = 3600.0
+"""Seconds until a HEAD of a blob is tried again. It must be longer than the usual `cache.evidenceTtl` to save requests."""
 _CLOUD_NAME_PATTERN: Final = re.compile(r"ecr|gcr\.io|pkg\.dev")
 """Matches the name of every cloud registry ("azurecr" contains "ecr"). The code for cloud logins is loaded on a match."""
 
@@ -107,10 +111,14 @@ class RegistryTransport:
         self.limits = settings.limits
         self.endpoints = Endpoints(settings.registries, settings.remap)
         self._private_allowed = private_allowed
-        self.authenticator = Authenticator(self.fetch, settings.limits)
+        self.authenticator = Authenticator(self.fetch, settings.limits, settings.cache.refusal_ttl)
         self.logins = AcceptedLogins(settings.limits)
         # The media type and bytes of the manifests of referrers, for the login that has read them. A HEAD precedes each use.
         self.referrers: LruCache[Hashable, tuple[str, bytes]] = LruCache(settings.cache.verdicts, settings.cache.bytes // 4)
+        # The hosts and logins for which a HEAD of a blob is refused. Used as a set: the values are always True.
+        self.refuses_blob_head: TTLCache[tuple[str, Login], bool] = TTLCache(self.limits.tokens, _BLOB_HEAD_PAUSE)
+        # The gate's memory, which tells whether a 404 would erase earlier evidence (`storage_failures.py`).
+        self.had_content: Callable[[Source, Repository, Digest | str], Awaitable[bool]] | None = None
         self.quotas = Quotas(settings.cache, report_quota)
         total = self.limits.lookups_in_flight
         self._all_requests = Budget(total, "requests to registries", namespace=self._namespace_share(total))

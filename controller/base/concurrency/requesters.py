@@ -209,4 +209,4 @@ class InternalDelay(NamedTuple):
         """Do nothing: the work does not depend on the namespaces."""
 
 
-CONFIRMING_ABSENCE: Final = InternalDelay("a login found nothing, and its rights are being tested")
+CONFIRMING_ABSENCE: Final = InternalDelay("the registry answered 404, and Sigward is confirming that answer")

@@ -14,9 +14,11 @@ from typing import Final
 
 from controller.base.concurrency.cache import gather
 from controller.base.concurrency.load import Load
+from controller.base.concurrency.lookup import current_requesters
+from controller.base.concurrency.requesters import CONFIRMING_ABSENCE
 from controller.base.concurrency.unawaited import Unawaited, not_awaiting
 from controller.base.errors import UNANSWERED, UNAVAILABLE, Code, Undecided
-from controller.base.model.reference import Reference
+from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -28,7 +30,11 @@ from controller.gate.pipeline.loop.fetcher import Secrets
 from controller.gate.pipeline.memory.resolved import Resolved
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
+from controller.registry.absence import image_of
+from controller.registry.manifests import fallback_tag
 from controller.registry.ping import RegistryPings
+from controller.registry.referrer_entries import referrers_name
+from controller.registry.replay.answer_format import SharedAnswer, answer_keys
 from controller.registry.replay.shared_answers import (
     AnswerWriter,
     ObservedSource,
@@ -36,6 +42,7 @@ from controller.registry.replay.shared_answers import (
     ReadContent,
     ReplayedSource,
     SeenAnswers,
+    has_content,
 )
 from controller.registry.silence import SilentHosts
 
@@ -111,6 +118,38 @@ class OutageGate(Gate):
     def _observed(self, source: Source, namespace: str) -> Source:
         """Return a source that reports its answers to `seen` and `writer`."""
         return source if self.read is None else ObservedSource(source, namespace, self.seen, self.writer, self._clock)
+
+    async def had_content(self, source: Source, repository: Repository, name: Digest | str) -> bool:
+        """Whether memory or the Secrets have a manifest of this name. A fallback tag stands for the referrers.
+
+        The registry client asks this after a 404, which it confirms only for a known image (`registry/storage_failures.py`).
+        """
+        keys = answer_keys(source, "manifest", repository, name)
+        if isinstance(name, Digest):
+            is_in_memory = self._digests.has_manifest(source, repository, name)
+        elif (image := image_of(name)) is None:
+            is_in_memory = self._digests.find_earlier(source, Reference(repository, name), will_be_pinned=True) is not None
+        elif name != fallback_tag(image):
+            is_in_memory = self._store.has_entries(source, repository, image, name.rpartition(".")[2])
+        else:
+            is_in_memory = self._store.has_entries(source, repository, image, referrers_name(image))
+            keys = answer_keys(source, "referrers", repository, image)
+        if is_in_memory:
+            return True
+        for key in keys:
+            stored = await self._stored_answer(key)
+            is_usable = stored and self._clock() - stored.time < self._settings.cache.max_stale
+            if stored and is_usable and has_content(stored) and not self.seen.contradict(key, stored):
+                return True
+        return False
+
+    async def _stored_answer(self, key: bytes) -> SharedAnswer | None:
+        if self.writer and self.writer.has_inherited:  # the operator meets absent tags in every round
+            return self.writer.find(key)
+        if self.read is None:
+            return None
+        with current_requesters().waiting(CONFIRMING_ABSENCE):  # a slow API server must not turn a 404 into an outage
+            return await self.read(key)
 
     async def evaluate(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float

@@ -74,6 +74,11 @@ class HeldAnswers:
         """The number of answers."""
         return len(self._held)
 
+    @property
+    def has_inherited(self) -> bool:
+        """Whether `inherit` was called."""
+        return self._early_absences is None
+
     # Answers of registries.
 
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:

@@ -9,6 +9,7 @@ limit.
 
 import asyncio
 import base64
+import math
 import re
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, NamedTuple
@@ -74,11 +75,14 @@ class BearerTokens:
     Args:
         fetch: Sends a request.
         limits: `token_bytes` limits the answer of a token service, `tokens` the number of cached tokens.
+        refusal_ttl: The seconds for which `replace` leaves the successor of a rejected token alone.
     """
 
-    def __init__(self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits) -> None:
+    def __init__(self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits, refusal_ttl: float) -> None:
         self._fetch = fetch
         self._limits = limits
+        self._refusal_ttl = refusal_ttl
+        self._replaced_at: LRUCache[TokenKey, float] = LRUCache(limits.tokens)  # in event loop time
         self._tokens: LRUCache[TokenKey, _Token] = LRUCache(limits.tokens)
         self._requests: dict[TokenKey, _TokenRequest] = {}
 
@@ -98,6 +102,17 @@ class BearerTokens:
         for key, token in list(self._tokens.items()):
             if header == f"Bearer {token.value}":
                 del self._tokens[key]
+
+    def replace(self, header: str) -> bool:
+        """Like `drop`, but at most once in `refusal_ttl` for each key. Return whether the next token is another one."""
+        now = asyncio.get_running_loop().time()
+        for key, token in list(self._tokens.items()):
+            if header == f"Bearer {token.value}":
+                if now < self._replaced_at.get(key, -math.inf) + self._refusal_ttl:
+                    return False
+                self._replaced_at[key] = now
+                del self._tokens[key]
+        return header.startswith("Bearer ")  # a concurrent request may have dropped it already
 
     async def close(self) -> None:
         """Cancel all token requests."""

@@ -47,11 +47,12 @@ class Authenticator:
     Args:
         fetch: Sends a request.
         limits: `tokens` limits the size of every cache.
+        refusal_ttl: A repository that rejects every token without a Bearer challenge costs one token in so many seconds.
     """
 
-    def __init__(self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits) -> None:
+    def __init__(self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits, refusal_ttl: float) -> None:
         self._limits = limits
-        self._tokens = BearerTokens(fetch, limits)
+        self._tokens = BearerTokens(fetch, limits, refusal_ttl)
         # The challenge that `prepare` answers in advance. It is dropped if its token service fails.
         self._expected_challenges: LRUCache[_RepositoryKey, Challenge] = LRUCache(limits.tokens)
         # The last challenge that led to a header. It stays while its token service fails, so that
@@ -108,6 +109,14 @@ class Authenticator:
         if credential and credential.registry_token:  # the credential is itself the token, so there is no other to try
             return ""
         challenge = _choose_challenge(refusal, credential)
+        # While its database is down, Harbor issues tokens without rights. Afterwards it rejects them with a Basic challenge.
+        # So that challenge is remembered only if a new token is rejected, too. An empty challenge is not about the token.
+        names_token_service = challenge is not None and challenge.scheme == "bearer"
+        if not names_token_service and not refusal.has_empty_challenge and self._tokens.replace(sent_header):
+            if challenge:
+                return await self._answer_challenge(challenge, endpoint, repository, credential)
+            header = await self._answer_expected_challenge(endpoint, repository, credential)
+            return "" if header == sent_header else header
         if challenge is None:
             return ""
         # Note the scope that `_answer_challenge` requests for this repository: the challenge's own, if it is usable.

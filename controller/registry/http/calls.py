@@ -173,11 +173,30 @@ class Answer(Struct, frozen=True):
         """Whether this answer to a HEAD is an error that a GET would only repeat.
 
         A 401 or 404 is final only if it comes from the registry itself. The target of a redirect may be a storage service or
-        a second registry, and only the body of a GET shows what its error means.
+        a second registry, and only the body of a GET shows what its error means. The same holds for a 401 with the headers
+        of a registry that is half down (`half_down.py`).
         """
         if self.status in RETRIED_STATUSES:
             return True
+        if self.has_empty_challenge or self.may_reject_own_token:
+            return False
         return self.status in {_UNAUTHORIZED, _NOT_FOUND} and self.host == self.sent_as.host
+
+    @property
+    def has_empty_challenge(self) -> bool:
+        """Whether this is a 401 with an empty `WWW-Authenticate`. Harbor has then not looked at the credentials."""
+        return self.status == _UNAUTHORIZED and self.headers.getall("WWW-Authenticate", []) == [""]
+
+    @property
+    def may_reject_own_token(self) -> bool:
+        """Whether this is a 401 for a token from the host's own token service, labelled as a web page. Quay sends that.
+
+        A `registry_token` is not such a token: whoever writes a pull secret can invent it.
+        """
+        if self.status != _UNAUTHORIZED or (self.sent_as.login and self.sent_as.login.registry_token):
+            return False
+        is_web_page = self.headers.get("Content-Type", "").startswith("text/html")
+        return is_web_page and self.sent_as.authorization.startswith("Bearer ")
 
     @property
     def is_json(self) -> bool:

@@ -51,6 +51,10 @@ T = TypeVar("T")
 class AnswerWriter(Protocol):
     """Stores answers."""
 
+    @property
+    def has_inherited(self) -> bool:
+        """Whether `find` also has the answers that earlier processes stored."""
+
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         """Store an answer in place of the earlier answer."""
 
@@ -362,6 +366,11 @@ class ObservedSource(Struct, frozen=True):
         self.seen.note(keys[0], content.needs[0] if is_image_tag else fingerprint(content.raw), asked_at, self.clock())
         await self._store(keys, content, asked_at, digest)
         return answer
+
+
+def has_content(stored: SharedAnswer) -> bool:
+    """Whether an answer is a manifest, or a listing with entries."""
+    return stored.fingerprint not in {fingerprint(ABSENT.raw), fingerprint(write_listing(()))}
 
 
 def _encode_manifest(manifest: Manifest) -> bytes:

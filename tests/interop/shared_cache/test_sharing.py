@@ -181,6 +181,8 @@ async def test_only_equal_pull_secrets_share_answers(fleet: Fleet) -> None:
 class Secrets:
     """The operator's evidence for outages."""
 
+    has_inherited = True
+
     def __init__(self) -> None:
         self.answers: dict[bytes, SharedAnswer] = {}
 

@@ -13,7 +13,7 @@ from msgspec import Struct
 from controller.base.concurrency.cache import LruCache
 from controller.base.errors import Code
 from controller.base.model.locations import EntryKey, Listed, Location
-from controller.base.model.reference import Repository
+from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Source
 from controller.base.settings import CacheSettings
 from controller.base.structs import replace
@@ -139,6 +139,11 @@ class EvidenceStore:
                 if key in listing.entries or key in listing.disputed:
                     deleted[key] = missing | deleted.get(key, frozenset())
             listing.set_deleted(deleted, self._clock())
+
+    def has_entries(self, source: Source, repository: Repository, digest: Digest, name: str) -> bool:
+        """Whether the listing with this name had entries when it was last seen, within `cache.maxStale`."""
+        listing = self._listings.get((source.scope_of(repository), repository, digest, name))
+        return listing is not None and bool(listing.entries) and self._clock() - listing.seen_at < self._settings.max_stale
 
     def _listing(self, source: Source, listed: Listed, seen_at: float) -> Listing:
         key = (source.scope_of(listed.repository), listed.repository, listed.digest, listed.name)

@@ -144,6 +144,10 @@ class DigestResolver:
             return None
         return entry.value
 
+    def has_manifest(self, source: Source, repository: Repository, digest: Digest) -> bool:
+        """Whether the manifest of a digest is in memory."""
+        return self._manifests.get((source.scope_of(repository), repository, digest)) is not None
+
     def _is_blocked(self, source: Source, repository: Repository, digest: Digest) -> bool:
         """Whether the registry's last answer about a digest was a block."""
         return bool(self._blocked) and self._blocked.find(source, Reference(repository, digest=digest)) is not None

@@ -67,7 +67,8 @@ class Aws(CloudIdentity):
 
     def permissions(self) -> str:
         """Name the permissions that the identity needs to read images; empty for the public registry, which needs none."""
-        return "" if self._is_public else f"{self._account.name} needs ecr:BatchGetImage and ecr:GetDownloadUrlForLayer"
+        actions = "ecr:BatchGetImage, ecr:GetDownloadUrlForLayer and ecr:BatchCheckLayerAvailability"
+        return "" if self._is_public else f"{self._account.name} needs {actions}"
 
     def issuer(self) -> str:
         """Return the address, service and region that issue the token."""

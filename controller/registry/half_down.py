@@ -1,0 +1,74 @@
+"""Recognise the answers of a registry that is partly down, where their status says something else (ADR 0088).
+
+Example: while its database restarts, Harbor answers 401. Taken for a rejection, that would deny every known image and erase
+the evidence that is kept for outages. But an outage can admit an image, so each sign here is one that no image name or
+credential can produce. All of them were recorded from the real products.
+"""
+
+import json
+import re
+from contextlib import suppress
+from http import HTTPStatus
+from typing import Final
+
+from controller.base.errors import Code, Undecided
+from controller.registry.http.calls import Answer, Login, describe_error
+
+_DATABASE_FAILURE: Final = re.compile(r"failed to connect to `|FATAL: terminating connection |driver: bad connection")
+"""The beginnings of the errors of Harbor's database driver. Only the first was recorded; the others end a running query.
+
+Harbor's rejections quote the image's name, so a pattern must match at the start, and contain a space, which no name has."""
+_UNKNOWN_SERVICE_KEY: Final = re.compile(rb'\s*\{\s*"error"\s*:\s*"Unknown service key"\s*\}\s*')
+_READ_ONLY: Final = "System is currently read-only."
+"""Quay's answer for a disabled namespace has the same status and code, so only the message is a sign."""
+
+
+def check_not_half_down(answer: Answer, what: str) -> None:
+    """Raise `Undecided` (`RegistryError`) if the answer is an outage in spite of its status.
+
+    Call this only after the answer's challenge was answered, so that Quay has had the chance to issue a new token.
+    """
+    if answer.good or answer.host != answer.sent_as.host:
+        return
+    if problem := _problem(answer):
+        message = f"{what}: {answer.host} {problem}"
+        raise Undecided(Code.REGISTRY_ERROR, message, source=answer.host, found=describe_error(answer))
+
+
+def _problem(answer: Answer) -> str:
+    if answer.has_empty_challenge:
+        # Harbor answers so to every error in looking up the project, also to "project NAME not found".
+        code, message = _first_error(answer)
+        sign = _DATABASE_FAILURE.match(message)
+        if code == "UNAUTHORIZED" and sign and not _could_be_echo(sign[0], answer.sent_as.login):
+            return "cannot reach its database"
+    elif answer.may_reject_own_token:
+        if _UNKNOWN_SERVICE_KEY.fullmatch(answer.body):
+            return "does not accept its own tokens, because its service key has expired"
+    elif answer.status == HTTPStatus.METHOD_NOT_ALLOWED:
+        # From the referrers API, a 405 otherwise means that the registry lacks that API, and so lists nothing.
+        code, message = _first_error(answer)
+        if code == "DENIED" and message.startswith(_READ_ONLY) and not _could_be_echo(_READ_ONLY, answer.sent_as.login):
+            return "is in read-only mode, in which its proxy cache does not answer"
+    return ""
+
+
+def _could_be_echo(sign: str, login: Login) -> bool:
+    """Whether the credentials contain the sign. They can hold any text, and some registries quote them in errors."""
+    if login is None:
+        return False
+    return sign in f"{login.username}:{login.password} {login.identity_token} {login.registry_token}"
+
+
+def is_unknown_repository(answer: Answer) -> bool:
+    """Whether a 404 is about the whole repository. zot says the same of every repository while its storage fails."""
+    code, _ = _first_error(answer)
+    return answer.status == HTTPStatus.NOT_FOUND and code == "NAME_UNKNOWN"
+
+
+def _first_error(answer: Answer) -> tuple[str, str]:
+    """Return the code and the message of an OCI error document; both are empty for any other body."""
+    with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        error = json.loads(answer.body)["errors"][0]
+        return str(error.get("code", "")), str(error.get("message", ""))
+    return "", ""

@@ -1,0 +1,75 @@
+"""Tell zot's 404 during a failure of its storage from a deletion (ADR 0088).
+
+zot takes every error of its storage for a missing repository. It then answers 404 `NAME_UNKNOWN` for manifests, and lists no
+referrers. Only its catalog fails openly, with 500. A deleted image or signature is `MANIFEST_UNKNOWN`, and counts at once.
+
+The catalog is requested only for a known image, whose earlier evidence the 404 would erase. So an invented name costs no
+request, and cannot become an outage.
+"""
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from controller.base.concurrency.lookup import current_requesters
+from controller.base.concurrency.requesters import CONFIRMING_ABSENCE
+from controller.base.errors import Code, SigwardError, Undecided
+from controller.base.model.reference import Digest
+from controller.registry.absence import image_of
+from controller.registry.cosign_tags import cosign_tag
+from controller.registry.half_down import is_unknown_repository
+from controller.registry.http.calls import Answer, Call
+from controller.registry.http.endpoints import Endpoint
+from controller.registry.manifests import fallback_tag
+from controller.registry.transport import RegistryTransport
+
+HadContent = Callable[[Digest | str], Awaitable[bool]]
+"""Whether the repository has served a manifest under this name before. A fallback tag stands for the referrers."""
+
+_CATALOG_FAILURES: Final = frozenset({500, 502, 503, 504})
+
+
+async def may_hide_known_image(answer: Answer, name: Digest | str, had_content: HadContent) -> bool:
+    """Whether the 404 for the manifest `name` may be a failure of the storage, and is about a known image."""
+    if not answer.body:
+        # The answer to a HEAD has no error code. Asking for it costs a pull, so only a change is worth that.
+        return await had_content(name)
+    if not is_unknown_repository(answer):
+        return False
+    image = image_of(name) if isinstance(name, str) else name
+    names = (image, fallback_tag(image), cosign_tag(image, "sig"), cosign_tag(image, "att")) if image else (name,)
+    for each in names:
+        if await had_content(each):
+            return True
+    return False
+
+
+async def check_storage(transport: RegistryTransport, endpoint: Endpoint, answer: Answer, what: str) -> None:
+    """Raise `Undecided` (`RegistryError`) if a 404 is due to the storage. If that cannot be shown, the 404 stands.
+
+    Both requests carry the header that got the 404, and answer no challenge: the credentials need no right to the catalog.
+    """
+    if answer.host != answer.sent_as.host:
+        return
+
+    async def get(call: Call) -> Answer | None:
+        try:
+            # The registry has just answered, so a timeout here must not count as an outage.
+            with current_requesters().waiting(CONFIRMING_ABSENCE):
+                return await transport.fetch(call)
+        except SigwardError as error:
+            if error.reason.code is Code.BUSY:  # Sigward's own limits have stopped the request
+                raise
+            return None
+
+    limit, header = transport.limits.error_body_bytes, answer.sent_as.authorization
+    repeat = Call(endpoint, answer.url, what, limit, "limits.errorBodyBytes", authorization=header)
+    with_body = answer if answer.body else await get(repeat)
+    if with_body is None or not is_unknown_repository(with_body):
+        return
+    url = endpoint.url.with_path("/v2/_catalog").with_query(n=1)
+    catalog = await get(Call(endpoint, url, what, limit, "limits.errorBodyBytes", authorization=header))
+    if catalog and catalog.status in _CATALOG_FAILURES:
+        found = f"HTTP 404 NAME_UNKNOWN, and HTTP {catalog.status} for /v2/_catalog"
+        raise Undecided(
+            Code.REGISTRY_ERROR, f"{what}: {answer.host} cannot read its storage", source=answer.host, found=found
+        )
