@@ -148,6 +148,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "the condition depends on the user or on fields that users write, so they may be able to avoid this policy",
             "use namespace.labels or image in the condition, or add a policy for the same images without it",
         ),
+        "condition-on-written-name": LintRule(
+            _WARNING,
+            "image.name is the name as the workload spells it, so another spelling of the same image can avoid this policy",
+            "use image.repository and image.tag, which are the same for every spelling",
+        ),
         "unavailable-passes": LintRule(
             _WARNING,
             "if a registry or trusted root does not answer, images are admitted without verification, so an attacker who "

@@ -14,6 +14,9 @@ from controller.policy.lint.patterns import covers
 
 _TENANT_FIELDS: Final = re.compile(r"\bobject\.metadata\.(?:labels|annotations)\b|\bobject\.spec\b|\brequest\.userInfo\b")
 """Variables in a CEL condition that the creator of an object controls, or that identify this creator."""
+_DIGEST_IN_NAME: Final = re.compile(r"""image\.name\.(?:contains|find)\(['"](?:@|sha(?:256|512|\[0-9\]\+):)""")
+"""Uses of `image.name` that read only the digest, which has a single spelling."""
+_LIST_OF_SPELLINGS: Final = re.compile(r"\[.*?\]\.exists\(", re.DOTALL)
 
 
 def check(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[LintFinding]:
@@ -39,9 +42,21 @@ def check(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[Li
         yield policy.finding("unavailable-passes", "spec.onUnavailable", "Warn")
     if policy.spec.unsafe_keep_tag:
         yield policy.finding("keeps-tag", "spec.unsafeKeepTag", policy.spec.unsafe_keep_tag.reason[:MAX_FOUND_LENGTH])
+    for index, condition in enumerate(policy.compiled.scope.conditions):
+        if "image.name" in condition.expression.variables and _depends_on_spelling(condition.expression.text):
+            yield policy.finding("condition-on-written-name", f"spec.match.matchConditions[{index}].expression")
     has_selectors = bool(match.object_selector or match.match_conditions)
     if policy.enforces and has_selectors and not _is_covered_by_unavoidable_policies(policy, policies):
         yield from _check_avoidable_selectors(policy)
+
+
+def _depends_on_spelling(expression: str) -> bool:
+    """Whether a condition reads the repository in `image.name`, other than as an alternative to `image.repository`.
+
+    `sigward import` writes such alternatives: `[image.name, …].exists(name, … || image.repository…)`.
+    """
+    rest = _LIST_OF_SPELLINGS.sub("", expression) if "image.repository" in expression else expression
+    return re.search(r"image\s*\.\s*name", _DIGEST_IN_NAME.sub("", rest)) is not None
 
 
 def _check_avoidable_selectors(policy: LintedPolicy) -> Iterator[LintFinding]:

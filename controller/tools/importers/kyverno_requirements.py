@@ -134,10 +134,11 @@ class Requirements:
     def condition(self, node: Node, term: Term) -> str:
         """Translate a term that selects images or workloads into a match condition, and report how its meaning differs."""
         # Pinning changes the name of an image, so a test of the name must hold for each form of it.
+        term = kyverno_values.with_canonical_prefixes(term)
         widened = kyverno_values.for_every_spelling(term)
         text = kyverno_values.expression(widened, variables.CONDITION, self._run.limits, only_pods=self._only_pods)
         if widened != term:
-            problem = "a condition on the image's name applies if it holds before or after pinning"
+            problem = "a condition on the image's name applies if it holds for any spelling, before or after pinning"
             self._run.stricter(node, problem, "prefer startsWith('REGISTRY/PATH'), or the parts of image(NAME)")
         if kyverno_values.reads_digest(term):
             problem = "a Pod that Sigward pins has a digest when this condition is evaluated"

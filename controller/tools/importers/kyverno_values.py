@@ -16,6 +16,7 @@ The parts of an image's name: https://github.com/kyverno/sdk/blob/main/extension
 
 import re
 from collections.abc import Mapping
+from functools import partial, reduce
 from typing import Final
 
 from controller.base.errors import Invalid
@@ -52,6 +53,7 @@ _UNPINNED: Final = "image.name.find('^[^@]*')"
 """CEL for the name without its digest."""
 _DEFAULT_TAG: Final = f"({_UNPINNED}.matches(':[^/]*$') ? '' : ':latest')"
 """CEL for `:latest` if the name has no tag; otherwise for the empty text."""
+_NAME_TESTS: Final = frozenset({"startsWith", "endsWith", "contains", "matches", "_==_", "_!=_", "@in"})
 _NAME_PARTS: Final = {
     "registry": "(image.registry == 'docker.io' ? 'index.docker.io' : image.registry)",
     "repository": "image.repository.substring(size(image.registry) + 1)",
@@ -95,21 +97,38 @@ def validate_expression(text: str, names: Mapping[str, str], limits: Limits) -> 
     return text
 
 
+def with_canonical_prefixes(condition: Term) -> Term:
+    """Let tests for the start of a repository read `image.repository`, which is the same for every spelling of a name.
+
+    That is exact for a prefix such as `example.com/shop`: a whole registry other than Docker Hub, and no tag or digest.
+    """
+
+    def use_repository(term: Term) -> Term | None:
+        match term:
+            case Term("call", "startsWith", (image, Term("literal", str(prefix)))) if image == IMAGE:
+                registry, path = scopes.literal_registry(prefix), prefix.partition("/")[2]
+                if registry not in {"", "docker.io"} and not re.search("[:@]", path):
+                    return call("startsWith", sigward_cel("image.repository"), Term("literal", f"{registry}/{path}"))
+        return None
+
+    return rewrite(condition, use_repository)
+
+
 def for_every_spelling(condition: Term) -> Term:
-    """Widen a condition on the image's name, so that it holds if it holds before or after pinning.
+    """Widen a condition on the image's name, so that it holds if it holds for any spelling, before or after pinning.
 
         before: image.name.endsWith(':prod')
-        after:  [image.name, NAME WITHOUT DIGEST, ...].exists(name, name.endsWith(':prod'))
+        after:  [image.name, NAME WITHOUT DIGEST, ...].exists(name, name.endsWith(':prod') || ...)
 
-    Otherwise a pinned image would escape `endsWith(':prod')`. And `nginx` would escape `startsWith('docker.io/')`, which
-    holds in Kyverno for the pinned name.
+    Otherwise a pinned image would escape `endsWith(':prod')`. `nginx` would escape `startsWith('docker.io/')`, which holds
+    in Kyverno for the pinned name. And `EXAMPLE.com:443/web:1` would escape `== 'example.com/web:1'`.
     """
     condition = _with_default_tag(condition)
     # The variable of the new `exists`, printed as `name`. Parsed variables have a number after `#`, so none is equal to it.
     variable = Term("bound", "name#")
 
     def use_variable(term: Term) -> Term | None:
-        if _ignores_spelling(term):
+        if _is_parsed_name(term):
             return term  # keeps the term with all its parts
         return variable if term == IMAGE else None
 
@@ -118,12 +137,37 @@ def for_every_spelling(condition: Term) -> Term:
     if body == condition:
         return condition
     spellings = ["image.name", f"{_HUB_PREFIX} + image.name"]
-    tests_digest = any(term.kind == "literal" and re.search("@|sha256", str(term.value)) for term in walk(condition))
     # Also try the name without its digest, as it was before pinning. A condition about the digest is an exception:
     # `!name.contains('@')` would hold for this spelling of every image.
-    if not tests_digest:
+    if not any(re.search("@|sha256", text) for text in _texts_in(condition)):
         spellings += [_UNPINNED, f"{_HUB_PREFIX} + {_UNPINNED} + {_DEFAULT_TAG}"]
+    body = call("_||_", body, _with_canonical_repository(body, variable))
     return Term("macro", "exists", (Term("list", None, tuple(map(sigward_cel, spellings))), variable, body))
+
+
+def _with_canonical_repository(condition: Term, name: Term) -> Term:
+    """Return a condition that reads the tag and digest from `name`, and the repository from `image.repository`.
+
+    Each test gets the repository in the spelling of its own texts. With a single spelling for all tests,
+    `docker.io/library/nginx` would not be among `startsWith('docker.io/library/') || startsWith('bitnami/')`.
+    """
+    ending = call("find", name, Term("literal", scopes.TAG_AND_DIGEST))
+
+    def spelled(repository: str) -> Term:
+        return call("_+_", sigward_cel(repository), ending)
+
+    def respell(term: Term) -> Term | None:
+        if term.kind != "call" or term.value not in _NAME_TESTS or name not in term.parts:
+            return spelled("image.repository") if term == name else None
+        repositories = dict.fromkeys(map(scopes.repository_spelled_like, _texts_in(term) or _texts_in(condition) or [""]))
+        tests = [substitute(term, name, spelled(repository)) for repository in repositories]
+        return reduce(partial(call, "_&&_" if term.value == "_!=_" else "_||_"), tests)
+
+    return rewrite(condition, respell)
+
+
+def _texts_in(term: Term) -> list[str]:
+    return [part.value for part in walk(term) if part.kind == "literal" and isinstance(part.value, str)]
 
 
 def matched_image(term: Term) -> Term:
@@ -174,17 +218,6 @@ def _with_default_tag(condition: Term) -> Term:
 
     with_latest = rewrite(condition, default_tag)
     return condition if with_latest == condition else call("_||_", condition, with_latest)
-
-
-def _ignores_spelling(term: Term) -> bool:
-    """Whether a term needs no widening: it is `image(NAME)`, or tests for a prefix that pinning cannot change."""
-    match term:
-        case Term("call", "startsWith", (image, Term("literal", str(prefix)))) if image == IMAGE:
-            registry, slash, path = prefix.partition("/")
-            # Safe is a prefix such as `example.com/shop`: a whole registry other than Docker Hub, and no tag or digest.
-            return bool(slash) and registry != "docker.io" and "." in registry and not re.search("[:@]", path)
-        case _:
-            return _is_parsed_name(term)
 
 
 def _is_parsed_name(term: Term) -> bool:

@@ -32,6 +32,12 @@ HUB: Final = "index.docker.io"
 HAS_DIGEST: Final = "image.name.contains('@')"
 _DIGEST: Final = "image.name.find('@.*')"
 """CEL for the digest in the image's name, with its `@`; empty if there is none."""
+TAG_AND_DIGEST: Final = "(:[^/@]*)?(@.*)?$"
+"""A regular expression that finds what follows the repository in an image's name."""
+_PATH: Final = "image.repository.substring(size(image.registry))"
+"""CEL for the repository's path, with the `/` before it."""
+_SHORT_HUB_PATH: Final = "image.repository.substring(image.repository.startsWith('docker.io/library/') ? 18 : 10)"
+"""CEL for the path of a repository in Docker Hub, without `library/`."""
 _WILDCARDS: Final = {"**": ".*", "*": "[^/]*", "?": "."}
 
 
@@ -121,6 +127,25 @@ def literal_registry(glob: str) -> str:
         return registry_name(host, "") if slash else ""
     except Invalid:
         return ""
+
+
+def repository_spelled_like(text: str) -> str:
+    """Return CEL for the image's repository, in the spelling of a text with which another tool compares image names.
+
+    The text may be a name, a part of one, a glob or a regular expression. For `index.docker.io/library/`, the repository of
+    `nginx` is spelled `index.docker.io/library/nginx`. For `bitnami/`, that of `docker.io/bitnami/redis` is `bitnami/redis`.
+    """
+    plain = text.replace("\\", "").replace("[.]", ".")
+    if ":443/" in plain:
+        return f"image.registry + ':443' + {_PATH}"
+    if hub := re.search(r"(index\.|registry-1\.)?docker\.io", plain):
+        host = f"'{hub[0]}/' + "
+    elif re.match(r"\^?\(?[\w-]+($|[/*?|)$@]|:[^/]*$|\.\*)", plain):  # it starts with a path, and not with a registry
+        host = ""
+    else:
+        return "image.repository"
+    path = "image.repository.substring(10)" if "library" in plain else _SHORT_HUB_PATH
+    return f"(image.registry == 'docker.io' ? {host}{path} : image.repository)"
 
 
 def is_pattern(text: str) -> bool:
@@ -235,9 +260,12 @@ def _conditions(glob: str, naming: Naming) -> tuple[str, str]:
         names = [f"{repository} + ({HAS_DIGEST} ? {_DIGEST} : ':' + image.tag)"]
     if naming.as_written:
         names.append("image.name")
-    without_digest = f"{repository} + ':' + image.tag"
+    possible_names = [*names, f"{repository} + ':' + image.tag"]
+    # A glob such as `bitnami/*` matches only a short name. The same image must not escape it under its full name.
+    if naming.as_written and not literal_registry(glob) and (short := repository_spelled_like(glob)) != "image.repository":
+        possible_names += [short, f"{short} + ':' + image.tag", f"{short} + image.name.find('{TAG_AND_DIGEST}')"]
     certain = f"[{', '.join(names)}].exists(n, {cel_matches('n', glob)})"
-    possible = f"[{', '.join([*names, without_digest])}].exists(n, {cel_matches('n', glob)})"
+    possible = f"[{', '.join(possible_names)}].exists(n, {cel_matches('n', glob)})"
     if naming.resolves and "@" in glob:  # any tag of the repository may resolve to this digest
         repository_glob = glob.partition("@")[0]
         possible += f" || !{HAS_DIGEST} && {cel_matches(f'({repository})', repository_glob)}"

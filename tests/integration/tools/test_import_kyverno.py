@@ -341,6 +341,11 @@ async def test_fields_that_change_no_verdict_have_no_note(migration: Migration) 
     ("test", "chosen", "other"),
     [
         ("x.startsWith('docker.io/acme/')", "acme/web:1", "a.example/acme/web:1"),
+        (
+            "(!x.startsWith('docker.io/library/') && !x.startsWith('docker.io/bitnami/'))",
+            "docker.io/acme/web:1",
+            "docker.io/library/nginx:1",
+        ),
         ("x.endsWith(':latest')", "a.example:5000/web", "a.example:5000/web:1"),
         ("x.endsWith(':prod')", "a.example/web:prod@sha256:" + "a" * 64, "a.example/web:1"),
     ],
@@ -355,6 +360,46 @@ async def test_no_spelling_escapes_a_filter(migration: Migration, test: str, cho
         reference = Reference.parse(name)
         found = selector.select(PolicyIndex(snapshot.policies).match_reference(reference, ""), name, reference)
         assert (bool(found.evaluated), found.uncertain) == (name == chosen, ())
+
+
+_WEB = [f"{host}/shop/web" for host in ("a.example", "A.Example", "a.example:443")]
+_HUB = ("", "docker.io/", "index.docker.io/", "DOCKER.io:443/")
+_NGINX = [f"{host}{path}" for host in _HUB for path in ("nginx", "library/nginx")]
+_REDIS = [f"{host}bitnami/redis" for host in _HUB]
+
+
+@pytest.mark.parametrize(
+    ("reference", "spellings"),
+    [
+        ({"expression": "ref.startsWith('a.example/shop/')"}, _WEB),
+        ({"expression": "ref.startsWith('A.example:443/shop/')"}, _WEB),
+        ({"expression": "ref.startsWith('a.example/shop/web:')"}, _WEB),
+        ({"expression": "ref == 'a.example/shop/web:1'"}, _WEB),
+        ({"expression": "ref in ['a.example:443/shop/web:1', 'nginx:1']"}, _WEB + _NGINX),
+        ({"expression": "ref.matches('^a[.]example/shop/')"}, _WEB),
+        ({"expression": "ref.startsWith('docker.io/library/')"}, _NGINX),
+        ({"expression": "ref.startsWith('docker.io/nginx')"}, _NGINX),
+        ({"expression": "ref.startsWith('index.docker.io/library/nginx')"}, _NGINX),
+        ({"expression": "ref.startsWith('bitnami/')"}, _REDIS),
+        ({"expression": "['docker.io/nginx', 'a.example/shop/'].exists(p, ref.startsWith(p))"}, _WEB + _NGINX),
+        ({"glob": "a.example/shop/*"}, _WEB),
+        ({"glob": "bitnami/*"}, _REDIS),
+        ({"glob": "nginx:*"}, _NGINX),
+    ],
+    ids=str,
+)
+async def test_a_policy_applies_to_every_spelling_of_a_repository(
+    migration: Migration, reference: Any, spellings: list[str]
+) -> None:
+    ran = await migration.load(_policy("kyverno-cel", matchImageReferences=[reference]))
+    snapshot = compile_policies(read_text(ran.out.encode(), "out.yaml", Limits()), 1, Limits())
+    for repository in (*spellings, "b.example/shop/web", "acme/web"):
+        for name in (f"{repository}:1", f"{repository}:1@sha256:{'a' * 64}"):
+            candidates = PolicyIndex(snapshot.policies).match(name, "")[1]
+            found = PolicySelector(Workload(), snapshot, Limits(), None).select(candidates, name, Reference.parse(name))
+            assert (found.is_covered, found.uncertain) == (repository in spellings, ()), name
+    linted = await sigward("lint", migration.signers.folder / "policies.yaml")
+    assert "condition-on-written-name" not in linted.out + linted.err
 
 
 @pytest.mark.parametrize("namespace", ["shop", "shop-*"])

@@ -278,6 +278,18 @@ CASES += [
     ),
     ("tenant-chosen-condition", match(matchConditions=CONDITION), match(matchConditions=PLACE)),
     ("tenant-chosen-condition", match(matchConditions=REQUESTER), [match(matchConditions=REQUESTER), corp("all")]),
+    *(
+        (
+            "condition-on-written-name",
+            match(matchConditions=[{"name": "x", "expression": written}]),
+            match(matchConditions=[{"name": "x", "expression": canonical}]),
+        )
+        for written, canonical in (
+            ("image.name.startsWith('a.example/shop/')", "image.repository.startsWith('a.example/shop/')"),
+            ("image.name.contains('@') && image.name.contains('/shop/')", "!image.name.contains('@')"),
+            ("[image.name].exists(n, n == 'a.example/b')", "[image.name, image.repository].exists(n, n == 'a.example/b')"),
+        )
+    ),
     ("ignore-ended", require(SCAN), require(YOUNG)),
     ("exception-without-age", [corp(), {**lint_exception(), "metadata": {"name": "outage"}}], [corp(), lint_exception()]),
 ]
