@@ -107,6 +107,7 @@ class Code(StrEnum):
     ADVISORY_MATCH = "AdvisoryMatch"
     ADVISORY_UNCERTAIN = "AdvisoryUncertain"
     IN_GRACE = "VulnerableInGrace"
+    VEX_DROPPED = "VexStatementDropped"
     CONTENT_CONTRADICTS = "ContentContradicts"
     VALIDATION_FAILED = "ValidationFailed"
     EXPRESSION_FAILED = "ExpressionFailed"
@@ -226,6 +227,8 @@ class Clue(Enum):
     UNKNOWN_BUILD_TYPE = auto()
     UNRECOGNIZED_LICENSE = auto()
     """A licence is objected to only because it is not recognised."""
+    MISPLACED_SBOM = auto()
+    """A statement of another predicate type holds an SBOM. The value is its format."""
     UNREAD_SBOM_FORMAT = auto()
     """The value is the `--type` of cosign for the SBOM after its conversion to a supported format."""
 

@@ -191,6 +191,10 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "compare the package with the advisory, and create SBOMs with exact versions and package URLs"
     ),
     Code.IN_GRACE: Step("update the named package before that time, build and scan again"),
+    Code.VEX_DROPPED: Step(
+        "attest the OpenVEX document again with a higher version: with the statement if it still holds, "
+        "or without it so that the finding counts"
+    ),
     Code.CONTENT_CONTRADICTS: Step("create the document from the pushed image, and attest it again", COSIGN_ATTEST),
     Code.VALIDATION_FAILED: Step(
         "correct and check the image, and attest the result, or ask the signer to correct the statement",

@@ -90,6 +90,8 @@ _ALLOW_EMPTY: Final = Step(
     "otherwise create the SBOM from the pushed image, and attest it",
     COSIGN_ATTEST,
 )
+_TYPE_FLAG: Final = "--type TYPE"
+"""In the text of a step, because a warning has no room for the command."""
 _OR_TRUST_SIGNER: Final = " or, if this signer is correct, add its key to the policy"
 
 _BUILD_VALID_CONFIG: Final = Step("build and push the image again: its manifest or configuration is not valid")
@@ -222,6 +224,8 @@ def _special_statement_step(reason: Reason, kind: str, *, keyless: bool) -> Step
     if converted_type := reason.value_of(Clue.UNREAD_SBOM_FORMAT):
         text = "create the SBOM of this digest in JSON (syft convert can convert the existing one), and attest it"
         return Step(text, COSIGN_ATTEST.replace("TYPE", converted_type))
+    if reason.has(Clue.MISPLACED_SBOM):
+        return Step(f"attest an SBOM of this digest in JSON, with cosign attest {_TYPE_FLAG}", COSIGN_ATTEST)
     # Verifying a log entry or a timestamp needs a `trustRoot`. A keyless authority has one already, so it skips this step.
     if reason.has(Clue.AGE_UNPROVEN) and not keyless:
         return _PROVE_TIME
@@ -243,6 +247,7 @@ def _with_arguments(step: Step, kind: str, signer_flags: str, predicate_type: st
     defaults = _STATEMENTS[kind]
     type_name = cosign_type(predicate_type) if predicate_type else defaults.type
     command = step.command.replace("--key KEY ", signer_flags).replace("FILE", defaults.file).replace("TYPE", type_name)
+    step = replace(step, text=step.text.replace(_TYPE_FLAG, f"--type {type_name}"))
     if type_name == ALIASES["slsaprovenance1"]:
         return replace(step, command=command).adding(_KEEP_TYPE_URI)
     return replace(step, command=command)

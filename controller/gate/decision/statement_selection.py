@@ -24,6 +24,8 @@ NO_PROVEN_TIME: Final = Reason(
 ).noting(Clue.AGE_UNPROVEN)
 _COMPONENTS_UNKNOWN: Final = frozenset({Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDED})
 """The problems of an SBOM whose components could not all be checked."""
+_EXCUSED_FINDING_CODES: Final = frozenset({Code.IN_GRACE, Code.VEX_DROPPED})
+"""The warnings about a finding that does not count yet."""
 _OPINION_CODES: Final = frozenset({Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})
 
 
@@ -56,7 +58,7 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
         case Select.ANY:
             if is_sbom and _only_empty_sboms_pass(facts):
                 return _select_all([fact for fact in facts if fact.problem is None or _has_component_problem(fact)])
-            return _select_any(_ordered_by_grace(facts))
+            return _select_any(_ordered_by_excused_findings(facts))
         case Select.ALL:
             return _select_all(facts)
         case Select.NEWEST:
@@ -109,21 +111,25 @@ def outvoted_statements(rule: CompiledAttestation, facts: Sequence[Verified]) ->
     return [fact for fact in violating if not _is_provably_older(fact, newest_pass)]
 
 
-def _ordered_by_grace(facts: Sequence[Verified]) -> Sequence[Verified]:
-    """Put the scans with a finding in its grace period first, so that a clean scan does not hide their warning.
+def _ordered_by_excused_findings(facts: Sequence[Verified]) -> Sequence[Verified]:
+    """Put the scans that warn about a finding first, so that a clean scan does not hide their warning.
 
-    Such a scan comes last if a passing scan is provably newer: it causes no warning after that period either.
+    Such a scan comes last if a passing scan is provably newer: it causes no warning either once the finding counts.
     """
-    if not any(fact.in_grace for fact in facts):
+    if not any(map(_warns_about_finding, facts)):
         return facts
     newest_pass = _time_of_newest_pass(facts)
 
     def rank(fact: Verified) -> int:
-        if fact.problem or not any(warning.code is Code.IN_GRACE for warning in fact.warnings):
+        if not _warns_about_finding(fact):
             return 0
         return 1 if _is_provably_older(fact, newest_pass) else -1
 
     return sorted(facts, key=rank)
+
+
+def _warns_about_finding(fact: Verified) -> bool:
+    return fact.problem is None and any(warning.code in _EXCUSED_FINDING_CODES for warning in fact.warnings)
 
 
 def _time_of_newest_pass(facts: Sequence[Verified]) -> float:

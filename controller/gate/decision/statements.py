@@ -306,6 +306,14 @@ def _missing_reason(
     rejected = [result for result in results if not result.facts and _may_have_required_type(rule, result)]
     reason = reasons.no_valid_evidence_reason(rejected, findings, expected)
     attestations = [fact for result in results for fact in result.facts if fact.claim is Claim.ATTESTATION]
+    # An SBOM under another predicate type is named even beside rejected evidence, whose code then remains.
+    for fact in attestations:
+        if fact.problem and (sbom_format := fact.problem.value_of(Clue.MISPLACED_SBOM)):
+            if reason.code is not Code.NO_EVIDENCE:
+                return replace(reason, found=f"{reason.found}; {fact.problem.message}")
+            # The format is in the message, because a long warning loses `found`.
+            message = f"missing, because the SBOM in {sbom_format} has another predicate type"
+            return replace(fact.problem, message=message, expected=expected, found=fact.predicate_type)
     if reason.code is Code.NO_EVIDENCE and attestations:
         other_types = sorted({_describe_type(fact) for fact in attestations})
         return reasons.summary(

@@ -7,14 +7,16 @@ The `content` of a fact has the vulnerabilities of a scan, or the statements of 
 it fails. The type `Findings` is not about vulnerabilities: it holds all verified evidence of the image.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
+from controller.base.errors import Code, Reason
 from controller.base.model.evidence import Claim
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision import reasons
+from controller.gate.decision.document_checks import registry_name, short_name
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results, explain_results
 from controller.gate.decision.report import Check, DecidingEvidence
 from controller.policy.api.predicate_types import OPENVEX, matches_type
@@ -23,6 +25,7 @@ from controller.policy.compile.requirements import CompiledVulnerabilities
 if TYPE_CHECKING:
     from controller.policy.predicates.scans import check as vulnerabilities
     from controller.policy.predicates.scans import vex_explanation, vex_matching
+    from controller.policy.predicates.scans.model import ScanFinding
 else:
     vex_explanation = on_demand.module("controller.policy.predicates.scans.vex_explanation")
     vex_matching = on_demand.module("controller.policy.predicates.scans.vex_matching")
@@ -76,6 +79,17 @@ class VexStatements:
         image_hashes = findings.image_hashes | {findings.digest.hex} | index_hash
         self._vex = vex_matching.TrustedVex(statements, image_hashes, frozenset(findings.siblings))
 
+        # Editions with the same `@id` and `version` add up. To warn about it, also decide without the earlier editions.
+        self._last_editions = _last_editions(fact for fact in self._facts if not fact.problem)
+        self._vex_of_last_editions = self._vex
+        if statements and self._last_editions:
+            remaining = [
+                statement
+                for statement, evidence in self._statements_with_evidence
+                if evidence not in self._last_editions or not statement.suppresses
+            ]
+            self._vex_of_last_editions = vex_matching.TrustedVex(remaining, image_hashes, frozenset(findings.siblings))
+
     @property
     def checks(self) -> tuple[Check, ...]:
         """The checks of all evidence that claims to be OpenVEX, or claims no type."""
@@ -100,12 +114,15 @@ class VexStatements:
         statements = [statement for statement, _ in self._statements_with_evidence]
         evidence_by_statement = {id(statement): evidence for statement, evidence in self._statements_with_evidence}
         evidence_ids = [evidence_by_statement[id(statement)] for statement in vex_matching.deciding_statements(statements)]
+        evidence_ids += [edition.evidence for edition in self._last_editions.values()]
         return DecidingEvidence(frozenset(evidence_ids), needs_all_statements=bool(self._facts))
 
     def apply(self, scan: Verified) -> Verified:
         """Return the scan without suppressed findings. It fails if a finding remains, and warns of one in its grace."""
         if self._grace and (in_grace := [finding for finding in scan.in_grace if not self._vex.suppresses(finding)]):
             scan = replace(scan, warnings=(vulnerabilities.grace_warning(in_grace, self._grace), *scan.warnings))
+        if scan.problem is None and (warning := self._dropped_statement_warning((*scan.content, *scan.in_grace))):
+            scan = replace(scan, warnings=(warning, *scan.warnings))
         if scan.problem is not None or not scan.content:
             return scan
         remaining = tuple(finding for finding in scan.content if not self._vex.suppresses(finding))
@@ -118,6 +135,50 @@ class VexStatements:
         # The pass is based on the statements, so their warnings are shown, too.
         warnings = dict.fromkeys(warning for fact in (scan, *self._facts) for warning in fact.warnings)
         return replace(scan, warnings=tuple(warnings))
+
+    def _dropped_statement_warning(self, scan_findings: Iterable["ScanFinding"]) -> Reason | None:
+        """Warn about findings that only an earlier edition of a document suppresses, and name the edition without them."""
+        if self._vex_of_last_editions is self._vex:
+            return None
+        dropped = [
+            finding
+            for finding in scan_findings
+            if not self._vex_of_last_editions.suppresses(finding) and self._vex.suppresses(finding)
+        ]
+        if not dropped:
+            return None
+        naming = {id(statement) for statement in self._vex.statements_naming(dropped[0]) if statement.suppresses}
+        editions = (
+            self._last_editions[evidence]
+            for statement, evidence in self._statements_with_evidence
+            if id(statement) in naming and evidence in self._last_editions
+        )
+        # A statement may suppress the finding through an alias, without naming it.
+        edition = next(editions, next(iter(self._last_editions.values())))
+        more = f" (+{len(dropped) - 1} more)" if len(dropped) > 1 else ""
+        message = f"the later OpenVEX document {short_name(edition.origin)} lacks the statement for {dropped[0].id}{more}"
+        found = f"it in {registry_name(edition.origin, edition).removeprefix('only ')}, with the same @id and version"
+        return Reason(Code.VEX_DROPPED, message, found=found)
+
+
+def _last_editions(documents: Iterable[Verified]) -> Mapping[str, Verified]:
+    """Map the evidence of each document that has a later edition with the same `@id` and `version` to the last edition.
+
+    The times in the documents decide. If they are equal, because the file was edited by hand, proven signing times do.
+    """
+    by_id_and_version: dict[tuple[str, int], list[Verified]] = {}
+    for document in documents:
+        if document.content and (header := document.content[0]).source:
+            by_id_and_version.setdefault((header.source, header.version), []).append(document)
+    last_editions = {}
+    for editions in by_id_and_version.values():
+        last = max(editions, key=lambda edition: (edition.content[0].since, edition.signed_at or 0.0))
+        for edition in editions:
+            is_signed_earlier = edition.signed_at is not None and edition.signed_at < (last.signed_at or 0.0)
+            is_earlier = edition.content[0].since < last.content[0].since or is_signed_earlier
+            if is_earlier and edition.payload_sha256 != last.payload_sha256:
+                last_editions[edition.evidence] = last
+    return last_editions
 
 
 def _is_vex(fact: Verified) -> bool:

@@ -40,6 +40,7 @@ from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance import check as provenance
 from controller.policy.predicates.provenance.check import ProvenanceRule
 from controller.policy.predicates.sbom.check import SbomRule
+from controller.policy.predicates.sbom.misplaced import misplaced_sbom_reason
 from controller.policy.predicates.sbom.packages import DeniedPackage
 from controller.policy.predicates.scans import check as vulnerabilities
 from controller.policy.predicates.scans.check import ScanRule, VexRule
@@ -242,11 +243,13 @@ def _add_content_checks(
     has_invalid_authority = len(context.authorities) != len(context.authority_names)
     if has_invalid_authority:
         return ()
+    explain_other_type = misplaced_sbom_reason if isinstance(reader, SbomRule) else None
     wrapped_authorities = []
     for index in authority_indexes:
         authority = context.authorities[index]
         verifier = authority.verifier
         if stored_as != _ONLY_ATTESTATIONS:
             verifier = DocumentAuthority(verifier, stored_as, context.limits)
-        wrapped_authorities.append(replace(authority, verifier=ContentAuthority(verifier, types, rules, max_age, reader)))
+        verifier = ContentAuthority(verifier, types, rules, max_age, reader, explain_other_type)
+        wrapped_authorities.append(replace(authority, verifier=verifier))
     return tuple(wrapped_authorities)

@@ -8,7 +8,7 @@ The caller caches the facts of every authority, by the evidence and the authorit
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -63,13 +63,25 @@ class ContentAuthority:
 
     Args:
         inner: The authority that verifies the signatures.
-        types: The predicate types to check. Statements of other types are returned unchanged.
+        types: The predicate types to check. Statements of other types are not checked.
         rules: The rules for the predicates.
         max_age: The maximum age of a statement in seconds, from its proven signing time; None for no limit.
         reader: Reads the values that the decision needs. The predicate is dropped afterwards.
+        explain_other_type: Returns why the predicate of a statement of another type is worth mentioning, or None. The
+            reason must have the code `WrongPredicateType`, so that the required document stays missing.
     """
 
-    __slots__ = ("_max_age", "_reader", "_rules", "_types", "description", "fingerprint", "inner", "name")
+    __slots__ = (
+        "_explain_other_type",
+        "_max_age",
+        "_reader",
+        "_rules",
+        "_types",
+        "description",
+        "fingerprint",
+        "inner",
+        "name",
+    )
 
     def __init__(
         self,
@@ -78,6 +90,7 @@ class ContentAuthority:
         rules: Sequence[ContentRule],
         max_age: float | None = None,
         reader: ContentReader | None = None,
+        explain_other_type: Callable[[Any], Reason | None] | None = None,
     ) -> None:
         on_demand.load(described_image)  # import it when the policy is compiled, so that no request waits for that
         self.inner = inner
@@ -85,6 +98,7 @@ class ContentAuthority:
         self._rules = tuple(rules)
         self._max_age = max_age
         self._reader = reader
+        self._explain_other_type = explain_other_type
         self.name = inner.name
         self.description = inner.description
         self.fingerprint = fingerprint_of(
@@ -94,6 +108,7 @@ class ContentAuthority:
             inner=inner.fingerprint,
             _rules=[rule.fingerprint for rule in rules],
             _reader=reader.fingerprint if reader else None,
+            _explain_other_type=explain_other_type.__qualname__ if explain_other_type else None,
         )
 
     def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:
@@ -122,7 +137,7 @@ class ContentAuthority:
         for fact in facts:
             predicate_type = self._type_to_check(fact)
             if not predicate_type:
-                checked_facts.append(fact)
+                checked_facts.append(self._with_explanation(fact))
                 continue
             predicate_id = id(fact.predicate)
             if predicate_id not in results_by_predicate:
@@ -138,6 +153,14 @@ class ContentAuthority:
             if matches_type(fact.predicate_type, predicate_type):
                 return predicate_type
         return None
+
+    def _with_explanation(self, fact: Verified) -> Verified:
+        """Return a fact that needs no check, with the result of `explain_other_type` as its problem."""
+        explain, predicate = self._explain_other_type, fact.predicate
+        if explain is None or fact.claim is not Claim.ATTESTATION or fact.problem:
+            return fact
+        reason = predicate.apply(explain) if isinstance(predicate, RemotePredicate) else explain(predicate)
+        return replace(fact, problem=reason) if reason else fact
 
     def _read_predicate(self, fact: Verified, predicate_type: str, now: float) -> ReadResult:
         """Apply the reader and the rules to the predicate of a fact."""

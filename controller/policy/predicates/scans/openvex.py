@@ -93,6 +93,8 @@ class VexStatement(Struct, frozen=True):
 def read(predicate: Any, max_statements: int) -> tuple[VexStatement, ...]:
     """Return the statements, split by product. The document may have at most `max_statements` statements.
 
+    The first result is a placeholder without a vulnerability, which has the `source`, `version` and time of the document.
+
     Raises:
         Refused: `Malformed`, `Ambiguous`, `LimitExceeded`.
     """
@@ -116,13 +118,14 @@ def _statements(entries: Iterable[Mapping[str, Any]], document: Mapping[str, Any
     source, version = text(document.get("@id")), _version(document.get("version"))
     # Statements in an older version of a document suppress nothing, even if the newer version has no statements. To make its
     # version known, every document yields a placeholder that names no vulnerability and carries `source` and `version`.
+    # Its `since` is the time of the document's last change.
     yield VexStatement(
         name="",
         names=frozenset(),
         cves=frozenset(),
         packages=None,
         suppresses=False,
-        since=0.0,
+        since=max(document_time or 0.0, posix_time(document.get("last_updated")) or 0.0),
         source=source,
         version=version,
     )

@@ -157,6 +157,25 @@ def new_vulnerability(scenario: Scenario) -> Iterator[None]:
     attest_scan(scenario)
 
 
+@TABLE.row(Code.VEX_DROPPED, "lacks the statement for CVE-2026-1", "with a higher version", warns=True)
+def statement_removed_without_new_version(scenario: Scenario) -> Iterator[None]:
+    scenario.require(vulnerabilities={"vex": {"of": ["release"]}})
+    scenario.attest(ALIASES["vuln"], scans.predicate(scans.trivy(scans.trivy_vulnerability(), Metadata={})))
+    excuse = scans.vex_statement(products=None)
+    scenario.attest(ALIASES["openvex"], scans.openvex(excuse, timestamp=moment(NOW - 2 * DAY).isoformat()))
+    scenario.attest(ALIASES["openvex"], scans.openvex(timestamp=moment(NOW - DAY).isoformat()))
+    yield
+    scenario.attest(ALIASES["openvex"], scans.openvex(excuse, timestamp=moment(NOW).isoformat(), version=2))
+
+
+@TABLE.row(Code.WRONG_PREDICATE_TYPE, "SBOM in Syft's own JSON", "cosign attest --type cyclonedx", warns=True)
+def sbom_attested_without_type(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={})
+    scenario.attest(ALIASES["custom"], {"Data": json.dumps({"artifacts": [], "artifactRelationships": []}), "Timestamp": ""})
+    yield
+    attest_sbom(scenario)
+
+
 @TABLE.row(Code.OUTVOTED, "build the image again without the named finding", warns=True)
 def outvoted_sbom(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"packages": {"deny": ["pkg:npm/a@0.9.0"]}})
