@@ -19,10 +19,10 @@ from controller.output.junit import SKIPPED, STATUS_OF_RESULT, JunitCase
 from controller.output.tables import Table
 from controller.output.text import group
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
+from controller.policy.api.field_types import Mode
 from controller.report import output_models
 from controller.report.enforcement import describe, enforced_refusal
-from controller.report.findings import short_digests
-from controller.report.sanitize import clean
+from controller.report.findings import has_definite_refusal, short_digests
 
 
 def _enforced_result(report: Report) -> output_models.Result:
@@ -70,6 +70,16 @@ class EvaluatedWorkload(Struct, frozen=True):
         return json.worst(map(_enforced_result, self.reports))
 
     @property
+    def is_denied(self) -> bool:
+        """Whether the policies refuse it in the modes that they have."""
+        return any(report.verdict is Verdict.DENY and has_definite_refusal(report) for report in self.reports)
+
+    @property
+    def is_enforced(self) -> bool:
+        """Whether all policies of its images have mode Enforce."""
+        return all(result.mode is Mode.ENFORCE for report in self.reports for result in report.policies)
+
+    @property
     def failing(self) -> tuple[Report, ...]:
         """The reports that do not pass."""
         return tuple(report for report in self.reports if _enforced_result(report) != "Pass")
@@ -94,12 +104,16 @@ class EvaluatedWorkload(Struct, frozen=True):
 
 
 class ClusterImpact(Struct, frozen=True):
-    """The evaluated workloads of a cluster. The `idle` ones are shown, and have no part in the result."""
+    """The evaluated workloads of a cluster. The `idle` ones are shown, and have no part in the result.
+
+    `are_policies_applied` is false if the policies come from files or flags, so that their modes refuse nothing yet.
+    """
 
     cluster: output_models.Cluster
     workloads: Sequence[EvaluatedWorkload]
     left_out: Sequence[output_models.LeftOut]
     idle: Sequence[EvaluatedWorkload] = ()
+    are_policies_applied: bool = False
 
     def document(self) -> output_models.Impact:
         """Return the result for `--output json`."""
@@ -125,11 +139,11 @@ class ClusterImpact(Struct, frozen=True):
 
     def text(self, style: TerminalStyle, *, brief: bool) -> str:
         """Return a tree per owner, and the totals."""
-        parts = [clean(f"checked the workloads {self._cluster_phrase()}")]
+        parts = [style.wrap(f"checked the workloads {self._cluster_phrase()}")]
         for owner, workloads in self._failing_by_owner():
             children = (_brief_branch(workload) if brief else _detailed_branch(workload) for workload in workloads)
             parts.append(draw(Branch(owner, children=tuple(children)), style))
-        closing_lines = [*map(clean, self._remarks()), self._headline()]
+        closing_lines = map(style.wrap, [*self._remarks(), self._headline()])
         parts.append("\n".join(closing_lines))
         return "\n\n".join(parts)
 
@@ -188,7 +202,14 @@ class ClusterImpact(Struct, frozen=True):
     def _headline(self) -> str:
         counts = json.summary([workload.result for workload in self.workloads])
         verb = "is" if counts.refused == 1 else "are"
-        line = f"If you enforce this, {counts.refused} of {counts.total} workloads {verb} refused"
+        line = f"{counts.refused} of {counts.total} workloads {verb} refused"
+        denied = sum(workload.is_denied for workload in self.workloads) if self.are_policies_applied else 0
+        if denied:
+            line = f"{denied} of {counts.total} workloads cannot restart"
+            if counts.refused > denied:
+                line += f"; {counts.refused - denied} more would be refused in mode Enforce"
+        elif not (self.are_policies_applied and all(workload.is_enforced for workload in self.workloads)):
+            line = f"If you enforce this, {line}"
         if counts.undecided:
             line += f"; {counts.undecided} undecided"
         if self._failing_idle:

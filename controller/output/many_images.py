@@ -65,7 +65,7 @@ def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> lis
     paragraphs = []
     if rows:
         title = "Images with problems (--show-all shows every workload)"
-        paragraphs.append(Table(title, ("Result", "Problem", "Image", "Used by"), rows).text())
+        paragraphs.append(Table(title, ("Result", "Problem", "Image", "Used by"), rows).text(style))
     paragraphs += [draw(_problem_branch(problem), style) for problem in problems.values()]
     if allowed:
         count = len(_workloads(allowed.values()))

@@ -10,6 +10,7 @@ from typing import Final
 from controller.base.wording import counted, first_few
 from controller.output import html, left_out
 from controller.output.tables import Table
+from controller.output.tree import TerminalStyle
 from controller.report.findings import short_digests
 from controller.report.suggestion_models import Maturity, Share, Suggestion, SurveyedImage
 
@@ -17,13 +18,13 @@ _MAX_LISTED_NAMES: Final = 3
 _REACHED_WORDS: Final = {"Reached": "yes", "NotReached": "no", "Unknown": "unknown"}
 
 
-def text(document: Suggestion) -> str:
+def text(document: Suggestion, style: TerminalStyle) -> str:
     """Return the report without the policies. The summary is last, where a terminal shows it."""
-    tables = [table.text() for table in (*_state_tables(document), *_problem_tables(document)) if table.rows]
-    summary = "\n".join([*left_out.lines(document.left_out), _summary(document)])
+    tables = [table.text(style) for table in (*_state_tables(document), *_problem_tables(document)) if table.rows]
+    summary = [*left_out.lines(document.left_out), _summary(document)]
     if document.policies:
-        summary += "\nnext: review the signers, then run `sigward verify --running --policy FILE`"
-    return "\n\n".join([*tables, summary])
+        summary.append("next: review the signers, then run `sigward verify --running --policy FILE`")
+    return "\n\n".join([*tables, "\n".join(map(style.wrap, summary))])
 
 
 def page(document: Suggestion, now: float) -> str:

@@ -156,11 +156,14 @@ def _policy_branch(result: PolicyResult, repository_prefix: str, *, brief: bool)
     if result.effect is not Effect.IGNORE:
         title += f": {'undecided, ' if undecided else ''}{_EFFECT_WORDS[result.effect]}"
         fields += help_fields(result)
+    mark = _effect_mark(result.effect, undecided=undecided)
+    if not result.requirements and result.outcome is Outcome.PASS:  # a tick would suggest that it has verified something
+        title, mark = f"{title}: only revokes", Mark.NOTE
     children = []
     for requirement in result.requirements:
         children.append(_requirement_branch(requirement, repository_prefix, brief=brief))
         children += _uncovered_platform_branches(requirement)
-    return Branch(title, _effect_mark(result.effect, undecided=undecided), tuple(fields), tuple(children))
+    return Branch(title, mark, tuple(fields), tuple(children))
 
 
 def help_fields(result: PolicyResult) -> Iterator[Field]:

@@ -7,7 +7,7 @@
 """
 
 import os
-import shutil
+import re
 import sys
 import textwrap
 from collections.abc import Iterator, Mapping
@@ -19,6 +19,7 @@ from msgspec import Struct
 from controller.report.sanitize import clean
 
 WIDTH: Final = 100
+_COMMAND: Final = re.compile(r"`[^`]+`")
 
 
 class Mark(Enum):
@@ -54,26 +55,37 @@ class Branch(Struct, frozen=True):
 
 
 class TerminalStyle(Struct, frozen=True):
-    """The style of a terminal; `width` in characters."""
+    """The style of a terminal, or of piped output; `width` in characters."""
 
     colour: bool = False
     ascii: bool = False
     width: int = WIDTH
+    is_terminal: bool = False
 
     @classmethod
     def of(cls, stream: TextIO, environment: Mapping[str, str] | None = None) -> "TerminalStyle":
         """Return the style for `stream`: colours on a terminal without NO_COLOR (no-color.org), ASCII signs if needed."""
         environment = os.environ if environment is None else environment
-        colour = stream.isatty() and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
+        is_terminal = stream.isatty()
+        colour = is_terminal and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
         width = WIDTH
-        if stream.isatty():
+        if is_terminal:
             # Leave two columns free: the further lines of a wrapped title may be indented more than its first line.
-            width = shutil.get_terminal_size(fallback=(WIDTH + 2, 0)).columns - 2
+            width = (_columns(stream, environment) or WIDTH + 2) - 2
         try:
             "✓✗→·…└─│".encode(stream.encoding or "ascii")
         except (UnicodeEncodeError, LookupError):
-            return cls(colour, ascii=True, width=width)
-        return cls(colour, width=width)
+            return cls(colour, ascii=True, width=width, is_terminal=is_terminal)
+        return cls(colour, width=width, is_terminal=is_terminal)
+
+    def wrap(self, line: str) -> str:
+        """Return a line of untrusted text. On a terminal it is wrapped, but not within a command in backticks."""
+        line = clean(line)
+        if not self.is_terminal:
+            return line
+        # `clean` has removed all null characters, so they can stand for the spaces at which no line may end.
+        protected = _COMMAND.sub(lambda command: command[0].replace(" ", "\0"), line)
+        return "\n  ".join(_wrapped(protected, self.width - 2)).replace("\0", " ")
 
     def paint(self, text: str, mark: Mark) -> str:
         """Return `text` in the colour of `mark`."""
@@ -87,6 +99,14 @@ class TerminalStyle(Struct, frozen=True):
         """Return the coloured sign of `mark`, followed by a space; empty for NONE."""
         sign = mark.ascii_sign if self.ascii else mark.sign
         return f"{self.paint(sign, mark)} " if sign else ""
+
+
+def _columns(stream: TextIO, environment: Mapping[str, str]) -> int:
+    """Return the width of the stream's terminal, or 0. `shutil` would ask standard output, which may be a file."""
+    try:
+        return max(int(environment.get("COLUMNS") or os.get_terminal_size(stream.fileno()).columns), 0)
+    except (OSError, ValueError):
+        return 0
 
 
 class _Connectors(Struct, frozen=True):
@@ -144,7 +164,12 @@ def _field_lines(fields: tuple[Field, ...], style: TerminalStyle, width: int) ->
         label = field.label.ljust(label_width) + "  " if label_width else ""
         text = clean(field.text)
         wrapped = [text] if field.no_wrap else _wrapped(text, width - len(label))
-        yield style.paint(label, Mark.NOTE) + wrapped[0]
+        if style.is_terminal and not field.no_wrap and len(label) + len(wrapped[0]) > width >= len(wrapped[0]):
+            # A whole digest or a long name fits only below its label.
+            yield style.paint(field.label, Mark.NOTE)
+            yield " " * (width - len(wrapped[0])) + wrapped[0]
+        else:
+            yield style.paint(label, Mark.NOTE) + wrapped[0]
         yield from (" " * len(label) + line for line in wrapped[1:])
 
 

@@ -141,7 +141,7 @@ def test_the_first_week(week: Week) -> None:
             until(lambda: all(release.bundles()), "every caBundle", operator.log)
             release.cluster.catch_up()
             week.start_pods(NAME, "app.kubernetes.io/component=webhook")
-            week.expect("kubectl sigward status --failing", "As of … Enforce would refuse 0 workloads")
+            week.expect("kubectl sigward status --failing", "… As of … no failing workload found")
             audit(week, operator)
             audit_with_a_silent_registry(week, replica)
             enforce(week, operator)
@@ -169,8 +169,8 @@ def audit(week: Week, operator: Operator) -> None:
     assert week.follow_guide() == 1
     listed = json.loads(week.run("kubectl sigward status --failing -o json").stdout)["images"]
     assert {each["image"] for each in listed} == set(map(named, week.images[:UNSIGNED]))
-    week.expect("kubectl sigward status --failing billing", "… Enforce would refuse 7 workloads")
-    week.expect("kubectl sigward status", "… Enforce would refuse 40 workloads …")
+    week.expect("kubectl sigward status --failing billing", "… 7 workloads would be refused in mode Enforce")
+    week.expect("kubectl sigward status", "… 40 workloads would be refused in mode Enforce …")
     verify = f"sigward verify -f workloads.yaml --policy corp.yaml --insecure-registry {week.billing.registry.host}"
     week.expect(verify, "… Enforce would refuse 40 workloads")
     week.expect_event("app-0", "ImageWouldBeRefused")

@@ -9,6 +9,7 @@ from controller.base.model.reference import Repository
 from controller.base.settings import Unmatched
 from controller.cli.inputs import options
 from controller.cli.inputs.argument_parser import did_you_mean
+from controller.cli.messages import style
 from controller.inspection.inputs.settings_file import load
 from controller.output import exit_codes
 from controller.output.notes import note
@@ -94,7 +95,8 @@ def _listing(known: Mapping[str, Publisher]) -> str:
         # `publisher.read` is the date on which its documentation was read.
         rows.append((publisher.name, "key" if publisher.keys else "keyless", publisher.read, images))
     table = Table("Known publishers", ("Name", "Signer", "Read", "Images"), rows)
-    return f"{table.text()}\n\n{_NOT_VERIFIED}\nnext: `sigward publishers NAME` prints a policy, with its source"
+    closing = map(style().wrap, (_NOT_VERIFIED, "next: `sigward publishers NAME` prints a policy, with its source"))
+    return "\n".join([table.text(style()), "", *closing])
 
 
 def _comment_lines(publisher: Publisher, known: Mapping[str, Publisher]) -> Iterator[str]:

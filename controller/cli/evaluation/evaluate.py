@@ -86,13 +86,13 @@ class EvaluatedRequest(Struct, frozen=True):
 
     def text(self, style: TerminalStyle, *, brief: bool) -> str:
         """Return the cluster of the policies, a tree per image or object, and a summary."""
-        parts = self._heading()
+        parts = self._heading(style)
         for workload, reports in self.groups:
             if workload:
                 parts.append(draw(group(workload_title(workload), reports, brief=brief), style))
             else:
                 parts += [draw(branch(report, brief=brief), style) for report in reports]
-        parts += self._left_out_paragraph()
+        parts += self._left_out_paragraph(style)
         if len(self.reports) > 1:
             parts.append(summary(self.reports))
         return "\n\n".join(parts)
@@ -103,16 +103,18 @@ class EvaluatedRequest(Struct, frozen=True):
             (workload_title(workload) if workload else "", report) for workload, reports in self.groups for report in reports
         ]
         table_and_problems = many_images.overview(titled, style)
-        return "\n\n".join([*self._heading(), *table_and_problems, *self._left_out_paragraph(), summary(self.reports)])
+        return "\n\n".join(
+            [*self._heading(style), *table_and_problems, *self._left_out_paragraph(style), summary(self.reports)]
+        )
 
-    def _heading(self) -> list[str]:
+    def _heading(self, style: TerminalStyle) -> list[str]:
         """Return the paragraph that names the cluster of the policies, or no paragraph if flags name them."""
         if not self.request.cluster:
             return []
-        return [f"checked {live_cluster.describe(self.request.cluster)}"]
+        return [style.wrap(f"checked {live_cluster.describe(self.request.cluster)}")]
 
-    def _left_out_paragraph(self) -> list[str]:
-        return ["\n".join(lines(self.request.left_out))] if self.request.left_out else []
+    def _left_out_paragraph(self, style: TerminalStyle) -> list[str]:
+        return ["\n".join(map(style.wrap, lines(self.request.left_out)))] if self.request.left_out else []
 
     def junit_cases(self) -> list[junit.JunitCase]:
         """Return a test case per image and workload, and per part that was left out."""

@@ -81,4 +81,6 @@ def _evaluate(sources: Sources, time_limit: float, parallel: int) -> impact.Clus
     if cluster_decides and any(workload.has_unmatched_image for workload in evaluated):
         omissions = left_out.as_incomplete(omissions, "Settings")
     cluster = cast("output_models.Cluster", inventory.cluster)  # the sources name no workloads
-    return impact.ClusterImpact(cluster, evaluated, left_out.in_order(omissions), idle)
+    return impact.ClusterImpact(
+        cluster, evaluated, left_out.in_order(omissions), idle, are_policies_applied=not sources.names_policies
+    )

@@ -228,3 +228,12 @@ async def test_only_a_resolved_tag_is_said_to_name_another_image(world: World) -
     world.registry.inject(faults.status(401))
     ran = await world.run(*flags)
     assert ("StatefulSet lab/db" in ran.out, "another one" in " ".join(ran.out.split())) == (True, False)
+
+
+async def test_only_applied_policies_keep_workloads_from_restarting(world: World) -> None:
+    assert (await world.run(*world.policy(mode="Enforce"))).lines[-1].startswith("If you enforce this, 1 of 2")
+    world.api.put("clustertrustpolicies", policy(**AUDIT))
+    assert (await world.run()).lines[-1] == "If you enforce this, 1 of 2 workloads is refused"
+    world.api.put("clustertrustpolicies", policy(**AUDIT | {"mode": "Enforce"}))
+    assert (await world.run()).lines[-1] == "1 of 2 workloads cannot restart"
+    assert (await world.run("-n", "lab")).lines[-1] == "0 of 1 workloads are refused"

@@ -4,9 +4,11 @@ import asyncio
 import contextlib
 import io
 import json
+import os
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from controller.cli import main
 from tests.support.drivers import jsonschema
@@ -36,14 +38,25 @@ class CommandResult:
         return document
 
 
+class _Terminal(io.TextIOWrapper):
+    def isatty(self) -> bool:
+        return True
+
+
+async def on_terminal(columns: int, *arguments: object) -> CommandResult:
+    """Run a command whose output goes to a terminal without colours."""
+    with mock.patch.dict(os.environ, COLUMNS=str(columns), NO_COLOR="1"):
+        return await asyncio.to_thread(run, *arguments, stream=_Terminal)
+
+
 async def sigward(*arguments: object) -> CommandResult:
     """Run a command in its own thread, because it runs its own event loop."""
     return await asyncio.to_thread(run, *arguments)
 
 
-def run(*arguments: object) -> CommandResult:
+def run(*arguments: object, stream: type[io.TextIOWrapper] = io.TextIOWrapper) -> CommandResult:
     """Run a command."""
-    out, err = (io.TextIOWrapper(io.BytesIO(), encoding="utf-8", newline="") for _ in range(2))
+    out, err = (stream(io.BytesIO(), encoding="utf-8", newline="") for _ in range(2))
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
         try:
             code = main([str(argument) for argument in arguments])

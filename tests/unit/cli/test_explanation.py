@@ -1,4 +1,6 @@
 import io
+import os
+import termios
 
 import pytest
 
@@ -153,7 +155,15 @@ class _Terminal(io.TextIOWrapper):
     ("environment", "colour"), [({}, True), ({"NO_COLOR": "1"}, False), ({"NO_COLOR": ""}, True), ({"TERM": "dumb"}, False)]
 )
 def test_a_terminal_gets_colour_unless_the_environment_disables_it(environment: dict[str, str], *, colour: bool) -> None:
-    assert TerminalStyle.of(_Terminal(io.BytesIO(), encoding="utf-8"), environment) == TerminalStyle(colour=colour)
+    style = TerminalStyle.of(_Terminal(io.BytesIO(), encoding="utf-8"), environment)
+    assert style == TerminalStyle(colour=colour, is_terminal=True)
+
+
+def test_the_width_is_that_of_the_stream_and_not_of_standard_output() -> None:
+    screen, terminal = os.openpty()
+    termios.tcsetwinsize(terminal, (24, 72))
+    with os.fdopen(screen), os.fdopen(terminal, "w") as stream:
+        assert (TerminalStyle.of(stream, {}).width, TerminalStyle.of(stream, {"COLUMNS": "60"}).width) == (70, 58)
 
 
 def test_a_pipe_gets_no_colour_and_a_latin_1_encoding_gets_ascii() -> None:

@@ -40,7 +40,7 @@ from controller.inspection.find.search import ImageSearch
 from controller.inspection.find.targets import SearchTarget, find_targets
 from controller.output import json, progress
 from controller.output.notes import note
-from controller.output.tree import write
+from controller.output.tree import TerminalStyle, write
 from controller.report.search_models import SearchResult
 
 _CACHE_MIB: Final = 2048
@@ -221,8 +221,9 @@ def _print_result(search_result: SearchResult, query: Query | ImageQuery, scope:
         for line in result.summary_lines(search_result, query.document, scope, show_unknown=arguments.show_unknown):
             note(line)
     else:
-        text = result.as_text(search_result, query.document, scope, show_unknown=arguments.show_unknown)
-        write(text, sys.stderr if arguments.print_policy else sys.stdout)
+        stream = sys.stderr if arguments.print_policy else sys.stdout
+        style = TerminalStyle.of(stream)
+        write(result.as_text(search_result, query.document, scope, style, show_unknown=arguments.show_unknown), stream)
 
 
 def _print_policies(answers: list[TargetAnswer], query: SbomQuery, inventory: Inventory) -> None:

@@ -21,8 +21,9 @@ from controller.kube.running_images import ONLY_NEW_PODS
 from controller.output import exit_codes, json, left_out
 from controller.output.csv import csv_text
 from controller.output.tables import Table
+from controller.output.tree import TerminalStyle
+from controller.report.findings import short_digests
 from controller.report.output_models import LeftOut
-from controller.report.sanitize import clean
 from controller.report.search_models import SearchMatch, SearchResult, SearchRow, SearchSummary, SearchUnknown
 
 _TABLE_HEADINGS: Final = ("namespace", "workload", "image", "platform")
@@ -201,16 +202,17 @@ def _notes(answers: Sequence[TargetAnswer]) -> Iterator[str]:
         yield f"{oldest}, and knows no vulnerability that was published later"
 
 
-def as_text(result: SearchResult, document_kind: str, scope: str, *, show_unknown: bool) -> str:
+def as_text(result: SearchResult, document_kind: str, scope: str, style: TerminalStyle, *, show_unknown: bool) -> str:
     """Return the tables and the summary. `document_kind` is the searched kind, such as "SBOM"."""
     parts = []
     if result.matches:
         rows = [(*_table_cells(row), _match_text(row) + ("" if row.verified else " (unverified)")) for row in result.matches]
-        parts.append(Table("Found", (*_TABLE_HEADINGS, "match"), rows).text())
+        parts.append(Table("Found", (*_TABLE_HEADINGS, "match"), rows).text(style))
     if result.unknown and show_unknown:
         rows = [(*_table_cells(row), _reason_text(row)) for row in result.unknown]
-        parts.append(Table("Not searched completely", (*_TABLE_HEADINGS, "why"), rows).text())
-    parts.append("\n".join(map(clean, summary_lines(result, document_kind, scope, show_unknown=show_unknown))))
+        parts.append(Table("Not searched completely", (*_TABLE_HEADINGS, "reason"), rows, ends_with_cause=True).text(style))
+    lines = summary_lines(result, document_kind, scope, show_unknown=show_unknown)
+    parts.append("\n".join(style.wrap(short_digests(line) if style.is_terminal else line) for line in lines))
     return "\n\n".join(parts)
 
 

@@ -14,10 +14,11 @@ from controller.base.errors import Code, Invalid, Undecided
 from controller.base.settings import Limits
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.commands.status import workloads as status_workloads
+from controller.cli.commands.status import workloads_text
 from controller.cli.commands.status.document import build_status
 from controller.cli.commands.status.text import as_text
 from controller.cli.inputs import options
-from controller.cli.messages import print_result
+from controller.cli.messages import print_result, style
 from controller.inspection.inputs.settings_file import load
 from controller.output.waiting import waiting_notice
 
@@ -30,9 +31,9 @@ _EXAMPLES: Final = """\
   kubectl sigward status --failing shop --output json
   sigward status --kubeconfig ~/.kube/config --namespace sigward-system
 
-The output has:
+The first lines say whether anything is wrong, and what to do. Then the output has:
+  - all workloads by state, and what was left out
   - each policy with its mode, and how many running images pass and fail
-  - how many workloads Enforce would refuse, and how many cannot start
   - trusted roots, exceptions, and feeds of advisories with their build times
   - the replicas, and why any is missing or not ready; the leading operator; when the webhook's certificate expires
   - whether the API server reaches the webhook and trusts it, by a dry run
@@ -43,8 +44,8 @@ It also lists the parts that you may not read.
 
 exit status: 0 Sigward is installed, its webhook is intact, and no problem was found; 1 a problem was found;
 2 wrong usage; 3 the cluster did not answer, the webhook could not be seen, or workloads are still being evaluated
-with --failing: 0 Enforce would refuse no workload, 1 it would refuse some, 2 the namespace does not exist,
-3 this is not known yet, or no operator is running
+with --failing: 0 no workload fails, 1 some are refused or would be in mode Enforce,
+2 the namespace does not exist, 3 this is not known yet, or no operator is running
 """
 
 
@@ -61,7 +62,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         const="",
         metavar="NAMESPACE",
-        help="list the workloads that Enforce would refuse, in this namespace or in all",
+        help="list the workloads that are refused, or would be in mode Enforce, in this namespace or in all",
     )
     options.add_output(parser)
 
@@ -82,14 +83,15 @@ def run(arguments: argparse.Namespace) -> int:
         if arguments.failing and overview.namespaces == {}:
             message = "--failing: the namespace does not exist"
             raise Invalid(Code.NOT_FOUND, message, expected="a name from `kubectl get namespaces`", found=arguments.failing)
-        print_result(workloads, status_workloads.table(workloads), arguments)
+        print_result(workloads, workloads_text.as_text(workloads, style()), arguments)
         return workloads.exit_code
 
     # Until the operator has evaluated all workloads, the counts may be too low, so they are left out.
     workload_counts = workloads.counts if workloads and workloads.complete else None
     document = build_status(overview, _kubectl_prefix(arguments), workload_counts)
     may_be_installed = overview.is_installed is not False  # None means that it is not known
-    print_result(document, as_text(document, workloads, may_be_installed=may_be_installed), arguments)
+    text = as_text(document, workloads, _cluster_flags(arguments), may_be_installed=may_be_installed)
+    print_result(document, text, arguments)
     return document.exit_code
 
 
@@ -135,9 +137,14 @@ def _missing_list_error(overview: "Overview", arguments: argparse.Namespace) -> 
 
 def _kubectl_prefix(arguments: argparse.Namespace) -> str:
     """Return the start of a kubectl command for the cluster that the flags name."""
-    words = ["kubectl"]
+    return f"kubectl{_cluster_flags(arguments)} "
+
+
+def _cluster_flags(arguments: argparse.Namespace) -> str:
+    """Return the user's flags that select the cluster, each after a space."""
+    words = []
     if arguments.kubeconfig:
         words += ["--kubeconfig", str(arguments.kubeconfig)]
     if arguments.context:
         words += ["--context", arguments.context]
-    return f"{shlex.join(words)} "
+    return "".join(f" {shlex.quote(word)}" for word in words)

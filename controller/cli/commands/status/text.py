@@ -1,4 +1,4 @@
-"""The text output of `sigward status`: trees, and closing lines that sum them up.
+"""The text output of `sigward status`: the headline, the account of workloads, and trees with the details.
 
 Failing workloads are the running workloads that would be denied if every policy were in mode Enforce. `Status.let_past`
 lists the drift: changes of a webhook configuration by which some requests are not checked.
@@ -7,10 +7,9 @@ lists the drift: changes of a webhook configuration by which some requests are n
 from collections.abc import Iterator
 from typing import Final
 
-from controller.cli.commands.status import workloads as status_workloads
+from controller.cli.commands.status import headline
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
-from controller.output import exit_codes
 from controller.output.tree import Branch, Field, Mark, draw
 from controller.report import outage_coverage, status_models
 
@@ -25,20 +24,23 @@ _KINDS: Final = {
 
 
 def as_text(
-    document: status_models.Status, workloads: status_models.FailingWorkloads | None, *, may_be_installed: bool
+    document: status_models.Status,
+    workloads: status_models.FailingWorkloads | None,
+    cluster_flags: str,
+    *,
+    may_be_installed: bool,
 ) -> str:
     """Return the whole output.
 
-    `workloads` is None if the operator's list of failing workloads could not be read. `may_be_installed` is False only if
-    Sigward is certainly not installed.
+    `workloads` is None if the operator's list of failing workloads could not be read. `cluster_flags` is added to suggested
+    commands. `may_be_installed` is False only if Sigward is certainly not installed.
     """
-    trees = [draw(branch, style()) for branch in _branches(document)]
-    if may_be_installed:
-        closing_lines = _closing_lines(document, workloads)
-    else:
-        scope = f"namespace {document.namespace}" if document.namespace else "this cluster"
-        closing_lines = f"needs attention: Sigward is not installed in {scope}"
-    return "\n".join([*trees, "", closing_lines])
+    terminal = style()
+    lines = headline.lines(document, workloads, cluster_flags) if may_be_installed else headline.not_installed(document)
+    first_lines = "\n".join(terminal.sign(mark) + terminal.wrap(text) for mark, text in lines)
+    details = "\n".join(draw(branch, terminal) for branch in _branches(document))
+    # The first line is repeated, because a long output pushes it off the screen.
+    return "\n\n".join([first_lines, details, terminal.wrap(lines[0].text)])
 
 
 def _branches(document: status_models.Status) -> Iterator[Branch]:
@@ -114,7 +116,7 @@ def _pod_branch(pod: status_models.Running) -> Branch:
 
 
 def _resource_branch(resource: status_models.Resource) -> Branch:
-    name = f"{resource.namespace}/{resource.name}" if resource.namespace else resource.name
+    name = headline.full_name(resource)
     fields = []
     if resource.reason:
         state = f"{resource.reason}: {resource.message}" if resource.message else resource.reason
@@ -132,76 +134,21 @@ def _resource_branch(resource: status_models.Resource) -> Branch:
     fields += [Field("lint", text) for text in resource.mistakes]
     if resource.ends:
         fields.append(Field("keys", f"the next one expires {resource.ends}"))
-    if _is_unused(resource):
-        mark = Mark.NOTE
-    elif resource.ready == "True" and resource.warning:
-        mark = Mark.WARN
-    else:
-        mark = _MARKS[resource.ready]
     modes = "; ".join(filter(None, (resource.mode, resource.other_modes)))
-    return Branch(f"{name} ({modes})" if modes else name, mark, tuple(fields))
+    return Branch(f"{name} ({modes})" if modes else name, _resource_mark(resource), tuple(fields))
 
 
-def _is_unused(resource: status_models.Resource) -> bool:
-    """Whether the resource is an expired exception, or is not used."""
-    return resource.reason == "NotUsed" or (resource.kind == "TrustException" and resource.reason == "Expired")
-
-
-def _closing_lines(document: status_models.Status, workloads: status_models.FailingWorkloads | None) -> str:
-    """Return the totals of the failing workloads, the line that explains the exit status, or both.
-
-    `document.exit_code` is the exit status of this command. `workloads.exit_code` is that of `status --failing`: it is PASS
-    if the operator has evaluated all workloads, and all of them pass.
-    """
-    # There are no failing workloads to report.
-    if workloads is None or workloads.exit_code == exit_codes.PASS:
-        return _exit_summary(document, blocked_workloads=0)
-    if document.exit_code == exit_codes.UNDECIDED and not workloads.complete:
-        # The totals would only repeat the summary: the operator has not evaluated all workloads yet.
-        return _exit_summary(document, blocked_workloads=0)
-    totals = f"{status_workloads.summary(workloads)} (list: kubectl sigward status --failing)"
-    if document.exit_code == exit_codes.PASS:
-        # A workload that only Enforce would refuse leaves the exit status at 0. But "no problem found" would mislead.
-        return totals
-    return f"{totals}\n{_exit_summary(document, blocked_workloads=workloads.counts.cannot_start)}"
-
-
-def _exit_summary(document: status_models.Status, *, blocked_workloads: int) -> str:
-    """Return a line that explains the exit status. `blocked_workloads` is the number of workloads that cannot start."""
-    if document.exit_code == exit_codes.UNDECIDED:
-        return f"unknown: {'; '.join(document.unknown)}"
-    if document.exit_code == exit_codes.PASS:
-        return _summary_without_problems(document)
-    replicas = [pod for pod in document.pods if pod.component == "webhook"]
-    snapshots = {pod.snapshot for pod in replicas if pod.snapshot is not None}
-    unready_resources = [
-        resource for resource in document.resources if resource.ready != "True" and not _is_unused(resource)
-    ]
-    has_failed_check = document.check is not None and not document.check.passed
-    unready_replicas = sum(not pod.ready for pod in replicas)
-    lacking_replicas = document.replicas.wanted - document.replicas.ready if document.replicas else 0
-    problem_counts = {
-        "resources not ready, or without a current status": len(unready_resources),
-        "workloads that cannot start": blocked_workloads,
-        "policies with an unavailable registry": sum(bool(resource.outage) for resource in document.resources),
-        "failed installation check": 1 if has_failed_check else 0,
-        "replicas not ready": unready_replicas,
-        "replicas missing": max(lacking_replicas - unready_replicas, 0),
-        "webhooks that do not receive everything": len(document.let_past),
-        "different sets of policies in the replicas": len(snapshots) if len(snapshots) > 1 else 0,
-        **signing_overview.problems(document.signing),
-    }
-    return "needs attention: " + ", ".join(f"{problem} ({count})" for problem, count in problem_counts.items() if count)
-
-
-def _summary_without_problems(document: status_models.Status) -> str:
-    """Return the last line for exit status 0. It still mentions lint findings, warnings and unread parts."""
-    with_mistakes = [resource for resource in document.resources if resource.mistakes and not _is_unused(resource)]
-    text = "no problem found"
-    if with_mistakes:
-        text = f"resources with likely mistakes ({len(with_mistakes)}), no other problem found"
-    if document.missing:
-        text += " in the parts that could be read"
-    warnings = len(document.warnings) + sum(bool(resource.warning) for resource in document.resources)
-    warnings += bool(document.outages and document.outages.no_room)
-    return f"warnings ({warnings}), {text}" if warnings else text
+def _resource_mark(resource: status_models.Resource) -> Mark:
+    """Return a tick only for a ready resource without a finding. Failures that no mode enforces get a dot."""
+    if headline.is_unused(resource):
+        return Mark.NOTE
+    if resource.ready != "True":
+        return _MARKS[resource.ready]
+    if resource.outage:
+        return Mark.BAD
+    enforces = any("Enforce" in modes for modes in (resource.mode, resource.other_modes))
+    if resource.warning or (resource.failing and enforces):
+        return Mark.WARN
+    if resource.undecided:
+        return Mark.OPEN
+    return Mark.NOTE if resource.failing else Mark.GOOD

@@ -1,7 +1,7 @@
 """The failing workloads in the output of `sigward status`.
 
 A workload fails if it would be denied with every policy in mode Enforce. The operator evaluates the running workloads, and
-publishes their numbers by namespace and a list of the failing images. This module only filters and prints them.
+publishes their numbers by namespace and a list of the failing images. This module only filters them.
 """
 
 from collections.abc import Sequence
@@ -14,15 +14,12 @@ from controller.cli.commands.status import freshness
 from controller.inspection.inputs import left_out
 from controller.operator.reverification.failing_workloads import count
 from controller.output import exit_codes
-from controller.output.left_out import lines as left_out_lines
 from controller.report.output_models import VERSION, ExitCode, LeftOut
-from controller.report.sanitize import clean
 from controller.report.status_models import FailingWorkloads, WorkloadCounts
 
 if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
 
-_HEADINGS: Final = ("NAMESPACE", "WORKLOAD", "STATE", "OWNER", "IMAGE", "REASON")
 _IDLE: Final = "workloads that are suspended or scaled to 0 are left out"
 
 
@@ -78,44 +75,3 @@ def _add_up(namespace_counts: list[WorkloadCounts]) -> WorkloadCounts:
         would_be_refused=sum(counts.would_be_refused for counts in namespace_counts),
         undecided=sum(counts.undecided for counts in namespace_counts),
     )
-
-
-def summary(workloads: FailingWorkloads) -> str:
-    """Return the totals as a line."""
-    if not workloads.complete:
-        return clean(workloads.unknown)
-    counts = workloads.counts
-    details = {"cannot start": counts.cannot_start, "undecided": counts.undecided, "not listed": workloads.omitted}
-    total = f"Enforce would refuse {counts.failing} workload{'' if counts.failing == 1 else 's'}"
-    return "; ".join([total, *(f"{number} {words}" for words, number in details.items() if number)])
-
-
-def table(workloads: FailingWorkloads) -> str:
-    """Return a line per failing image, the time of the list, and the totals."""
-    if unexamined := [omission for omission in workloads.left_out if omission.incomplete]:
-        return "\n".join(left_out_lines(unexamined))
-    notes = [omission.message for omission in workloads.left_out if omission.what in {"Workloads", "Policies"}]
-    closing = "; ".join([f"As of {workloads.as_of or 'an unknown time'}", *notes]) + f"\n{summary(workloads)}"
-    if not workloads.images:
-        return closing
-    rows: list[tuple[str, ...]] = [_HEADINGS]
-    for entry in workloads.images:
-        cells = (
-            entry.namespace,
-            entry.workload,
-            entry.state,
-            entry.owner or "-",
-            _short_name(entry.image) or "-",
-            entry.reason,
-        )
-        rows.append(tuple(map(clean, cells)))
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
-    return "\n".join([*lines, "", closing])
-
-
-def _short_name(image: str) -> str:
-    """Remove the digest from a name that also has a tag: `shop/web:1.4@sha256:…` becomes `shop/web:1.4`."""
-    name = image.partition("@")[0]
-    has_tag = ":" in name.rpartition("/")[2]
-    return name if has_tag else image

@@ -31,7 +31,7 @@ from controller.inspection.suggest.sources import find_sources
 from controller.inspection.suggest.stored_documents import StoredDocumentFinder
 from controller.inspection.suggest.survey import Survey
 from controller.output import json, suggestion
-from controller.output.tree import write
+from controller.output.tree import TerminalStyle, write
 from controller.report.suggestion_models import Suggestion
 from controller.tools.publishers.entries import read_publishers
 from controller.verify import roots
@@ -86,7 +86,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.output == "text":
         if document.yaml:
             write(document.yaml.rstrip("\n"))
-        write(suggestion.text(document), sys.stderr)
+        write(suggestion.text(document, TerminalStyle.of(sys.stderr)), sys.stderr)
     else:
         write(_render(document, arguments.output))
     for path in arguments.report:
@@ -98,7 +98,7 @@ def run(arguments: argparse.Namespace) -> int:
 def _render(document: Suggestion, form: str) -> str:
     if form == "html":
         return suggestion.page(document, time.time())
-    return json.encode(document) if form == "json" else suggestion.text(document)
+    return json.encode(document) if form == "json" else suggestion.text(document, TerminalStyle())
 
 
 def _read_inventory(arguments: argparse.Namespace) -> Inventory:

@@ -1,0 +1,54 @@
+"""The failing workloads as text: the output of `sigward status --failing`, and the totals that `status` repeats."""
+
+from typing import Final
+
+from controller.base.wording import counted
+from controller.output import left_out
+from controller.output.tables import Table
+from controller.output.tree import TerminalStyle
+from controller.report.status_models import FailingWorkloads, WorkloadCounts
+
+_HEADINGS: Final = ("Namespace", "Workload", "State", "Owner", "Image", "Reason")
+
+
+def as_text(workloads: FailingWorkloads, style: TerminalStyle) -> str:
+    """Return a row per failing image, everything that the list leaves out, its time, and the totals."""
+    closing = [*left_out.lines(workloads.left_out), f"As of {workloads.as_of or 'an unknown time'}", _summary(workloads)]
+    closing_text = "\n".join(map(style.wrap, closing))
+    if not workloads.images:
+        return closing_text
+    rows = [
+        (entry.namespace, entry.workload, entry.state, entry.owner, _shown_name(entry.image, style), entry.reason)
+        for entry in workloads.images
+    ]
+    return f"{Table('', _HEADINGS, rows, ends_with_cause=True).text(style)}\n\n{closing_text}"
+
+
+def totals(counts: WorkloadCounts) -> str:
+    """Count the workloads by state, the worst first: `1 workload cannot start; 2 workloads cannot restart`."""
+    numbers = {
+        "cannot start": counts.cannot_start,
+        "cannot restart": counts.cannot_restart,
+        "would be refused in mode Enforce": counts.would_be_refused,
+        "with an unknown result": counts.undecided,
+    }
+    return "; ".join(f"{counted(number, 'workload')} {state}" for state, number in numbers.items() if number)
+
+
+def _summary(workloads: FailingWorkloads) -> str:
+    """Return the last line. It gives an all-clear only if nothing that matters is unknown."""
+    found = totals(workloads.counts)
+    if workloads.omitted:
+        found += f"; {workloads.omitted} of them not listed, because the list was cut off"
+    if not workloads.complete:
+        return f"unknown: {workloads.unknown}" + (f". According to the list, {found}" if found else "")
+    if any(omission.incomplete for omission in workloads.left_out):
+        return f"{found}; the list is incomplete" if found else "unknown: the list is incomplete"
+    return found or "no failing workload found"
+
+
+def _shown_name(image: str, style: TerminalStyle) -> str:
+    """On a terminal, remove the digest from a name that also has a tag: `shop/web:1.4@sha256:…` becomes `shop/web:1.4`."""
+    name = image.partition("@")[0]
+    has_tag = ":" in name.rpartition("/")[2]
+    return name if has_tag and style.is_terminal else image
