@@ -5,7 +5,7 @@ read concurrently. A problem with one of them is a `Gap`, and does not affect th
 as many as the limits allow. The remaining entries are a gap, too, and `rounds.py` can read them.
 
 Annotations that describe the content of a bundle (`dev.sigstore.bundle.predicateType`) can be written by anybody who can
-push, so nothing is omitted because of them. Only the media types of manifest and layer decide.
+push, so they only decide the round in which an entry is read. Only the media types of manifest and layer exclude an entry.
 """
 
 from collections.abc import Collection, Coroutine, Iterable, Mapping, Sequence
@@ -32,7 +32,7 @@ from controller.registry.evidence_kinds import kinds_in_layer, kinds_in_referrer
 from controller.registry.evidence_manifests import artifact_type_of, check_not_index, check_notation, check_subject
 from controller.registry.gaps import gap_for_error, gap_for_manifest
 from controller.registry.manifests import over_limit
-from controller.registry.reading_order import reading_order
+from controller.registry.reading_order import is_labelled_as_attestation, reading_order
 from controller.registry.referrer_entries import list_referrer_entries, referrers_name
 from controller.registry.tasks import run_concurrently
 
@@ -114,10 +114,15 @@ class Search:
         self.blobs = BlobDownloads(source, digest, limits, budget)
 
     async def read_place(self, repository: Repository, place: Place) -> Discovery:
-        """Fetch the evidence in one place, and close the search. Among the referrers, it reads all kinds of the search."""
+        """Fetch the evidence in one place, and close the search. Among the referrers, it reads all kinds of the search.
+
+        A search for signatures alone leaves the referrers that are labelled as attestations to further rounds. So an image
+        with a year of nightly scans costs a signature policy no more requests than an image without scans.
+        """
         try:
             if place in REFERRERS:
-                findings = await self._read_referrers(repository)
+                postpones = EvidenceKind.ATTESTATIONS not in self._evidence_kinds
+                findings = await self._read_referrers(repository, postpones_attestations=postpones)
             elif place is Place.SIGNATURE_STORES:
                 stores = self._source.signature_stores(repository)
                 readers = [self._read_signature_store(repository, store) for store in stores]
@@ -202,7 +207,7 @@ class Search:
         self._so_far += findings
         return findings
 
-    async def _read_referrers(self, repository: Repository) -> Findings:
+    async def _read_referrers(self, repository: Repository, *, postpones_attestations: bool = False) -> Findings:
         """Read the listing of the referrers, and the manifests that may hold evidence."""
         what = referrers_name(self._digest)
         referrers = await list_referrer_entries(self._source, repository, self._digest, self._on_listing)
@@ -214,19 +219,39 @@ class Search:
                 entries.append(UnreadEntry(origin, referrer, listed, is_referrer=True))
         limit_name, limit = "limits.referrersPerImage", self._limits.referrers_per_image
         wants_attestations = EvidenceKind.ATTESTATIONS in self._evidence_kinds
-        findings = await self._read_newest(entries, what, limit_name, limit, may_hold_attestations=wants_attestations)
+        # Further rounds must be able to read what this round leaves to them.
+        postpones_attestations &= len(entries) <= limit * (self._limits.evidence_rounds - 1)
+        findings = await self._read_newest(
+            entries,
+            what,
+            limit_name,
+            limit,
+            may_hold_attestations=wants_attestations,
+            postpones_attestations=postpones_attestations,
+        )
         return [*referrers.gaps, *findings]
 
     async def _read_newest(
-        self, entries: Sequence[UnreadEntry], what: str, limit_name: str, limit: int, *, may_hold_attestations: bool
+        self,
+        entries: Sequence[UnreadEntry],
+        what: str,
+        limit_name: str,
+        limit: int,
+        *,
+        may_hold_attestations: bool,
+        postpones_attestations: bool = False,
     ) -> Findings:
         """Read the newest `limit` entries of the tag or listing that `what` names.
 
         If all entries were read, the findings keep the order of `entries`. Otherwise they follow a gap that lists the rest.
         """
         positions = reading_order([entry.descriptor for entry in entries]) if len(entries) > 1 else range(len(entries))
-        results = await run_concurrently([self.read_entry(entries[position]) for position in positions[:limit]])
-        # `results` ends after `limit` positions. A result is None if the entry did not fit into the bytes of this round.
+        count = limit
+        if postpones_attestations:
+            is_postponed = [is_labelled_as_attestation(entry.descriptor) for entry in entries]
+            positions, count = sorted(positions, key=is_postponed.__getitem__), min(limit, is_postponed.count(False))
+        results = await run_concurrently([self.read_entry(entries[position]) for position in positions[:count]])
+        # `results` ends after `count` positions. A result is None if the entry did not fit into the bytes of this round.
         findings_by_position = {
             position: result for position, result in zip(positions, results, strict=False) if result is not None
         }
@@ -234,7 +259,12 @@ class Search:
             return [finding for position in range(len(entries)) for finding in findings_by_position[position]]
 
         unread = tuple(entries[position] for position in positions if position not in findings_by_position)
-        error = over_limit(what, limit_name, limit, len(entries)) if len(entries) > limit else self._too_many_bytes()
+        if len(entries) > limit:
+            error = over_limit(what, limit_name, limit, len(entries))
+        elif None in results:
+            error = self._too_many_bytes()
+        else:
+            error = Refused(Code.LIMIT_EXCEEDED, f"{what} that are labelled as attestations were not all read")
         gap = gap_for_error(f"{unread[0].origin.repository} {what}", error, hides_attestations=may_hold_attestations)
         gap = replace(gap, unread=unread, per_round=limit, weight=_estimate_memory(unread))
         return [gap, *chain.from_iterable(findings_by_position.values())]

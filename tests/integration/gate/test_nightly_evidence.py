@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from controller.base.model.evidence import COSIGN_SIGN_PREDICATE
 from controller.base.model.media_types import OCI_INDEX
 from controller.base.model.reference import Repository
 from controller.base.settings import Limits
@@ -179,3 +180,36 @@ async def test_a_deleted_referrer_that_is_still_listed_expires_like_other_eviden
         night.running_gate.clock.pass_(601)
     night.registry.delete_manifest(night.image.path, referrers[0].digest)
     assert await night.result(select) == after
+
+
+SIGNED = [{"name": "signed", "signature": {}}]
+
+
+async def _signature_costs(scans: int) -> list[tuple[int, int]]:
+    """The requests and the blobs for an image with a signature bundle: on a new gate, and after `cache.evidenceTtl`."""
+    async with nightly(Limits()) as night:
+        night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
+        night.attest(scans, style=Style.BUNDLE)
+        costs = []
+        for _ in range(2):
+            assert await night.result(require=SIGNED) == ADMITTED
+            costs.append((len(night.registry.requests), night.blobs))
+            night.running_gate.clock.pass_(3600)
+        return costs
+
+
+async def test_a_year_of_scans_costs_a_signature_policy_no_request() -> None:
+    cold, again = await _signature_costs(365)
+    assert [cold, again] == await _signature_costs(0)
+    assert cold[0] <= 12
+
+
+@pytest.mark.parametrize("limits", [SMALL, Limits(evidence_rounds=1)], ids=["rounds", "one round"])
+@pytest.mark.parametrize(("by", "expected"), [("release", ADMITTED), ("other", (Verdict.DENY, ["WrongKey"]))])
+async def test_a_signature_that_is_labelled_as_a_scan_is_found(limits: Limits, by: str, expected: Result) -> None:
+    async with nightly(limits) as night:
+        subject = payloads.subject(night.image.digest, "web")
+        envelope = payloads.envelope(payloads.statement([subject], COSIGN_SIGN_PREDICATE, {}), signing_key(by))
+        night.signer.add_bundle(night.image, envelope, signing_key(by), TYPE)
+        night.attest(9, style=Style.BUNDLE)
+        assert await night.result(require=SIGNED) == expected
