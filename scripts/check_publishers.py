@@ -63,7 +63,7 @@ class VersionFinder(RegistryClient):
         """
         versions = {}
         registry = self._transport.endpoints.of(repository.registry)[-1]  # a mirror may lack the newest tag
-        for tag in await self._read(repository, _list_tags, only_from=registry) or ():
+        for tag in await self._read_at(repository, _list_tags, None, registry) or ():
             if version := _VERSION.fullmatch(tag):
                 versions[tuple(map(int, version.groups()))] = tag
         if not versions:

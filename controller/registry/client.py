@@ -1,8 +1,8 @@
 """A `Source` that reads from registries (OCI distribution specification).
 
-Every public method of `RegistryClient` passes a small function (`Read`) to `_read`. That chooses the host (the mirrors, then
-the registry unless they are complete) and the login. It calls the function with a `RepositoryRequests` for this pair, which
-sends the HTTP requests. `_Counted` reports the outcome to the metrics.
+Every public method of `RegistryClient` passes a small function (`Read`) to `_read`. That chooses the hosts (the mirrors,
+and the registry unless they are complete), and `_read_at` the login. The function gets a `RepositoryRequests` for this pair,
+which sends the HTTP requests. `_Counted` reports the outcome to the metrics.
 
 A *block* (`is_block`) is a registry's deliberate refusal to serve content, such as a vulnerable image in Harbor.
 """
@@ -10,8 +10,8 @@ A *block* (`is_block`) is a registry's deliberate refusal to serve content, such
 import asyncio
 import math
 import sys
-from collections.abc import Awaitable, Callable
-from contextlib import ExitStack
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Final, Self, TypeVar
 
@@ -24,6 +24,7 @@ from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, StoredSignature
 from controller.base.structs import replace
+from controller.registry import mirrors
 from controller.registry.absence import LoginProof, SearchedRepository, image_of
 from controller.registry.auth.credentials import Anonymous, Credentials, Logins, logins_of
 from controller.registry.auth.logins import RepositoryAccess
@@ -117,9 +118,8 @@ class RegistryClient:
         image = image_of(name) if isinstance(name, str) else None
         with _Counted(self._count, "manifest") as counted:
             if image:
-                manifest = await self._read_evidence(
-                    repository, image, lambda requests, proof: requests.manifest(name, proof)
-                )
+                with self._with_proof(repository, image, lambda requests, proof: requests.manifest(name, proof)) as read:
+                    manifest = await self._read(repository, read, evidence_of=image)
             else:
                 manifest = await self._read(repository, lambda requests: requests.manifest(name))
             counted.is_empty = manifest is None
@@ -133,17 +133,24 @@ class RegistryClient:
             descriptor.digest.check(descriptor.data, "predicted payload")
             return descriptor.data
         with _Counted(self._count, "blob"):
-            blob = await self._read(repository, lambda requests: requests.blob(descriptor, limit))
+            blob = await self._read(repository, lambda requests: requests.blob(descriptor, limit), blob=descriptor)
             if blob is None:
                 raise Refused(Code.NOT_FOUND, f"blob {descriptor.digest.short} is not in {repository}", found="404")
             return blob
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        with _Counted(self._count, "referrers") as counted:
-            referrers = await self._read_evidence(
-                repository, digest, lambda requests, proof: list_referrers(requests, digest, proof)
-            )
+        with (
+            _Counted(self._count, "referrers") as counted,
+            self._with_proof(repository, digest, lambda requests, proof: list_referrers(requests, digest, proof)) as read,
+        ):
+            hosts = self._transport.endpoints.of_repository(repository)
+            if hosts[0].is_authoritative:
+                referrers = await self._read(repository, read, evidence_of=digest)
+            else:
+                what = f"referrers of {digest.short} in {repository}"
+                list_at = partial(self._read_at, repository, read, digest)
+                referrers = await mirrors.list_at_all_hosts(hosts, list_at, self._limits, what, self._transport.is_silent)
             counted.is_empty = not referrers
             return referrers or ()
 
@@ -187,12 +194,14 @@ class RegistryClient:
             requests.check_status(answer, what)
             return answer
 
-        return await self._read(repository, read, only_from=endpoint)
+        with current_lookup(self._limits.lookup_timeout):
+            return await self._read_at(repository, read, None, endpoint)
 
-    async def _read_evidence(
+    @contextmanager
+    def _with_proof(
         self, repository: Repository, image: Digest, read: Callable[[RepositoryRequests, LoginProof], Awaitable[T | None]]
-    ) -> T | None:
-        """Read an image's evidence. `read` also gets the `LoginProof` for its host."""
+    ) -> Iterator[Read[T]]:
+        """Yield a function that reads an image's evidence with `read`, and passes it the `LoginProof` for its host."""
         endpoints = self._transport.endpoints.of_repository(repository)
         with current_lookup(self._limits.lookup_timeout), ExitStack() as stack:
             # A proof waits for all reads that may still reach its host. So this read registers with every proof now, and
@@ -205,11 +214,13 @@ class RegistryClient:
                     ahead.append(_Registration(endpoint, proof, reading))
 
             def read_with_proof(requests: RepositoryRequests) -> Awaitable[T | None]:
-                while requests.endpoint.is_authoritative and ahead[0].endpoint != requests.endpoint:
+                if not requests.endpoint.is_authoritative:
+                    return read(requests, self._login_proof(requests.endpoint, repository, image))
+                while ahead[0].endpoint != requests.endpoint:
                     ahead.pop(0).reading.close()
                 return read(requests, ahead[0].proof)
 
-            return await self._read(repository, read_with_proof, evidence_of=image)
+            yield read_with_proof
 
     async def _read(
         self,
@@ -218,51 +229,37 @@ class RegistryClient:
         *,
         evidence_of: Digest | None = None,
         is_image: bool = False,
-        only_from: Endpoint | None = None,
+        blob: Descriptor | None = None,
     ) -> T | None:
         """Read from the mirrors in order, then from the registry itself. Return the first content.
 
-        A mirror may hold only a part of the registry's content. So after a mirror's error, or its answer that the content
-        is absent, the next host is asked. Complete mirrors replace the registry. They may be complete only together, so
-        content is absent only if each of them says so.
+        A mirror may hold only a part of the registry's content (`mirrors.py`). Complete mirrors replace the registry. They
+        may be complete only together, so content is absent only if each of them says so.
 
         Args:
             repository: The repository, by its name at the registry.
             read: Sends the requests to a host.
             evidence_of: The digest of the image, if `read` reads its evidence.
             is_image: Whether `read` reads an image. If a mirror blocks an image on purpose, no further host is asked.
-            only_from: The host to ask in place of all hosts.
+            blob: The blob, if `read` reads one.
         """
-        endpoints = [only_from] if only_from else self._transport.endpoints.of_repository(repository)
+        hosts = self._transport.endpoints.of_repository(repository)
+        if not hosts[0].is_authoritative:
+            read_at = partial(self._read_at, repository, read, evidence_of)
+            return await mirrors.first_content(
+                mirrors.hosts_for(hosts, blob), read_at, self._limits, is_image=is_image, is_optional=evidence_of is not None
+            )
         content = None
         failure: Refused | Undecided | None = None  # the last error of a host that may have the content
         with current_lookup(self._limits.lookup_timeout) as lookup:
-            for endpoint in endpoints:
-                repository_at_host = endpoint.copy_of(repository)
+            for host in hosts:
                 try:
-                    logins = await logins_of(self._credentials, repository_at_host)
-                    # The note explains a missing login in error messages. It is read after `logins_of`, because that
-                    # may run a credential helper, whose failure the note then describes.
-                    note = self._credentials.note(repository_at_host)
-                    logins, note = self._transport.with_cloud_login(endpoint, logins, note)
-                    requests = RepositoryRequests(
-                        self._transport, endpoint, repository_at_host, login=None, note=note, saves_pulls=self._saves_pulls
-                    )
-                    if self._transport.had_content and endpoint.is_authoritative:  # a mirror's 404 erases nothing
-                        requests = replace(requests, had_content=partial(self._transport.had_content, self, repository))
-                    # A single login is used directly, unless a pull secret was unreadable (`read_failure`). That secret
-                    # might hold a better login, so `_try_logins` raises `read_failure` instead of reporting absent content.
-                    if len(logins.candidates) == 1 and not logins.read_failure:
-                        content = await read(requests.with_login(logins.candidates[0]))
-                    else:
-                        holds_image = lookup.holds_image(repository)
-                        content = await self._try_logins(requests, logins, read, evidence_of, holds_image=holds_image)
+                    content = await self._read_at(repository, read, evidence_of, host)
                 except (Refused, Undecided) as error:
-                    error.drop_frames()  # they hold the answer, and only a garbage collection frees a stored error
                     if lookup.remaining <= 0 or (is_image and is_block(error)):
                         raise
                     # An unavailable host must not hide the final answer of an earlier host, such as a block.
-                    if endpoint.is_authoritative and not isinstance(failure, Refused):
+                    if not isinstance(failure, Refused):
                         failure = error
                     continue
                 if content:
@@ -270,6 +267,31 @@ class RegistryClient:
         if failure:
             raise failure
         return content
+
+    async def _read_at(self, repository: Repository, read: Read[T], evidence_of: Digest | None, host: Endpoint) -> T | None:
+        """Read from a single host, with the logins for the name that the repository has there."""
+        repository_at_host = host.copy_of(repository)
+        try:
+            logins = await logins_of(self._credentials, repository_at_host)
+            # The note explains a missing login in error messages. It is read after `logins_of`, because that may run a
+            # credential helper, whose failure the note then describes.
+            note = self._credentials.note(repository_at_host)
+            logins, note = self._transport.with_cloud_login(host, logins, note)
+            requests = RepositoryRequests(
+                self._transport, host, repository_at_host, login=None, note=note, saves_pulls=self._saves_pulls
+            )
+            if self._transport.had_content and host.is_authoritative:  # a mirror's 404 erases nothing
+                requests = replace(requests, had_content=partial(self._transport.had_content, self, repository))
+            # A single login is used directly, unless a pull secret was unreadable (`read_failure`). That secret might hold
+            # a better login, so `_try_logins` raises `read_failure` instead of reporting absent content.
+            if len(logins.candidates) == 1 and not logins.read_failure:
+                return await read(requests.with_login(logins.candidates[0]))
+            with current_lookup(self._limits.lookup_timeout) as lookup:
+                holds_image = lookup.holds_image(repository)
+            return await self._try_logins(requests, logins, read, evidence_of, holds_image=holds_image)
+        except (Refused, Undecided) as error:
+            error.drop_frames()  # they hold the answer, and only a garbage collection frees a stored error
+            raise
 
     async def _try_logins(
         self, requests: RepositoryRequests, logins: Logins, read: Read[T], evidence_of: Digest | None, *, holds_image: bool
@@ -380,11 +402,11 @@ class RegistryClient:
             return replace(sent_as, authorization=renewed) if renewed else None
 
         with current_lookup(self._limits.lookup_timeout) as lookup:
-            key = (self.scope, repository, repository_at_host, image)
+            key = (self.scope, repository, repository_at_host, image, endpoint.is_authoritative)
             proof: LoginProof | None = lookup.login_checks.get(key)
             if proof is None:
                 searched = SearchedRepository(
-                    host=host_and_port(endpoint.url),
+                    host=host_and_port(endpoint.url) if endpoint.is_authoritative else "",  # no answer is from this host
                     repository=repository_at_host,
                     holds_image=lookup.holds_image(repository),
                     limits=self._limits,

@@ -9,6 +9,7 @@ push, so they only decide the round in which an entry is read. Only the media ty
 """
 
 from collections.abc import Collection, Coroutine, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import chain
 from typing import Any, Final
 
@@ -32,6 +33,7 @@ from controller.registry.evidence_kinds import kinds_in_layer, kinds_in_referrer
 from controller.registry.evidence_manifests import artifact_type_of, check_not_index, check_notation, check_subject
 from controller.registry.gaps import gap_for_error, gap_for_manifest
 from controller.registry.manifests import over_limit
+from controller.registry.mirrors import read_listed_manifest, reading_ahead
 from controller.registry.reading_order import is_labelled_as_attestation, reading_order
 from controller.registry.referrer_entries import list_referrer_entries, referrers_name
 from controller.registry.tasks import run_concurrently
@@ -111,6 +113,8 @@ class Search:
         self._round_bytes = 0  # the size of the manifests and blobs that this round has accepted
         self._round_blobs: set[tuple[Repository, Digest, int]] = set()  # these blobs, with their sizes
         self._listed_referrers: list[Descriptor] = []
+        self._budget = budget
+        self._ahead: Search | None = None  # reads the signatures in the mirrors while the registry's listing is awaited
         self.blobs = BlobDownloads(source, digest, limits, budget)
 
     async def read_place(self, repository: Repository, place: Place) -> Discovery:
@@ -122,7 +126,8 @@ class Search:
         try:
             if place in REFERRERS:
                 postpones = EvidenceKind.ATTESTATIONS not in self._evidence_kinds
-                findings = await self._read_referrers(repository, postpones_attestations=postpones)
+                with reading_ahead(partial(self._read_ahead, repository)):
+                    findings = await self._read_referrers(repository, postpones_attestations=postpones)
             elif place is Place.SIGNATURE_STORES:
                 stores = self._source.signature_stores(repository)
                 readers = [self._read_signature_store(repository, store) for store in stores]
@@ -136,9 +141,26 @@ class Search:
 
     def so_far(self) -> Discovery:
         """Return the entries that a running search has fetched completely. The caller must add a gap for the rest."""
+        if self._ahead:
+            return Discovery(self._ahead.so_far().attachments, gaps=())
         layers = [finding for finding in self._so_far if isinstance(finding, UnreadEntry)]
         unfinished = {layer.listed for layer in layers if not self.blobs.is_finished(blob_key(layer))}
         return self.collect([finding for finding in self._so_far if finding.listed not in unfinished])
+
+    async def _read_ahead(self, repository: Repository, in_mirrors: Sequence[Descriptor]) -> None:
+        """Read the signatures that mirrors list into `so_far`, so that a final pass does not wait for a slow registry."""
+        kinds, limits = self._evidence_kinds & {EvidenceKind.SIGNATURES}, self._limits
+        ahead = self._ahead = Search(self._source, self._digest, kinds, limits, self._budget, known_ids=self._known_ids)
+        entries = [
+            _referrer_entry(repository, each, ListingEntryId(referrers_name(self._digest), each.digest))
+            for each in in_mirrors
+            if kinds_in_referrer(each) & kinds and not is_labelled_as_attestation(each)
+        ]
+        try:
+            await run_concurrently([ahead.read_entry(entry) for entry in entries[-limits.signatures_per_image :]])
+            await ahead.blobs.fetch_all()
+        finally:
+            ahead.blobs.close()
 
     def readers(self, repository: Repository) -> Iterable[Coroutine[Any, Any, Findings]]:
         """Return a coroutine for each tag, listing and signature store that may hold evidence in a repository."""
@@ -210,13 +232,15 @@ class Search:
     async def _read_referrers(self, repository: Repository, *, postpones_attestations: bool = False) -> Findings:
         """Read the listing of the referrers, and the manifests that may hold evidence."""
         what = referrers_name(self._digest)
-        referrers = await list_referrer_entries(self._source, repository, self._digest, self._on_listing)
+        try:
+            referrers = await list_referrer_entries(self._source, repository, self._digest, self._on_listing)
+        finally:
+            self._ahead = None  # its pieces belong to no listing, so a later removal would not reach them
         entries = []
         for referrer, listed in referrers.entries:
             self._listed_referrers.append(referrer)
             if kinds_in_referrer(referrer) & self._evidence_kinds:
-                origin = Origin(repository, referrer.digest, f"referrer {referrer.digest.short}")
-                entries.append(UnreadEntry(origin, referrer, listed, is_referrer=True))
+                entries.append(_referrer_entry(repository, referrer, listed))
         limit_name, limit = "limits.referrersPerImage", self._limits.referrers_per_image
         wants_attestations = EvidenceKind.ATTESTATIONS in self._evidence_kinds
         # Further rounds must be able to read what this round leaves to them.
@@ -279,7 +303,7 @@ class Search:
         # The layers of a referrer have no limit of their own. The limit for signatures applies, whatever they hold.
         origin, limit = entry.origin, self._limits.signatures_per_image
         try:
-            manifest = await self._source.manifest(origin.repository, entry.descriptor.digest)
+            manifest = await read_listed_manifest(self._source, origin.repository, entry.descriptor)
             if manifest is None:
                 raise Refused(Code.NOT_FOUND, f"{origin.place} is listed, but does not exist")
             artifact_type = artifact_type_of(manifest)
@@ -390,6 +414,11 @@ class Search:
             blob.digest,
             layer.content_id(),
         )
+
+
+def _referrer_entry(repository: Repository, referrer: Descriptor, listed: ListingEntryId) -> UnreadEntry:
+    origin = Origin(repository, referrer.digest, f"referrer {referrer.digest.short}")
+    return UnreadEntry(origin, referrer, listed, is_referrer=True)
 
 
 def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, what: str) -> list[UnreadEntry]:

@@ -12,7 +12,7 @@ from msgspec import Struct
 from controller.base.concurrency.budgets import Budget
 from controller.base.errors import Code, Trait
 from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, ListingEntryId, UnreadEntry
-from controller.base.model.locations import Listed, OnListing
+from controller.base.model.locations import Entries, Listed, OnListing
 from controller.base.model.reference import Repository
 from controller.base.model.source import Manifest, Source
 from controller.base.settings import Limits
@@ -59,8 +59,8 @@ async def fetch_signatures(
     `budget` limits the bytes that all lookups download at once. `image_repository` holds the image itself.
     """
 
-    def note_listing(listed: Listed) -> None:
-        on_listing(replace(listed, alias=_holder_listing_name(listed.name, holder)))
+    def note_listing(listed: Listed) -> Entries | None:
+        return on_listing(replace(listed, alias=_holder_listing_name(listed.name, holder)))
 
     holder_limits = _limits_for_holder(holder, limits)
     discovery = await discover(

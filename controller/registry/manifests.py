@@ -15,6 +15,7 @@ from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, Manifest
 from controller.base.parsing import strict_json
 from controller.base.settings import Limits
+from controller.base.structs import replace
 
 _SCHEMA_VERSION: Final = 2
 _MAX_MEDIA_TYPE_LENGTH: Final = 256
@@ -46,6 +47,8 @@ IN_FALLBACK_TAG: Final = "sigwardInFallbackTag"
 """The member that keeps `Descriptor.in_fallback_tag` in a listing that Sigward has written."""
 IN_BOTH_LISTINGS: Final = "sigwardInBothListings"
 """The same for `Descriptor.in_both_listings`."""
+LISTED_BY: Final = "sigwardListedBy"
+"""The same for `Descriptor.listed_by`."""
 
 
 def read_manifest(raw: bytes, limits: Limits, *, content_type: str = "", expected: Digest | None = None) -> Manifest:
@@ -90,7 +93,8 @@ def read_listing(raw: bytes, limits: Limits, what: str = "referrers listing") ->
         error = Refused(Code.MALFORMED, f"{what} has no manifests", expected=media_types.OCI_INDEX, found=found)
         raise error.having(Trait.NO_LISTING)
     _check_image_or_index(document, media_types.OCI_INDEX)
-    return _read_descriptors(document, "manifests", what, limits.referrer_entries, limit_name="limits.referrerEntries")
+    limit = limits.referrer_entries
+    return _read_descriptors(document, "manifests", what, limit, limit_name="limits.referrerEntries", is_listing=True)
 
 
 def fallback_tag(digest: Digest) -> str:
@@ -219,7 +223,7 @@ def _read_subject(document: Mapping[str, Any]) -> Descriptor | None:
 
 
 def _read_descriptors(
-    document: Mapping[str, Any], name: str, what: str, limit: int, *, limit_name: str
+    document: Mapping[str, Any], name: str, what: str, limit: int, *, limit_name: str, is_listing: bool = False
 ) -> tuple[Descriptor, ...]:
     """Read the array `name`, with at most `limit` descriptors. BLAKE3 entries of `manifests` are left out."""
     value = document.get(name)
@@ -230,7 +234,10 @@ def _read_descriptors(
     for number, entry in enumerate(entries):
         if name == "manifests" and _has_blake3_digest(entry):
             continue
-        descriptors.append(_read_descriptor(entry, f"{what}.{name}[{number}]"))
+        descriptor = _read_descriptor(entry, f"{what}.{name}[{number}]")
+        if is_listing and isinstance(hosts := entry.get(LISTED_BY), list):
+            descriptor = replace(descriptor, listed_by=frozenset(host for host in hosts if isinstance(host, str)))
+        descriptors.append(descriptor)
     return tuple(descriptors)
 
 

@@ -3,6 +3,8 @@
 Each of the two can fail while the other shows that an entry was removed. A referrer in both is read once, through the API.
 """
 
+from collections.abc import Mapping, Sequence
+
 from msgspec import Struct
 
 from controller.base.errors import SigwardError
@@ -10,8 +12,8 @@ from controller.base.model.attachments import Gap, ListingEntryId
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.locations import KIND_AT, REFERRERS, EntryKey, Listed, OnListing, Place
 from controller.base.model.reference import Digest, Repository
-from controller.base.model.source import Descriptor, PartialListing, Source
-from controller.base.structs import shared
+from controller.base.model.source import Descriptor, MirrorListing, PartialListing, Source
+from controller.base.structs import replace, shared
 from controller.registry.document_layers import may_hold_documents
 from controller.registry.evidence_kinds import kinds_in_referrer
 from controller.registry.gaps import gap_for_referrers
@@ -35,22 +37,49 @@ async def list_referrer_entries(
     """List the referrers. `note` ends their name, if a search lists those of the same digest in two repositories."""
     name = referrers_name(digest)
     names = {False: name, True: f"{name} in the fallback tag"}  # by `in_fallback_tag`
+    source_name = f"{repository} {name}{note}"
     gaps = []
     try:
         referrers = await source.referrers(repository, digest)
+    except MirrorListing as error:
+        referrers = error.listed
+        counted: dict[EntryKey, frozenset[Place | DocumentPlace]] = {}
+        for in_fallback_tag, listing in names.items():
+            has_answered = error.has_half and in_fallback_tag is error.is_from_tag
+            known = referrers if has_answered else (*error.stored, *referrers)
+            listed = _listed(repository, digest, listing, note, known, in_fallback_tag=in_fallback_tag)
+            counted |= on_listing(replace(listed, lacks_registry=not has_answered)) or listed.entries
+        # The mirrors stand in for the registry, unless they lack evidence that it has listed before.
+        present = {each.digest for each in referrers}
+        if missing := tuple(each for (each, _), places in counted.items() if places and each not in present):
+            gaps.append(replace(gap_for_referrers(source_name, error), unfetched=missing))
+        return Referrers(_with_ids(referrers, names, note), gaps)
     except SigwardError as error:
-        gaps.append(gap_for_referrers(f"{repository} {name}{note}", error))
+        gaps.append(gap_for_referrers(source_name, error))
         if not isinstance(error, PartialListing):
             return Referrers([], gaps)
         referrers, names = error.listed, {error.is_from_tag: names[error.is_from_tag]}
     for in_fallback_tag, listing in names.items():
-        entries: dict[EntryKey, frozenset[Place | DocumentPlace]] = {
-            (referrer.digest, 0): _places_of(referrer)
-            for referrer in referrers
-            if referrer.in_fallback_tag is in_fallback_tag or referrer.in_both_listings
-        }
-        on_listing(Listed(repository, digest, listing, entries, alias=listing + note))
-    return Referrers([(each, ListingEntryId(names[each.in_fallback_tag] + note, each.digest)) for each in referrers], gaps)
+        on_listing(_listed(repository, digest, listing, note, referrers, in_fallback_tag=in_fallback_tag))
+    return Referrers(_with_ids(referrers, names, note), gaps)
+
+
+def _listed(
+    repository: Repository, digest: Digest, name: str, note: str, referrers: Sequence[Descriptor], *, in_fallback_tag: bool
+) -> Listed:
+    """Return the content of one of the two listings."""
+    own = [each for each in referrers if each.in_fallback_tag is in_fallback_tag or each.in_both_listings]
+    listed = Listed(repository, digest, name, {(each.digest, 0): _places_of(each) for each in own}, alias=name + note)
+    if any(each.is_only_in_mirrors for each in own):
+        in_registry = [(each.digest, 0) for each in own if not each.is_only_in_mirrors]
+        return replace(listed, only_in_mirrors=frozenset(listed.entries).difference(in_registry))
+    return listed
+
+
+def _with_ids(
+    referrers: Sequence[Descriptor], names: Mapping[bool, str], note: str
+) -> list[tuple[Descriptor, ListingEntryId]]:
+    return [(each, ListingEntryId(names[each.in_fallback_tag] + note, each.digest)) for each in referrers]
 
 
 def _places_of(referrer: Descriptor) -> frozenset[Place | DocumentPlace]:

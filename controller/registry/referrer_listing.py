@@ -79,8 +79,8 @@ def _read_referrers(answer: Answer, limits: Limits, *, in_fallback_tag: bool) ->
     """Read a listing, and mark its entries with their origin, whatever they claim."""
     return tuple(
         entry
-        if entry.in_fallback_tag is in_fallback_tag and not entry.in_both_listings
-        else replace(entry, in_fallback_tag=in_fallback_tag, in_both_listings=False)
+        if entry.in_fallback_tag is in_fallback_tag and not entry.in_both_listings and not entry.listed_by
+        else replace(entry, in_fallback_tag=in_fallback_tag, in_both_listings=False, listed_by=frozenset())
         for entry in read_listing(answer.body, limits)
     )
 

@@ -334,8 +334,14 @@ class RepositoryRequests(Struct, frozen=True):
         # No encoding is needed: the path consists of valid names and digests, or comes encoded from a Link header.
         target = f"/v2/{self.repository.path}/{path}"
         if "?" in path or "/." in path:  # a query, or possibly a dot segment such as `/..`
-            return self.endpoint.url.join(URL(target, encoded=True))
-        return self.endpoint.url.with_path(target, encoded=True)  # faster than `join`, but takes no query
+            url = self.endpoint.url.join(URL(target, encoded=True))
+        else:
+            url = self.endpoint.url.with_path(target, encoded=True)  # faster than `join`, but takes no query
+        # A mirror for several registries, such as Spegel, must be told the registry. containerd sends this parameter, too:
+        # https://github.com/containerd/containerd/blob/02db561f/docs/hosts.md
+        if self.endpoint.mirror_of in {"", self.endpoint.name} or "ns" in url.query:
+            return url
+        return url.extend_query(ns=self.endpoint.mirror_of)
 
 
 def _confirms(head_answer: Answer, digest: Digest, size: int) -> bool:

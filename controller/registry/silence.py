@@ -124,6 +124,14 @@ class SilentHosts:
             host.needed_at = time.monotonic()
         return True
 
+    def is_host_silent(self, name: str) -> bool:
+        """Whether a single host is silent, such as a registry whose mirrors answer."""
+        host = self._hosts.get(name)
+        if host is None or not host.is_silent:
+            return False
+        host.needed_at = time.monotonic()
+        return True
+
     def start_probing(self, registry: str) -> None:
         """Start probing the hosts of a registry that is slow or has failed."""
         is_configured = registry in self._registries_in_settings or self._is_in_cluster_policy(registry)

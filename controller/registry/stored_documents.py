@@ -50,6 +50,7 @@ from controller.registry.holder_signatures import (
     is_holder_signature_entry,
 )
 from controller.registry.manifests import over_limit
+from controller.registry.mirrors import read_listed_manifest
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import next_round, remaining_gaps
 from controller.verify.formats import buildkit
@@ -283,7 +284,7 @@ class DocumentSearch:
         """Read a manifest and the signatures of its holder."""
         origin, place = entry.origin, self._query.place
         try:
-            manifest = await self._source.manifest(origin.repository, entry.descriptor.digest)
+            manifest = await read_listed_manifest(self._source, origin.repository, entry.descriptor)
             if manifest is None:
                 raise Refused(Code.NOT_FOUND, f"{origin.place} is listed, but does not exist")
         except SigwardError as error:

@@ -95,6 +95,7 @@ class RegistryTransport:
         resolver: Resolves names; by default the system's resolver. The transport closes it.
         report_quota: Receives the quotas that registries announce.
         on_answer: Receives the host of every response, whatever its status.
+        is_silent: Whether a host is known not to answer at all (`silence.py`).
     """
 
     def __init__(
@@ -105,8 +106,10 @@ class RegistryTransport:
         resolver: AbstractResolver | None = None,
         report_quota: ReportQuota = lambda *_: None,
         on_answer: Callable[[str], None] = lambda _: None,
+        is_silent: Callable[[str], bool] = lambda _: False,
     ) -> None:
         self._on_answer = on_answer
+        self.is_silent = is_silent
         self.request_count = 0
         self.limits = settings.limits
         self.endpoints = Endpoints(settings.registries, settings.remap)

@@ -319,3 +319,7 @@
   test: tests/integration/operator/test_feed_keeping.py::test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lost
 - reason: A new feed, KMS key or trusted root could bring back older policies.
   test: tests/integration/operator/test_feed_keeping.py::test_a_new_feed_does_not_bring_back_the_policies_of_an_abandoned_compilation
+- reason: The listing of a pull-through cache hid the newer referrers of the registry.
+  test: tests/attacks/test_outdated_listing_in_a_mirror.py::test_a_newer_scan_in_the_registry_denies
+- reason: A slow mirror denied an image although the registry answered.
+  test: tests/simulation/test_mirrors.py::test_a_mirror_that_hangs_leaves_time_for_the_registry

@@ -141,7 +141,7 @@ class _Generator:
         self._setup = Setup(
             logins=self._pick({"none": 4, "equal": 3, "different": 2, "blind": 1}),
             has_referrers_api=self._maybe(0.8),
-            mirror=self._pick({"none": 8, "everything": 1, "images": 1}),
+            mirror=self._pick({"none": 8, "everything": 1, "images": 1, "cache": 2}),
             has_operator=self._maybe(0.35),
             has_shared_cache=self._maybe(0.2),
             has_short_rounds=self._maybe(0.15),

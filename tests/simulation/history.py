@@ -68,7 +68,8 @@ class Setup(Value, frozen=True):
         logins: `none` is a public registry. Otherwise the namespaces have `equal` or `different` pull secrets. With
             `blind`, they differ, and the registry shows no evidence to the login of `bank`.
         has_referrers_api: Whether the registry has it.
-        mirror: A mirror has `everything`, or only the `images`.
+        mirror: A mirror has `everything`, or only the `images`. A `cache` passes everything on, except the referrers API.
+            There it lists the first referrer of an image, and keeps every further one that is pulled through it.
         has_operator: Whether the operator stores evidence for outages.
         has_shared_cache: Whether the replicas share lookups.
         has_short_rounds: Whether a round reads only one entry of each place.
@@ -81,7 +82,7 @@ class Setup(Value, frozen=True):
 
     logins: Literal["none", "equal", "different", "blind"] = "none"
     has_referrers_api: bool = True
-    mirror: Literal["none", "everything", "images"] = "none"
+    mirror: Literal["none", "everything", "images", "cache"] = "none"
     has_operator: bool = False
     has_shared_cache: bool = False
     has_short_rounds: bool = False

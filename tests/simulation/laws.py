@@ -53,6 +53,7 @@ _RENEWAL: Final = MAX_STALE / 48
 _WRITE_AND_READ: Final = 10.0
 """Seconds in which the operator writes a Secret, and the copy of a replica expires."""
 _SIGNATURES: Final = frozenset({"signature", "two-signatures"})
+_LISTINGS: Final = frozenset({"referrers", "fallback"})
 _SLOW: Final = frozenset({"hang", "late"})
 _BEARABLE_TURN: Final = 0.03
 """Seconds for each turn of the event loop up to which earlier evidence must bridge an outage."""
@@ -261,10 +262,10 @@ class _Judge:
         admission = self._admission
         if served.process != admission.process:
             return False
-        faults = self._faults_of_the_other_listing(served)
-        # Exception: a mirror that fails for one listing of the referrers is skipped for both.
-        if served.is_from_mirror and faults - {"late"}:
+        # Exception: a mirror's listing of the referrers shows no removal. That of the registry is read together with it.
+        if served.is_from_mirror and served.location.part in _LISTINGS:
             return False
+        faults = self._faults_of_the_other_listing(served)
         # Exception: the fallback tag is read only after the referrers API has answered or has had an outage.
         if served.location.part == "fallback" and faults:
             if 401 in faults:
@@ -334,6 +335,9 @@ class _Judge:
         last_stored = max((entry.read for entry in served if self._is_in_the_secrets(entry)), default=0.0)
         views = self._actual(location)
         for entry in served:
+            # Exception: a mirror's listing stands in for that of a registry that fails, unless it lacks a known entry.
+            if entry.is_from_mirror and location.part in _LISTINGS and not self._may_stand_in(entry):
+                continue
             is_stored = entry.process.startswith("operator")
             if is_stored and entry.process != admission.process:
                 is_reachable = setup.has_operator and bool(self._faults) and (even_if_replaced or entry.read >= last_stored)
@@ -345,6 +349,20 @@ class _Judge:
                     # Exception: a referrer that is deleted but still listed counts as missing.
                     views += [tuple(piece for piece in entry.view if piece in now) for now in self._actual(location)]
         return list(dict.fromkeys(views))
+
+    def _may_stand_in(self, of_mirror: Served) -> bool:
+        """Whether the registry has failed when a mirror sent this listing, and had shown the process no further entry."""
+        states = self._states(self._admission.started - of_mirror.read + 1)
+        if not any(fault.path.host != "mirror" for state in states for fault in state.faults):
+            return False
+        earlier = [
+            each
+            for each in self._served(of_mirror.location)
+            if each.process == of_mirror.process and not each.is_from_mirror and each.delivered + _SLACK < of_mirror.read
+            if self._has_seen(each)
+        ]
+        still_there = {piece for view in self._actual(of_mirror.location) for piece in view}
+        return not earlier or still_there.intersection(earlier[-1].view) <= set(of_mirror.view)
 
     def _needs(self, policy: Policy, name: Requirement, fault: Fail) -> bool:  # noqa: PLR0911 - a row for each source
         """Whether a requirement needs a request that the fault hits."""

@@ -150,6 +150,7 @@ class Registry:
         self._setup = setup
         self._blobs: dict[str, Content] = {}
         self._lost: dict[Piece, str] = {}
+        self._copies: dict[Location, View] = {}  # the referrers that were pulled through the cache
         self.views: dict[Location, View] = {THE_TAG: (Piece("app"),)}
         self.faults: list[Fail] = []
         self.is_right_lost = False
@@ -252,13 +253,19 @@ class Registry:
     def _answer_about_evidence(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:
         if path.host == "mirror" and self._setup.mirror == "images":
             return _found(None), None
+        is_cache = path.host == "mirror" and self._setup.mirror == "cache"
         if path.part == "content":
-            return _found(self._content(digest, path.repository)), None
+            return _found(
+                self._pull_through_cache(digest, path) if is_cache else self._content(digest, path.repository)
+            ), None
         if path.part == "referrers" and not self._setup.has_referrers_api:
             return _found(None), () if path.host == "registry" else None
         assert path.part
         assert path.repository
-        view = self.views.get(Location(path.part, path.subject or "", path.repository), ())
+        location = Location(path.part, path.subject or "", path.repository)
+        view = self.views.get(location, ())
+        if is_cache and path.part == "referrers":
+            view = tuple(dict.fromkeys((*view[:1], *self._copies.get(location, ()))))
         if is_blind(self._setup, login):
             view = ()
         is_shown = bool(view) or path.host == "registry" or self._completes_a_listing(path, login)
@@ -267,8 +274,17 @@ class Registry:
         listing = content.cosign_tag_of(view) if path.part in {".sig", ".att"} else content.listing_of(self._referrers(view))
         return _found(listing), view if is_shown else None
 
+    def _pull_through_cache(self, digest: str, path: Path) -> Content | None:
+        """Keep a copy of a referrer that the cache has not listed. Nobody deletes it, so it leads to wrong admissions."""
+        for location, view in self.views.items():
+            if (location.part, location.repository) == ("referrers", path.repository):
+                pulled = [piece for piece in view[1:] if self._referrers((piece,))[0].digest == digest]
+                self._copies[location] = tuple(dict.fromkeys((*self._copies.get(location, ()), *pulled)))
+        copies = (each for view in self._copies.values() for each in self._referrers(view) if each.digest == digest)
+        return self._content(digest, path.repository) or next(copies, None)
+
     def _completes_a_listing(self, path: Path, login: str) -> bool:
-        """Whether the mirror lists referrers in the other of their two places. No further host is asked then."""
+        """Whether the mirror lists referrers in the other of their two places. Its listing can then stand in."""
         assert path.repository
         if path.part not in {"referrers", "fallback"} or is_blind(self._setup, login):
             return False

@@ -248,7 +248,7 @@ def test_an_outage_of_the_referrers_is_bridged_for_a_document_whose_signature_is
     assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
 
 
-def test_an_outage_does_not_bring_back_what_a_mirror_has_stopped_listing() -> None:
+def test_what_a_mirror_has_stopped_listing_still_counts_in_an_outage_of_the_registry() -> None:
     approval = Piece("app", "approval", "fallback")
     report = answer(
         Apply(Policy("corp", ("approval",))),
@@ -262,7 +262,7 @@ def test_an_outage_does_not_bring_back_what_a_mirror_has_stopped_listing() -> No
         setup=Setup(mirror="everything"),
     )
 
-    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
 
 
 def test_a_pod_that_is_pinned_while_the_registry_is_silent_is_judged_by_that_digest() -> None:

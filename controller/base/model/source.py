@@ -14,6 +14,8 @@ _EMPTY: Final[Mapping[str, str]] = MappingProxyType({})
 
 UNCHANGED: Final = b"the registry still serves this blob"
 """May stand for the content of a blob that `is_known`. Compare with `is`: a real blob can have the same bytes."""
+THE_REGISTRY: Final = ""
+"""Stands for the registry itself in `Descriptor.listed_by`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +26,9 @@ class Descriptor:
     descriptor from a registry is ignored. `in_fallback_tag` marks a referrer that the fallback tag lists, and not the API.
     `in_both_listings` marks a referrer of the API that the fallback tag lists, too. `is_known` marks a blob that the caller
     has read before, so that it only needs to learn whether the blob still exists.
+
+    `listed_by` is set only behind mirrors that are not complete. It has the mirrors that list a referrer, as the settings
+    name them, and `THE_REGISTRY`. The layers of the referrer have the same value.
     """
 
     media_type: str
@@ -36,6 +41,12 @@ class Descriptor:
     in_fallback_tag: bool = field(default=False, compare=False)
     in_both_listings: bool = field(default=False, compare=False)
     is_known: bool = field(default=False, compare=False, repr=False)
+    listed_by: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
+
+    @property
+    def is_only_in_mirrors(self) -> bool:
+        """Whether mirrors list this referrer, and the registry itself does not."""
+        return bool(self.listed_by) and THE_REGISTRY not in self.listed_by
 
 
 class Manifest(Struct, frozen=True):
@@ -71,6 +82,24 @@ class PartialListing(Undecided):
         self.keeping(reason.clues)
         self.listed = listed
         self.is_from_tag = is_from_tag
+
+
+class MirrorListing(PartialListing):
+    """The registry has failed or has rejected the login, and its mirrors list referrers.
+
+    They count as the whole listing, unless the registry is known to have listed a further one (ADR 0087).
+
+    Attributes:
+        listed: The referrers of the mirrors, and those of the registry if one of its two listings has answered.
+        has_half: Whether one of them has. `is_from_tag` says which.
+        stored: The referrers that the registry had listed when the operator last stored its answer.
+    """
+
+    def __init__(self, error: Undecided, listed: tuple[Descriptor, ...]) -> None:
+        """Repeat the reason of the registry's `error`."""
+        super().__init__(error, listed, is_from_tag=isinstance(error, PartialListing) and error.is_from_tag)
+        self.has_half = isinstance(error, PartialListing)
+        self.stored: tuple[Descriptor, ...] = ()
 
 
 class StoredSignature(Struct, frozen=True):
@@ -143,7 +172,7 @@ class Source(Protocol):
 
         Raises:
             Refused: `LimitExceeded` (pages, entries, bytes), `Malformed`, `Ambiguous`.
-            Undecided: For the reasons that `resolve` lists; may be a `PartialListing`.
+            Undecided: For the reasons that `resolve` lists; may be a `PartialListing` or a `MirrorListing`.
         """
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:

@@ -47,7 +47,7 @@ class RegistrySettings(SettingsPart):
         default=(),
         description=(
             "Hosts with the same repositories, optionally below a path: `harbor.example.com/cache`. They are tried first, "
-            "in this order."
+            "in this order. The referrers are listed at all mirrors and at the registry."
         ),
     )
     mirrors_complete: bool = Field(

@@ -6,6 +6,7 @@ from typing import Any, TypeVar, cast
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
+from controller.registry.mirrors import referrers_or_mirrored
 
 T = TypeVar("T")
 
@@ -64,7 +65,8 @@ class KeptAnswers:
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        return await self.answer(("referrers", repository, digest), lambda: self._source.referrers(repository, digest))
+        request = ("referrers", repository, digest)
+        return await self.answer(request, lambda: referrers_or_mirrored(self._source, repository, digest))
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""

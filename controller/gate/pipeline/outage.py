@@ -107,17 +107,19 @@ class OutageGate(Gate):
     def _secrets(self) -> Secrets | None:
         if (read := self.read) is None:
             return None
-        return Secrets(
-            self._stored_readers,
-            lambda source: ReplayedSource(source, read, self.seen, self._settings, self._clock(), self.read_content),
-        )
+        return Secrets(self._stored_readers, partial(self._replay, read))
+
+    def _replay(self, read: ReadAnswer, source: Source) -> ReplayedSource:
+        return ReplayedSource(source, read, self.seen, self._settings, self._clock(), self.read_content)
 
     def _prepares_outage(self) -> bool:
         return self.writer is not None
 
     def _observed(self, source: Source, namespace: str) -> Source:
         """Return a source that reports its answers to `seen` and `writer`."""
-        return source if self.read is None else ObservedSource(source, namespace, self.seen, self.writer, self._clock)
+        if (read := self.read) is None:
+            return source
+        return ObservedSource(source, namespace, self.seen, self.writer, self._clock, replay=partial(self._replay, read))
 
     async def had_content(self, source: Source, repository: Repository, name: Digest | str) -> bool:
         """Whether memory or the Secrets have a manifest of this name. A fallback tag stands for the referrers.

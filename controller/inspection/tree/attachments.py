@@ -24,6 +24,7 @@ from controller.gate.decision.matching import match_policies
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.registry.cosign_tags import cosign_tag
+from controller.registry.mirrors import referrers_or_mirrored
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import discover_all
 from controller.verify import formats, second_opinion
@@ -239,7 +240,7 @@ def _failure_reason(result: VerificationResult) -> Reason | None:
 async def _referrers(source: Source, reference: Reference, image: Manifest) -> tuple[Descriptor, ...]:
     """Return all referrers. An error is dropped, because `discover_all` lists referrers, too, and reports its errors."""
     try:
-        return await source.referrers(reference.repository, image.digest)
+        return await referrers_or_mirrored(source, reference.repository, image.digest)
     except SigwardError:
         return ()
 

@@ -37,6 +37,7 @@ class Endpoint(Struct, frozen=True):
         tls: The CAs for its certificate; None for the system's CAs.
         mirror: The place of the registry's repositories at this host; None unless the host is a mirror.
         is_authoritative: Whether content is absent only if this host says so. False for a mirror that is not complete.
+        mirror_of: The canonical name of the registry; empty unless the host is a mirror.
     """
 
     name: str
@@ -45,6 +46,7 @@ class Endpoint(Struct, frozen=True):
     tls: ssl.SSLContext | None
     mirror: Mirror | None = None
     is_authoritative: bool = True
+    mirror_of: str = ""
 
     def copy_of(self, repository: Repository) -> Repository:
         """Return the name that a repository of the registry has at this host. Logins and tokens are for this name."""
@@ -73,8 +75,8 @@ class Endpoints:
                 )
         self._mirrors = {
             name: tuple(
-                self._mirror_endpoint(Mirror.parse(text, name, remap or {}), is_complete=host_settings.mirrors_complete)
-                for text in host_settings.mirrors
+                self._mirror_endpoint(mirror, name, is_complete=host_settings.mirrors_complete)
+                for mirror in dict.fromkeys(Mirror.parse(text, name, remap or {}) for text in host_settings.mirrors)
             )
             for name, host_settings in self._settings.items()
         }
@@ -136,8 +138,8 @@ class Endpoints:
         url = URL(f"{scheme}://{_API_HOSTS.get(name, name)}/")
         return Endpoint(name, url, host_settings, self.tls(name))
 
-    def _mirror_endpoint(self, mirror: Mirror, *, is_complete: bool) -> Endpoint:
-        return replace(self._make_endpoint(mirror.host), mirror=mirror, is_authoritative=is_complete)
+    def _mirror_endpoint(self, mirror: Mirror, registry: str, *, is_complete: bool) -> Endpoint:
+        return replace(self._make_endpoint(mirror.host), mirror=mirror, is_authoritative=is_complete, mirror_of=registry)
 
     def _parse_lookaside(self, base: str) -> Endpoint:
         url = URL(base)

@@ -18,7 +18,8 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
 from controller.base.model.verified import StatusRequest
 from controller.registry.certificate_status import StatusSource
-from controller.registry.manifests import IN_BOTH_LISTINGS, IN_FALLBACK_TAG, fallback_tag
+from controller.registry.manifests import IN_BOTH_LISTINGS, IN_FALLBACK_TAG, LISTED_BY, fallback_tag
+from controller.registry.mirrors import referrers_or_mirrored
 from controller.registry.replay.oci_layout import REF_NAME
 from controller.registry.replay.record_file import (
     FILE,
@@ -108,7 +109,7 @@ class Recorder:
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
         try:
-            referrers = await self._source.referrers(repository, digest)
+            referrers = await referrers_or_mirrored(self._source, repository, digest)
         except SigwardError as error:
             self._record_failure("referrers", repository, str(digest), error)
             raise
@@ -284,4 +285,6 @@ def _descriptor_json(entry: Descriptor) -> dict[str, Any]:
         document[IN_FALLBACK_TAG] = True
     if entry.in_both_listings:
         document[IN_BOTH_LISTINGS] = True
+    if entry.listed_by:
+        document[LISTED_BY] = sorted(entry.listed_by)
     return document

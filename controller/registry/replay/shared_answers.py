@@ -24,7 +24,15 @@ from msgspec import Struct
 from controller.base.concurrency.sightings import Sighting, next_sighting
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import UNCHANGED, Descriptor, Manifest, SignatureStore, Source, StoredSignature
+from controller.base.model.source import (
+    UNCHANGED,
+    Descriptor,
+    Manifest,
+    MirrorListing,
+    SignatureStore,
+    Source,
+    StoredSignature,
+)
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.registry.blocks import is_block
@@ -138,7 +146,7 @@ class _Store(Struct, frozen=True):
 class ObservedSource(Struct, frozen=True):
     """A `Source` that forwards the requests of a namespace to `source`, and reports the answers to `seen` and `writer`.
 
-    `stored_keys` collects the keys of what `writer` gets.
+    `stored_keys` collects the keys of what `writer` gets. `replay` returns a source that repeats the stored answers.
     """
 
     source: Source
@@ -147,6 +155,7 @@ class ObservedSource(Struct, frozen=True):
     writer: AnswerWriter | None
     clock: Callable[[], float]
     stored_keys: StoredKeys | None = None
+    replay: "Callable[[Source], ReplayedSource] | None" = None
 
     @property
     def scope(self) -> str:
@@ -321,7 +330,21 @@ class ObservedSource(Struct, frozen=True):
             )
 
         keys = answer_keys(self, "referrers", repository, digest)
-        return await self._observe(keys, self.source.referrers(repository, digest), content)
+
+        async def ask() -> tuple[Descriptor, ...]:
+            try:
+                return await self.source.referrers(repository, digest)
+            except MirrorListing as listing:
+                # It is not stored, because it would replace the registry's answer. That answer tells a new process what
+                # the mirrors lack, and an outage of the mirrors needs it.
+                if self.stored_keys is not None:
+                    self.stored_keys[keys[0]] = None
+                with suppress(Undecided):
+                    stored = await self.replay(self).referrers(repository, digest) if self.replay else ()
+                    listing.stored = tuple(entry for entry in stored if not entry.is_only_in_mirrors)
+                raise
+
+        return await self._observe(keys, ask(), content)
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""

@@ -2,16 +2,19 @@
 
 import json
 from pathlib import Path
+from urllib.parse import parse_qs
 
 import pytest
 import yaml
 
 from controller.base.errors import Invalid
+from controller.base.model.attachments import EvidenceKind
 from controller.base.model.reference import Reference
 from controller.base.settings import RegistrySettings
 from controller.registry.auth.credentials import DockerConfigFile
 from controller.registry.client import RegistryClient
 from controller.registry.http.endpoints import Endpoints, all_hosts
+from controller.registry.rounds import discover_all
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer, Style
 from tests.support.drivers.clients import transport
@@ -21,6 +24,8 @@ from tests.support.servers import faults
 from tests.support.servers.authentication import Account, TokenAuthentication
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
+
+_SIGNATURES = frozenset({EvidenceKind.SIGNATURES})
 
 
 @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
@@ -77,3 +82,19 @@ def test_an_invalid_path_is_a_settings_error(path: str) -> None:
     with pytest.raises(Invalid, match="a host with an optional port and path") as caught:
         Endpoints({"a.example": RegistrySettings(mirrors=(f"b.example/{path}",))})
     assert caught.value.field == "registries.a.example.mirrors"
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+async def test_every_request_to_a_mirror_names_the_registry(faulty_registry: FaultyRegistry, *, is_complete: bool) -> None:
+    """One mirror may serve several registries, and tell them apart by containerd's parameter `ns`."""
+    async with FaultyRegistry(page_size=1) as mirror:
+        image = ImageBuilder(mirror).image("shop/web", "1")
+        Signer(mirror).sign(image, signing_key("a"), signing_key("b"), style=Style.BUNDLE)
+        own = {faulty_registry.host: {"mirrors": (mirror.host,), "mirrors_complete": is_complete}}
+        async with transport(faulty_registry, mirror, own=own) as connections:
+            client, reference = RegistryClient(connections), Reference.parse(f"{faulty_registry.host}/shop/web:1")
+            digest = (await client.resolve(reference)).digest
+            found = await discover_all(client, [reference.repository], digest, connections.limits, _SIGNATURES)
+    assert len(found.attachments) == 2
+    assert {tuple(parse_qs(each.query).get("ns", ())) for each in mirror.requests} == {(faulty_registry.host,)}
+    assert not any(each.query for each in faulty_registry.requests)

@@ -108,10 +108,14 @@ class EvidenceStore:
         """Record a listing that the registry has just sent to the lookup with this ticket."""
         now = self._clock()
         listing = self._listing(source, listed, now)
+        if listed.lacks_registry:  # a mirror's listing shows no removal from the registry
+            earlier = listing.of_registry()
+            in_mirrors = listed.only_in_mirrors.difference(earlier)
+            listed = replace(listed, entries={**earlier, **listed.entries}, only_in_mirrors=in_mirrors)
         if ticket > listing.ticket:
-            listing.replace_entries(listed.entries, now)
+            listing.replace_entries(listed, now)
         else:  # another lookup got its answer after this one had started, so either answer may be the newer one
-            listing.dispute(listed.entries, now)
+            listing.dispute(listed, now)
         listing.ticket = self.ticket()
         return Reading.of(listed, listing)
 
@@ -119,7 +123,7 @@ class EvidenceStore:
         """Record a listing that another process has received at `since`, unless this process knows a newer one."""
         listing = self._listing(source, listed, since)
         if since > listing.seen_at:
-            listing.replace_entries(listed.entries, since)
+            listing.replace_entries(listed, since)
         return Reading.of(listed, listing)
 
     def note_contents(self, answer: Answer, readings: Iterable[Reading]) -> None:
@@ -149,7 +153,7 @@ class EvidenceStore:
         key = (source.scope_of(listed.repository), listed.repository, listed.digest, listed.name)
         listing = self._listings.get(key)
         if listing is None:
-            listing = self._listings[key] = Listing(listed.entries, seen_at)
+            listing = self._listings[key] = Listing(listed, seen_at)
         return listing
 
     def put(self, scope: str, answers: Mapping[Location, Answer]) -> None:

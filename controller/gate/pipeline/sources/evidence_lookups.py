@@ -18,7 +18,7 @@ from controller.base.errors import Code, Reason, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import Evidence
-from controller.base.model.locations import KIND_AT, REFERRERS, Listed, Location, OnListing, Place
+from controller.base.model.locations import KIND_AT, REFERRERS, Entries, Listed, Location, OnListing, Place
 from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.model.verified import EvidenceVerifier
@@ -312,8 +312,9 @@ class EvidenceLookups:
         readings: list[Reading] = []
         repeated_listings: list[Listed] = []
 
-        def note_listing(listed: Listed) -> None:
+        def note_listing(listed: Listed) -> Entries:
             readings.append(self.store.note_listing(caller.source, listed, ticket))
+            return readings[-1].entries
 
         ask = partial(self._read_entries, locations, entries, known, note_listing)
         repeat = partial(self._read_entries, locations, entries, known, repeated_listings.append)
@@ -458,8 +459,9 @@ class FirstRound:
         store, scope = self._lookups.store, self.key.scope
         readings = self._readings[locations] = []
 
-        def note_listing(listed: Listed) -> None:
+        def note_listing(listed: Listed) -> Entries:
             readings.append(store.note_listing(source, listed, ticket))
+            return readings[-1].entries
 
         evidence: FetchedEvidence | None = None
         try:

@@ -1,0 +1,171 @@
+"""Attack 46: a pull-through cache lists only the referrers that it has copied, and so hides a newer scan or a deletion."""
+
+import json
+from collections.abc import AsyncIterator
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+
+from controller.base.settings import Limits, RegistrySettings, Settings
+from controller.gate.decision.report import Verdict
+from controller.tools.demo.request_log import Kind
+from controller.tools.demo.signer import Signer, Style
+from tests.support.builders.nightly import ADMITTED, FAILED, Nightly
+from tests.support.drivers.gates import RunningGate, local
+from tests.support.drivers.webhook_in_cluster import put
+from tests.support.scenes import shared_evidence
+from tests.support.servers import faults
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.proxy_cache import ProxyCache
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.keys import signing_key
+
+SIGNED: Final[list[dict[str, Any]]] = [{"name": "signed", "signature": {}}]
+FAILURES: Final = pytest.mark.parametrize(("status", "code"), [(503, "RegistryError"), (401, "Unauthorized")])
+
+
+def behind(cache: FaultyRegistry, settings: Settings) -> Settings:
+    """Return the settings for a single registry, with `cache` as its mirror."""
+    (host,) = settings.registries
+    own = RegistrySettings(insecure=True, private_address=True, mirrors=(cache.host,))
+    return settings.model_copy(update={"registries": {**local(cache.host).registries, host: own}})
+
+
+class Mirrored(Nightly):
+    cache: ProxyCache
+
+    def freeze(self) -> None:
+        """Somebody pulls the present referrers through the cache."""
+        self.cache.pull_referrers(self.image.path, self.image.digest)
+
+    def expire(self) -> None:
+        self.running_gate.clock.pass_(3600)
+
+    def fail_listings(self, status: int) -> None:
+        """Only the listings fail, so that the absence of the tag `.att` is certain."""
+        self.registry.inject(faults.status(status), path=r"/referrers/|/sha256-[0-9a-f]+$")
+
+
+@pytest.fixture
+async def night() -> AsyncIterator[Mirrored]:
+    async with FaultyRegistry() as registry, ProxyCache(registry) as cache:
+        limits = Limits(retries=0, referrer_entries=8, connect_timeout=60)
+        async with RunningGate(behind(cache, local(registry.host, limits=limits))) as running_gate:
+            made = Mirrored(registry, running_gate)
+            made.cache = cache
+            yield made
+
+
+async def test_a_newer_scan_in_the_registry_denies(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    assert await night.result("All") == ADMITTED
+    night.attest(ok=False, style=Style.BUNDLE)
+    night.expire()
+    assert await night.result("All") == FAILED
+
+
+async def test_a_later_attestation_in_the_registry_admits(night: Mirrored) -> None:
+    night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
+    night.freeze()
+    night.attest(style=Style.BUNDLE)
+    assert await night.result() == ADMITTED
+
+
+async def test_reading_leaves_no_copy_that_outlives_a_deletion(night: Mirrored) -> None:
+    (signature,) = night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
+    assert await night.result(require=SIGNED) == ADMITTED
+    assert not night.cache.referrers(night.image.path, night.image.digest)
+    assert not night.cache.requests.of(Kind.BLOB)
+    night.registry.delete_manifest(night.image.path, signature.digest)
+    night.expire()
+    assert await night.result(require=SIGNED) == (Verdict.DENY, ["NoEvidence"])
+
+
+async def test_an_entry_of_both_hosts_is_read_from_the_mirror(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    assert (await night.result("All"), night.blobs) == (ADMITTED, 0)
+
+
+@pytest.mark.parametrize("status", [None, 503, 401])
+async def test_a_signature_that_only_the_mirror_has_counts_until_it_is_deleted_there(
+    night: Mirrored, status: int | None
+) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    (signature,) = Signer(night.cache).sign(night.image, signing_key(), style=Style.BUNDLE)
+    assert await night.result(require=SIGNED) == ADMITTED
+    if status:
+        night.fail_listings(status)
+    night.expire()
+    assert await night.result(require=SIGNED) == ADMITTED
+    night.cache.delete_manifest(night.image.path, signature.digest)
+    night.expire()
+    assert await night.result(require=SIGNED) == (Verdict.DENY, ["WrongPredicateType"])
+
+
+@pytest.mark.parametrize("status", [503, 401])
+async def test_the_mirror_stands_in_for_a_registry_that_never_answers(night: Mirrored, status: int) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    night.fail_listings(status)
+    assert await night.result("All") == ADMITTED
+    assert await night.result("All") == ADMITTED
+    assert not night.registry.requests, "the answer is cached like any other"
+
+
+@FAILURES
+@pytest.mark.parametrize("was_in_mirror", [False, True])
+async def test_a_failing_registry_removes_nothing_that_it_has_listed(
+    night: Mirrored, status: int, code: str, *, was_in_mirror: bool
+) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    night.attest(ok=False, style=Style.BUNDLE)
+    assert await night.result("All") == FAILED
+    night.fail_listings(status)
+    if was_in_mirror:
+        night.freeze()
+        night.expire()
+        assert await night.result("All") == FAILED
+        night.cache.delete_manifest(night.image.path, night.cache.referrers(night.image.path, night.image.digest)[-1].digest)
+    for _ in range(2):
+        night.expire()
+        assert await night.result("All") == (Verdict.DENY, [code])
+
+
+async def test_a_listing_that_a_push_has_made_too_long_is_not_replaced_by_the_mirror(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    night.attest(ok=False, style=Style.BUNDLE)
+    night.attest(8, style=Style.BUNDLE, by="attacker")
+    assert await night.result("All", onUnavailable="Warn") == (Verdict.DENY, ["LimitExceeded"])
+
+
+async def test_a_registry_cannot_claim_that_a_mirror_lists_its_entry(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    (entry,) = (each.descriptor() for each in night.registry.referrers(night.image.path, night.image.digest))
+    listing = {"schemaVersion": 2, "manifests": [{**entry, "sigwardListedBy": [night.cache.host]}]}
+    night.registry.inject(faults.content(json.dumps(listing).encode()), Kind.REFERRERS)
+    assert await night.result("All") == ADMITTED
+    assert not night.cache.referrers(night.image.path, night.image.digest)
+
+
+@pytest.mark.parametrize("is_good", [True, False])
+async def test_a_new_replica_learns_from_the_operator_what_the_mirror_lacks(tmp_path: Path, *, is_good: bool) -> None:
+    """The mirror lists a statement that gives the opposite verdict. A new operator must not store that listing."""
+    async with ApiServer() as api, FaultyRegistry() as registry, ProxyCache(registry) as cache:
+        site = shared_evidence.Installation(api, registry, tmp_path)
+        site.settings = behind(cache, site.settings)
+        put(api, shared_evidence.ATTESTED)
+        attest = partial(Signer(registry).attest, site.image, shared_evidence.RELEASE, style=Style.BUNDLE)
+        attest(predicate_type="https://example.com/other" if is_good else shared_evidence.TYPE, predicate={"good": True})
+        cache.pull_referrers(site.image.path, site.image.digest)
+        attest(predicate_type=shared_evidence.TYPE, predicate={"good": is_good})
+        await site.operate()
+        site.fail(Kind.REFERRERS)
+        await site.operate()
+        assert await site.verdict() == (shared_evidence.ADMITTED if is_good else shared_evidence.UNKNOWN)
