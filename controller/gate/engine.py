@@ -9,12 +9,17 @@ must be called regularly.
 import asyncio
 import itertools
 import logging
-from collections.abc import Callable, Iterator, Sequence
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, Protocol
 
+from msgspec import Struct
+
 from controller.base.concurrency.load import Load
+from controller.base.concurrency.rate_limit import Backoff
 from controller.base.errors import Code, Invalid, Reason
+from controller.base.model.kms import KmsAnswer
 from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.model.source import Source
 from controller.base.settings import Settings
@@ -24,7 +29,7 @@ from controller.gate.feeds.state import FeedState
 from controller.gate.pipeline.caller import SharedCache
 from controller.gate.pipeline.outage import OutageGate
 from controller.gate.root_refresh.kms_keys import RefreshedKmsKeys
-from controller.gate.root_refresh.refreshed_roots import RefreshedRoots
+from controller.gate.root_refresh.refreshed_roots import CurrentRoots, RefreshedRoots
 from controller.gate.root_refresh.source import RootSource
 from controller.policy.api.files import Document
 from controller.policy.api.trust_root import Tuf
@@ -48,7 +53,26 @@ if TYPE_CHECKING:
     from controller.gate.feeds.keeper import RefreshedFeeds
     from controller.gate.shared_cache.contents import ContentServer
 
+_FIRST_RETRY_PAUSE: Final = 0.5
+_LONGEST_RETRY_PAUSE: Final = 30.0
+"""Seconds between a failed recompilation and the next attempt."""
+_REFRESHED_INPUTS: Final = "roots_keys_and_feeds"
+"""The label `what` of the metrics of reloads. With the label `policies`, a success would hide an invalid policy file."""
 _LOG: Final = logging.getLogger("sigward")
+
+
+class _RefreshedInputs(Struct, frozen=True):
+    """The trusted roots, KMS keys and feeds at one moment. A snapshot is a function of its documents and of this value."""
+
+    roots: CurrentRoots
+    keys: Mapping[str, KmsAnswer]
+    feeds: Mapping[str, LoadedFeed | Reason]
+
+    @property
+    def version(self) -> object:
+        """A value that changes with every input, and keeps no feed in memory."""
+        feeds = {name: feed.digest if isinstance(feed, LoadedFeed) else feed for name, feed in self.feeds.items()}
+        return self.roots.changes, self.keys, feeds
 
 
 class CurrentPolicies(Protocol):
@@ -99,7 +123,9 @@ class Engine:
 
         # Compilation.
         self._snapshot_numbers = itertools.count(1)
-        self._tried_roots_version: object = None  # from the last attempt to compile the policies in force
+        self._version_in_force: object = None  # the `roots_version` of the snapshot in force
+        self._retry_pause = Backoff(_FIRST_RETRY_PAUSE, _LONGEST_RETRY_PAUSE)
+        self._retry_at: float | None = None  # monotonic seconds; None unless the last recompilation has failed
         self._compilation_cache = CompilationCache()
         self._roots = RefreshedRoots(settings.roots, settings.limits, telemetry, clock, settings.proxy)
         self._kms_keys = RefreshedKmsKeys(settings, telemetry, clock)
@@ -181,37 +207,31 @@ class Engine:
         Raises:
             Invalid: `InvalidPolicy`: `no_policy_error` is given and there is no policy.
         """
-        # The version is taken first. If a root changes during the compilation, the documents are then compiled again.
-        roots_version = self._roots_version()
-        snapshot = self._compile(documents)
+        inputs = self._refreshed_inputs()
+        snapshot = compile_policies(
+            [*documents, *kms_documents(inputs.keys), *feed_documents(inputs.feeds)],
+            next(self._snapshot_numbers),
+            self._settings.limits,
+            lambda name: inputs.roots.find(RootSource(name)),
+            lambda name, tuf: inputs.roots.find(RootSource(name, tuf.url, tuf.root)),
+            cache=self._compilation_cache,
+        )
         if not snapshot.policies and no_policy_error:
             raise Invalid(Code.INVALID_POLICY, no_policy_error)
         # Keep the documents only if they name a root, key or feed that is refreshed. Otherwise they never need to be
         # compiled again.
         names_refreshed = snapshot.built_in_roots or snapshot.tuf_repositories or snapshot.kms_keys or snapshot.feeds
         kept = tuple(documents) if names_refreshed else ()
-        return replace(snapshot, documents_to_recompile=kept, roots_version=roots_version)
+        return replace(snapshot, documents_to_recompile=kept, roots_version=inputs.version)
 
-    def _roots_version(self) -> object:
-        """Return a value that changes with the refreshed roots, keys and feeds."""
-        return self._roots.changes(), self._kms_keys.answers(), self._feed_answers()
-
-    def _feed_answers(self) -> dict[str, LoadedFeed | Reason]:
-        """Return the feeds in use by name, or why a feed could not be fetched."""
-        answers: dict[str, LoadedFeed | Reason] = {}
+    def _refreshed_inputs(self) -> _RefreshedInputs:
+        feeds: dict[str, LoadedFeed | Reason] = {}
         for name, state in self.feed_states().items():
             if state.feed is not None:
-                answers[name] = state.feed
+                feeds[name] = state.feed
             elif state.failure is not None:
-                answers[name] = state.failure.reason
-        return answers
-
-    def _compile(self, documents: Sequence[Document]) -> Snapshot:
-        limits = self._settings.limits
-        documents = [*documents, *kms_documents(self._kms_keys.answers()), *feed_documents(self._feed_answers())]
-        return compile_policies(
-            documents, next(self._snapshot_numbers), limits, self._roots.find, self.mirrored, cache=self._compilation_cache
-        )
+                feeds[name] = state.failure.reason
+        return _RefreshedInputs(self._roots.current(), self._kms_keys.answers(), feeds)
 
     def mirrored(self, name: str, source: Tuf) -> TrustedRoot | Reason:
         """Return the trusted root last fetched from the TUF repository of the TrustRoot `name`, or why none was."""
@@ -231,7 +251,7 @@ class Engine:
 
     def _expects_new_roots(self) -> bool:
         """Whether a root is still to be fetched or compiled. The outdated built-in copy may refuse a good feed."""
-        return bool(self._roots.missing()) or self._roots_version() != self._tried_roots_version
+        return bool(self._roots.missing()) or self._refreshed_inputs().version != self._version_in_force
 
     def feed_states(self) -> dict[str, FeedState]:
         """Return the states of the valid AdvisoryFeeds by name. Any thread may call this."""
@@ -248,21 +268,21 @@ class Engine:
             await self._feeds.close()
 
     async def recompile_if_roots_changed(self, policies: CurrentPolicies) -> None:
-        """Compile the policies in force again if a trusted root, a KMS key or a feed has changed."""
-        before, roots_version = policies.current, self._roots_version()
-        if before is None or not before.documents_to_recompile or roots_version == self._tried_roots_version:
+        """Compile the policies in force again while their trusted roots, KMS keys or feeds differ from the current ones."""
+        before = policies.current
+        if before is None or not before.documents_to_recompile or before.roots_version == self._refreshed_inputs().version:
+            return
+        if self._retry_at is not None and time.monotonic() < self._retry_at:
             return
         try:
             snapshot = await asyncio.to_thread(self.compile, before.documents_to_recompile)
-        except Exception:  # noqa: BLE001 - the next change must still be noticed
-            _LOG.exception("policies could not be compiled with the new trusted roots; the policies in force are unchanged")
-            snapshot = None
-        # Newer policies that were loaded meanwhile must not be overwritten. The next call checks their roots.
-        if policies.current is None or policies.current.number != before.number:
+        except Exception:  # noqa: BLE001 - it is tried again
+            _LOG.exception("policies could not be compiled with new roots, keys or feeds; the previous ones stay in force")
+            self._telemetry.count_reload(_REFRESHED_INPUTS, failed=True)
+            self._retry_at = time.monotonic() + self._retry_pause.next()
             return
-        if snapshot is None:
-            self._tried_roots_version = roots_version
-        else:
+        # Newer policies that were loaded meanwhile must not be overwritten. The next call checks their roots.
+        if policies.current is not None and policies.current.number == before.number:
             policies.put(snapshot)
             self.use(snapshot)
 
@@ -272,7 +292,10 @@ class Engine:
         Its registries may then have private addresses, and its trusted roots, KMS keys and feeds are refreshed in the
         background. Its errors are logged.
         """
-        self._tried_roots_version = snapshot.roots_version
+        self._version_in_force = snapshot.roots_version
+        if self._retry_at is not None:
+            self._retry_at = None
+            self._telemetry.count_reload(_REFRESHED_INPUTS, failed=False)
         self._policy_registries = snapshot.named_registries
         self._policy_hosts = frozenset(map(api_host, snapshot.named_registries))
         _log_errors(snapshot, self._clock())

@@ -7,6 +7,7 @@ Secrets replace a symbolic link, and network file systems send none.
 import asyncio
 import hashlib
 import logging
+import math
 import os
 import stat
 import time
@@ -16,6 +17,7 @@ from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
 
+from controller.base.concurrency.rate_limit import Backoff
 from controller.base.errors import Code, Invalid
 from controller.base.telemetry import Telemetry
 
@@ -27,6 +29,9 @@ _RECENT_SECONDS: Final = 3.0
 File times are coarse, so a second write soon after the first may leave the modification time as it is.
 """
 
+_FIRST_RETRY_PAUSE: Final = 0.5
+_LONGEST_RETRY_PAUSE: Final = 30.0
+"""Seconds between an internal error and the next attempt to load the same files."""
 _LOG: Final = logging.getLogger("sigward.reload")
 
 Fingerprint = tuple[tuple[str, str], ...]
@@ -112,21 +117,24 @@ class Watched(Generic[T]):
         self._on_new_value = on_new_value
         self._telemetry = telemetry
         self._last_fingerprint: Fingerprint | None = None
+        self._retry_pause = Backoff(_FIRST_RETRY_PAUSE, _LONGEST_RETRY_PAUSE)
+        self._retry_at = math.inf  # monotonic seconds; finite after an internal error
         self.current: T | None = None
         self.error: Invalid | None = None
 
     async def refresh(self) -> bool:
-        """Load the files if they changed. Return whether there is a new value."""
+        """Load the files if they changed, or again after an internal error. Return whether there is a new value."""
         fingerprint = await asyncio.to_thread(self._fingerprint)
-        if fingerprint == self._last_fingerprint:
+        if fingerprint == self._last_fingerprint and time.monotonic() < self._retry_at:
             return False
-        self._last_fingerprint = fingerprint
+        self._last_fingerprint, self._retry_at = fingerprint, math.inf
         try:
             value = await asyncio.to_thread(self._load)
         except Invalid as error:
             self._report(error)
             return False
-        except Exception as error:  # noqa: BLE001 - the current value stays in force, and the next change is still noticed
+        except Exception as error:  # noqa: BLE001 - the current value stays in force until another attempt succeeds
+            self._retry_at = time.monotonic() + self._retry_pause.next()
             self._report(Invalid(Code.INTERNAL, f"{type(error).__name__} while loading {self._what}"), error)
             return False
         self.current, self.error = value, None

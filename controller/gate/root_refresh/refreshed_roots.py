@@ -9,7 +9,7 @@ A root is looked up in this order:
 3. Among the versions that are built into Sigward.
 
 The caller passes the roots to `set_refreshed` whenever the policies change. Compiled policies contain their roots, so they
-must be compiled again when a root changes. The caller detects that by comparing two results of `changes`.
+must be compiled again when a root changes. The caller detects that by comparing two results of `current`.
 
 `RootKeeper` is imported on first use, because it needs the optional TUF library.
 """
@@ -18,9 +18,11 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
 
 from controller.base.concurrency.background import run_with_restarts
 from controller.base.errors import Code, Invalid, Reason, Undecided
@@ -37,6 +39,25 @@ if TYPE_CHECKING:
     from controller.gate.root_refresh.keeper import Refreshed, RootKeeper
 
 _LOG: Final = logging.getLogger("sigward.roots")
+
+
+class CurrentRoots(Struct, frozen=True):
+    """The refreshed roots at one moment.
+
+    Attributes:
+        refreshed: Their versions, or why they cannot be used.
+        changes: The source and the version ID of each that differs from its built-in version. A root that equals its
+            built-in version is left out, so starting to refresh it does not change this.
+        find_other: Returns a root that is not refreshed, and therefore does not change.
+    """
+
+    refreshed: Mapping[RootSource, TrustedRoot | Reason]
+    changes: tuple[tuple[str, str], ...]
+    find_other: Callable[[RootSource], TrustedRoot | Reason]
+
+    def find(self, source: RootSource) -> TrustedRoot | Reason:
+        """Return a root, or why it cannot be used."""
+        return self.refreshed[source] if source in self.refreshed else self.find_other(source)
 
 
 class RefreshedRoots:
@@ -83,17 +104,15 @@ class RefreshedRoots:
         """
         return self._find(RootSource(name, url, root))
 
-    def changes(self) -> tuple[tuple[str, str], ...]:
-        """Return the source and the version ID of every refreshed root that differs from its built-in version.
-
-        A root that equals its built-in version is left out, so starting to refresh it does not change the result.
-        """
-        changed_roots = []
-        for source in tuple(self._running):
-            version_id = _version_id(self._find(source))
-            if version_id != _version_id(self._built_in_version(source)):
-                changed_roots.append((str(source), version_id))
-        return tuple(sorted(changed_roots))
+    def current(self) -> "CurrentRoots":
+        """Return the refreshed roots as they are at this moment. Any thread may call this."""
+        roots = {source: self._find(source) for source in tuple(self._running)}
+        changes = [
+            (str(source), _version_id(root))
+            for source, root in roots.items()
+            if _version_id(root) != _version_id(self._built_in_version(source))
+        ]
+        return CurrentRoots(roots, tuple(sorted(changes)), self._find)
 
     def missing(self) -> frozenset[str]:
         """Return the names of the refreshed roots that were never fetched, or were fetched too long ago."""

@@ -445,7 +445,7 @@ class Snapshot(Struct, frozen=True):
         policy_fingerprint: The fingerprint without the files of feeds, which replicas fetch at different times.
         surplus_exceptions: The other valid TrustExceptions. They have no effect.
         documents_to_recompile: All documents, if they name a trusted root, KMS key or feed that an engine refreshes.
-        roots_version: Stands for the state of these roots, keys and feeds before the compilation.
+        roots_version: Stands for the state of these roots, keys and feeds that it was compiled from.
     """
 
     number: int
@@ -465,6 +465,10 @@ class Snapshot(Struct, frozen=True):
     surplus_exceptions: tuple[TrustException, ...] = ()
     documents_to_recompile: tuple[Document, ...] = ()
     roots_version: object = None
+
+    def __repr__(self) -> str:
+        """Leave out the documents, which include the data of Secrets."""
+        return f"Snapshot(number={self.number}, fingerprint={self.fingerprint!r}, policies={len(self.policies)})"
 
     def void_exceptions(self, now: float) -> list[tuple[str, Reason]]:
         """Return the names of the exceptions that are invalid, or unexpired and beyond the limit, with the reason."""

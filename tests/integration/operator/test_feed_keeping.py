@@ -23,6 +23,7 @@ from controller.operator.process import OperatorProcess
 from controller.policy.advisories.feed import Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE, MAX_FILE_BYTES
 from controller.policy.api.files import Document
+from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
@@ -390,6 +391,57 @@ async def test_a_new_feed_does_not_bring_back_the_policies_of_an_abandoned_compi
     assert in_force.current
     assert in_force.current.feeds["daily"].loaded
     assert len(in_force.current.policies) == 1
+
+
+@pytest.mark.parametrize("cause", ["feed", "policy", "policy file"])
+async def test_a_compilation_that_fails_once_is_counted_and_repeated(
+    site: Site, monkeypatch: pytest.MonkeyPatch, cause: str
+) -> None:
+    push_feed(site.registry, naming("a", hours_old=1))
+    documents = {"corp": site.api.all(CTP)[0], "feed": advisory_feed(site.registry)}
+    if cause == "policy file":
+        replica = await site.stack.enter_async_context(Webhook(site.folder, documents, site.settings()))
+    else:
+        site.api.put(FEEDS, documents["feed"])
+        replica = await site.replica()
+
+    def fingerprint() -> str:
+        return replica.app.policies.current.fingerprint if replica.app.policies.current else ""
+
+    await until(lambda: replica.app.policies.current and replica.app.policies.current.feeds["daily"].loaded)
+    before, errors = fingerprint(), [RuntimeError()]
+
+    def fail_once(*arguments: Any, **options: Any) -> Any:
+        if errors:
+            raise errors.pop()
+        return compile_policies(*arguments, **options)
+
+    monkeypatch.setattr("controller.gate.engine.compile_policies", fail_once)
+    if cause == "feed":
+        push_feed(site.registry, naming("b"))
+    elif cause == "policy":
+        site.api.put(CTP, policy("second"))
+    else:
+        replica.write_policy("second", policy("second"))
+    await until(lambda: fingerprint() != before)
+    labels, metric = {"what": "roots_keys_and_feeds" if cause == "feed" else "policies"}, replica.app.telemetry.registry
+    assert metric.get_sample_value("sigward_reload_errors_total", labels) == 1
+    assert metric.get_sample_value("sigward_reload_failing", labels) == 0
+
+
+async def test_a_snapshot_is_compiled_from_one_reading_of_the_feeds(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    push_feed(site.registry, naming("a"))
+    engine = Engine(site.settings(), Telemetry(), time.time)
+    site.stack.push_async_callback(engine.close)
+    documents = [Document(advisory_feed(site.registry)), Document(holding("keys", "shop", {"key": b"secret"}))]
+    engine.use(engine.compile(documents))
+    await engine.refresh_feeds()
+    readings = [{}, engine.feed_states()]
+    monkeypatch.setattr(engine, "feed_states", readings.pop)
+    snapshot = engine.compile(documents)
+    assert snapshot.feeds["daily"].loaded
+    assert "LoadedFeed" not in repr(snapshot.roots_version), "a deleted feed would stay in memory"
+    assert "c2VjcmV0" not in repr(snapshot)
 
 
 async def test_an_error_of_the_api_server_is_not_taken_for_an_absence_of_feeds(site: Site) -> None:
