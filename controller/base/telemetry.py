@@ -154,7 +154,7 @@ class Telemetry:
             "sigward_reload_errors", "Failed reloads. The previous version stays in force.", ("what",), registry=registry
         )
         self.reload_failing = Gauge(
-            "sigward_reload_failing", "1 while the files on disk are invalid.", ("what",), registry=registry
+            "sigward_reload_failing", "1 while the last reload has failed.", ("what",), registry=registry
         )
         self.policy_age = Gauge(
             "sigward_policy_age_seconds",
@@ -310,6 +310,23 @@ class Telemetry:
         self.blocked_workloads = Gauge(
             "sigward_blocked_workloads", "Workloads that cannot start because their Pods are denied.", registry=registry
         )
+        self.denied_workloads = Gauge(
+            "sigward_denied_workloads",
+            "Workloads that cannot start or restart because the current modes deny their Pods.",
+            registry=registry,
+        )
+        self.workloads = Gauge(
+            "sigward_workloads",
+            "All workloads, by state (verified, warned, exempt, not_covered, undecided, refused, pending, left_out).",
+            ("state",),
+            registry=registry,
+        )
+        self.workloads_unknown = Gauge(
+            "sigward_workloads_unknown",
+            "1 while sigward_workloads may be wrong, by reason (first_round, change, feed, watch, kind, left_out).",
+            ("reason",),
+            registry=registry,
+        )
         self.rounds = Counter(
             "sigward_reverification_rounds",
             "Rounds of re-verification, by outcome (done, failed).",
@@ -335,7 +352,7 @@ class Telemetry:
         )
         self.outage_images = Gauge(
             "sigward_outage_images",
-            "Running images that can start again in an outage (covered), and the others (no_room, incomplete, refused).",
+            "Running images that can start in an outage (covered), cannot (no_room, incomplete, refused), or unknown.",
             ("state",),
             registry=registry,
         )
@@ -355,6 +372,8 @@ class Telemetry:
             self.replicas,
             self.missing_replicas,
             self.outage_images,
+            self.workloads,
+            self.workloads_unknown,
         ):
             gauge.clear()
         for gauge_without_labels in (
@@ -362,6 +381,7 @@ class Telemetry:
             self.failing_workloads,
             self.renamed_workloads,
             self.blocked_workloads,
+            self.denied_workloads,
         ):
             gauge_without_labels.set(0)
         # The leader gave these gauges a function. `set` would have no effect on them, so the function is replaced.

@@ -6,16 +6,15 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from controller.base.concurrency.background import cancel
-from controller.base.errors import Code, SigwardError
+from controller.base.errors import Code, Reason
 from controller.base.settings import Limits
 from controller.base.telemetry import Telemetry
 from controller.kube.client import ClusterClient
-from controller.kube.reflector import Gone, RetryPause, WatchEvent, open_watch, read_event
 from controller.kube.resources import ApiResource
-from controller.kube.responses import read_shallow
+from controller.kube.watch import Watch, WatchEvent
 
 _LONG_PAUSE: Final = 60.0
-"""Seconds before the next attempt after a refusal or an internal error."""
+"""Seconds before the next attempt after an internal error."""
 _LOG: Final = logging.getLogger("sigward.reverification")
 
 
@@ -30,6 +29,7 @@ class ObjectWatch:
         telemetry: Counts failures.
         changed: Called for every change.
         missed: Called if changes were missed. The watch has ended, and needs a new list.
+        resumed: Called at the end of an interruption.
     """
 
     def __init__(
@@ -42,70 +42,67 @@ class ObjectWatch:
         *,
         changed: Callable[[ApiResource, WatchEvent], None],
         missed: Callable[[], None],
+        resumed: Callable[[], None],
     ) -> None:
         self.resource = resource
         self.query = query
-        self._client = client
-        self._limits = limits
         self._telemetry = telemetry
         self._changed = changed
         self._missed = missed
-        self._version = ""
-        self._is_broken = False
-        self._pause = RetryPause(limits.watch_retry_longest)
+        self._watch = Watch(
+            client,
+            limits,
+            path=resource.path(),
+            query=query,
+            accept="application/json",
+            what=f"watch {resource.plural}",
+            received=self._receive,
+            failed=self._note_failure,
+            resumed=resumed,
+        )
         self._task: asyncio.Task[None] | None = None
 
     @property
     def is_running(self) -> bool:
-        """Whether it will report all further changes."""
-        return self._task is not None and not self._task.done() and not self._is_broken
+        """Whether it will report all further changes, or else ask for a list."""
+        return self._task is not None and not self._task.done()
+
+    @property
+    def is_following(self) -> bool:
+        """Whether it runs, and the API server has not refused it."""
+        interruption = self._watch.interruption
+        return self.is_running and not (interruption and interruption.code in {Code.NOT_FOUND, Code.UNAUTHORIZED})
+
+    @property
+    def lasting_failure(self) -> Reason | None:
+        """Why the watch has not worked for `limits.watchResume`; None if it has."""
+        return self._watch.interruption if self._watch.keeps_failing else None
 
     def start(self, version: str) -> None:
         """Watch from `version` on. A watch that still runs is kept, because it reports all these changes, too."""
         if version and not self.is_running:
-            if self._task:
-                self._task.cancel()
-            self._version, self._is_broken = version, False
-            self._pause.reset()
-            self._task = asyncio.create_task(self._run(), name=f"watch {self.resource.plural}")
+            self._task = asyncio.create_task(self._run(version), name=f"watch {self.resource.plural}")
 
     async def stop(self) -> None:
         """Stop watching."""
         task, self._task = self._task, None
         await cancel(task)
 
-    async def _run(self) -> None:
-        while True:
-            try:
-                await self._watch()
-            except Gone:  # the API server has forgotten the changes since `_version`
+    async def _run(self, version: str) -> None:
+        try:
+            await self._watch.follow(version)
+            if self._watch.interruption is None:  # the API server has forgotten the version; failures are counted already
                 self._telemetry.count_disconnection(self.resource.plural)
-                await asyncio.sleep(self._pause.next())
-                self._missed()
-                return
-            except SigwardError as error:
-                self._telemetry.count_disconnection(self.resource.plural)
-                if error.reason.code in {Code.NOT_FOUND, Code.UNAUTHORIZED} and not self._is_broken:
-                    _LOG.warning(
-                        "cannot watch %ss; new ones are verified by the next full re-verification: %s",
-                        self.resource.kind,
-                        error.reason,
-                    )
-                    self._is_broken = True
-            except Exception:  # noqa: BLE001 - after an internal error, a list repairs what the watch has missed
-                _LOG.exception("watching %ss failed", self.resource.kind)
-                await asyncio.sleep(_LONG_PAUSE)
-                self._missed()
-                return
-            await asyncio.sleep(_LONG_PAUSE if self._is_broken else self._pause.next())
+        except Exception:  # noqa: BLE001 - after an internal error, a list repairs what the watch has missed
+            _LOG.exception("watching %ss failed", self.resource.kind)
+            await asyncio.sleep(_LONG_PAUSE)
+        self._missed()
 
-    async def _watch(self) -> None:
-        path, what, accept = self.resource.path(), f"watch {self.resource.plural}", "application/json"
-        async with open_watch(self._client, path, self.query, self._version, self._limits, accept, what) as lines:
-            self._is_broken = False
-            async for line in lines:
-                event = read_event(read_shallow(line, what), what)
-                self._version = event.version
-                if event.type != "BOOKMARK":
-                    self._changed(self.resource, event)
-                self._pause.reset()
+    def _receive(self, event: WatchEvent) -> None:
+        if event.type != "BOOKMARK":
+            self._changed(self.resource, event)
+
+    def _note_failure(self, reason: Reason) -> None:
+        self._telemetry.count_disconnection(self.resource.plural)
+        if self._watch.interruption is None:
+            _LOG.warning("the watch of %ss is interrupted, so new ones may be verified late: %s", self.resource.kind, reason)

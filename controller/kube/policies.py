@@ -28,6 +28,7 @@ from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.referenced_objects import ReferenceWatch
 from controller.kube.reflector import Reflector, WatchedObjects
+from controller.kube.watch import RetryPause
 from controller.policy.api.files import Document
 from controller.policy.compile.compiled import Namespace, Snapshot
 from controller.policy.compile.references import ReferenceCache, find_references
@@ -81,7 +82,7 @@ class PolicyWatch:
         self._telemetry = telemetry
         self._compile = compile
         self._use = use
-        # `_run` waits for a change, pauses to collect more changes, clears both events, and renews the snapshot.
+        # `_run` waits for a change or a retry, pauses to collect more changes, clears both events, and renews the snapshot.
         # - `_any_change` is set by every change, and wakes `_run`.
         # - `_needs_compilation` is set by every change except that of a namespace, and by a failed compilation. It is
         #   cleared when a compilation starts.
@@ -171,8 +172,11 @@ class PolicyWatch:
             self._cluster_change.set()
 
     async def _run(self) -> None:
+        retry_pause, retry_after = RetryPause(self._limits.watch_retry_longest), None
         while True:
-            await self._any_change.wait()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(retry_after):
+                    await self._any_change.wait()
             await self._wait_for_more_changes()
             self._any_change.clear()
             self._cluster_change.clear()
@@ -182,6 +186,10 @@ class PolicyWatch:
                 self._needs_compilation = True
                 _LOG.exception("policies could not be compiled; the previous ones stay in force")
                 self._telemetry.count_reload("policies", failed=True)
+                retry_after = retry_pause.next()
+            else:
+                retry_after = None
+                retry_pause.reset()
 
     async def _wait_for_more_changes(self) -> None:
         """Pause, so that a burst of changes is compiled once.

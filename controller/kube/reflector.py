@@ -1,19 +1,16 @@
 """A complete copy of the objects of a resource, kept by listing and watching.
 
-The method is described in "Efficient detection of changes" of the Kubernetes API concepts. A new list replaces the whole
-copy, so that deleted objects disappear. If a list or a watch fails, or the API server no longer knows the resource, the copy
-stays as it is, and `age` grows.
+A new list replaces the whole copy, so that deleted objects disappear. If a list or a watch fails, or the API server no
+longer knows the resource, the copy stays as it is, and `age` grows.
 """
 
 import asyncio
 import logging
-import random
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Mapping
 from types import MappingProxyType
-from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
@@ -28,12 +25,11 @@ from controller.kube.responses import (
     FORBIDDEN,
     GONE,
     NOT_FOUND,
-    OK,
     json_length,
-    read_shallow,
     status_error,
     unexpected_response,
 )
+from controller.kube.watch import Gone, Watch, WatchEvent
 
 V = TypeVar("V")
 V_co = TypeVar("V_co", covariant=True)
@@ -43,98 +39,11 @@ Key = tuple[str, str]
 METADATA_MEDIA_TYPE: Final = "application/json;as=PartialObjectMetadata{};g=meta.k8s.io;v=v1"
 """The media type of objects without spec and status. For a list, format it with `List`, otherwise with an empty text."""
 _MAX_PAGES: Final = 10_000
-FIRST_RETRY_PAUSE: Final = 0.2
-"""Seconds before the first retry of a failed request."""
-_MAX_DOUBLINGS: Final = 16
-_SHORT_WATCH: Final = 1.0
-"""Seconds. After a watch that ends earlier, even without an error, there is a pause before the next watch."""
 _LOG: Final = logging.getLogger("sigward.watch")
-
-
-class Gone(Exception):  # noqa: N818 - a request to list again, not an error
-    """The API server does not remember the version from which a watch or list should continue (410). List again."""
 
 
 class _OutOfReach(Undecided):
     """The API server does not know an optional resource, or forbids listing it."""
-
-
-class RetryPause:
-    """Pauses before the retries of a watch. The pause doubles with each failure, up to `longest` seconds.
-
-    A random part of it is left out, so that replicas do not retry at the same time.
-    """
-
-    def __init__(self, longest: float) -> None:
-        self._longest = longest
-        self._failures = 0
-
-    def reset(self) -> None:
-        """Start with the shortest pause again, after a success."""
-        self._failures = 0
-
-    def next(self) -> float:
-        """Return the seconds to wait before the next retry."""
-        pause: float = min(FIRST_RETRY_PAUSE * 2**self._failures, self._longest)
-        self._failures = min(self._failures + 1, _MAX_DOUBLINGS)
-        return pause * random.uniform(0.5, 1.0)
-
-
-class WatchEvent(NamedTuple):
-    """An event of a watch. `type` is `ADDED`, `MODIFIED`, `DELETED` or `BOOKMARK`, which has a new version only."""
-
-    type: str
-    value: Mapping[str, Any]
-    version: str
-
-
-@asynccontextmanager
-async def open_watch(
-    client: ClusterClient, path: str, query: Mapping[str, str], version: str, limits: Limits, accept: str, what: str
-) -> AsyncIterator[AsyncIterator[bytes]]:
-    """Watch the collection at `path` from `version` on, and return the lines. `read_event` reads each decoded line.
-
-    `accept` is the media type to request. `what` names the watch in error messages.
-
-    Raises:
-        Gone: The version is too old.
-        Undecided: The API server refused the watch, or the connection failed.
-    """
-    query = {
-        **query,
-        "resourceVersion": version,
-        "allowWatchBookmarks": "true",
-        "timeoutSeconds": str(max(1, int(limits.watch_time * random.uniform(0.8, 1.2)))),
-    }
-    async with client.stream(path, query, accept=accept, silence=limits.watch_silence) as (status, lines):
-        if status == GONE:
-            raise Gone
-        if status != OK:
-            raise status_error(what, status)
-        yield lines
-
-
-def read_event(event: Mapping[str, Any], what: str) -> WatchEvent:
-    """Read a decoded line of a watch.
-
-    Raises:
-        Gone: The version is too old.
-        Undecided: The event reports another error, or it is invalid.
-    """
-    kind, value = event.get("type"), event.get("object")
-    if not isinstance(value, dict):
-        raise unexpected_response(what, "an event without an object")
-    if kind == "ERROR":
-        if value.get("code") == GONE:
-            raise Gone
-        raise status_error(what, int(value.get("code") or 0), str(value.get("message"))[:200])
-    metadata = value.get("metadata")
-    version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
-    if not isinstance(version, str) or not version:
-        raise unexpected_response(what, "an object without a version")
-    if kind not in {"ADDED", "MODIFIED", "DELETED", "BOOKMARK"}:
-        raise unexpected_response(what, f"an event of type {str(kind)[:40]!r}")
-    return WatchEvent(str(kind), value, version)
 
 
 class Read(Protocol[V_co]):
@@ -204,8 +113,17 @@ class Reflector(Generic[V]):
         self._limits = limits
         self._changed = changed
         self._failed = failed
-        self._version = ""  # the resourceVersion from which the watch continues; empty if a list is needed
-        self._pause = RetryPause(limits.watch_retry_longest)
+        self._watch = Watch(
+            client,
+            limits,
+            path=watched.path,
+            query=watched.query,
+            accept=watched.accept(listing=False),
+            what=f"watch {watched}",
+            connected=self._confirm,
+            received=self._receive,
+            failed=self._note_failure,
+        )
         self._copy: dict[Key, V] = {}
         self._lengths: Counter[Key] = Counter()  # bytes of each object, for the limit `cluster_list_bytes`
         self._is_list_too_long = False  # whether a list has exceeded that limit since the last complete list
@@ -235,23 +153,17 @@ class Reflector(Generic[V]):
         await cancel(task)
 
     async def _run(self) -> None:
-        """List, and then watch again and again.
+        """List, and watch until a new list is needed.
 
-        List anew if the version is lost, or if the API server has not confirmed the copy for `watch_resume` seconds.
+        That includes a copy that the API server has not confirmed for `watch_resume` seconds: after a restore of etcd, a
+        watch from a version that does not exist yet is silent.
         """
         while True:
             try:
-                if not self._version or self.age > self._limits.watch_resume:
-                    await self._list()
-                started = time.monotonic()
-                await self._watch()
-                # The API server ends every watch after some minutes. That is no failure, so watch again at once.
-                # Only a very short watch gets the pause below, so that it does not cause a flood of requests.
-                if time.monotonic() - started >= _SHORT_WATCH:
-                    self._pause.reset()
-                    continue
+                await self._watch.follow(await self._list(), lambda: self.age > self._limits.watch_resume)
+                continue
             except Gone:
-                self._version = ""
+                pass  # the API server has forgotten the earlier pages
             except _OutOfReach as error:
                 self._note_out_of_reach(error.reason)
             except SigwardError as error:
@@ -259,10 +171,10 @@ class Reflector(Generic[V]):
             except Exception as error:  # noqa: BLE001 - an internal error must not end the watch
                 _LOG.exception("watching %s failed", self.watched)
                 self._note_failure(Reason(Code.INTERNAL, f"{type(error).__name__} while watching {self.watched}"))
-            await asyncio.sleep(self._pause.next())
+            await asyncio.sleep(self._watch.pause.next())
 
-    async def _list(self) -> None:
-        """Read all pages. The copy is replaced only after the last page."""
+    async def _list(self) -> str:
+        """Read all pages, and return their version. The copy is replaced only after the last page."""
         watched, limits = self.watched, self._limits
         objects: dict[Key, V] = {}
         lengths: Counter[Key] = Counter()
@@ -287,7 +199,6 @@ class Reflector(Generic[V]):
         if token or not version:
             raise unexpected_response(f"list {watched}", "a list without an end or a version")
 
-        self._version = version
         self._lengths = lengths
         self._is_list_too_long = False
         changed = self.objects is None or self._copy != objects
@@ -296,6 +207,7 @@ class Reflector(Generic[V]):
         self._confirm()
         if changed:
             self._changed()
+        return version
 
     async def _read_page(self, token: str, size: int) -> tuple[Mapping[str, Any], list[Any], int]:
         """Return the metadata and the items of a page, and the number of objects to request for the next page.
@@ -322,23 +234,11 @@ class Reflector(Generic[V]):
             raise unexpected_response(answer.what, "no list")
         return metadata, items or [], size
 
-    async def _watch(self) -> None:
-        """Apply changes to the copy until the watch ends."""
-        watched, what = self.watched, f"watch {self.watched}"
-        accept = watched.accept(listing=False)
-        async with open_watch(self._client, watched.path, watched.query, self._version, self._limits, accept, what) as lines:
-            self._confirm()
-            async for line in lines:
-                event = read_shallow(line, what)
-                try:
-                    changed = self._apply(read_event(event, what))
-                except SigwardError:
-                    self._version = ""  # this event may be missing in the copy: list again
-                    raise
-                self._confirm()
-                if changed:
-                    self._changed()
-                self._pause.reset()
+    def _receive(self, event: WatchEvent) -> None:
+        changed = self._apply(event)
+        self._confirm()
+        if changed:
+            self._changed()
 
     def _apply(self, event: WatchEvent) -> bool:
         """Apply an event to the copy, and return whether that changed it."""
@@ -352,7 +252,6 @@ class Reflector(Generic[V]):
             stored_part = self.watched.read(self.watched.resource, event.value)
             changed = key not in self._copy or self._copy[key] != stored_part
             self._copy[key], self._lengths[key] = stored_part, self._length(event.value)
-        self._version = event.version
         return changed
 
     def _confirm(self) -> None:
@@ -375,7 +274,7 @@ class Reflector(Generic[V]):
         """Confirm an empty copy. The next attempt lists again."""
         if self.failure is None or self.failure.code is not reason.code:
             _LOG.warning("%s: none are used until they can be listed: %s", self.watched, reason)
-        self._version, self.failure, self.confirmed = "", reason, time.monotonic()
+        self.failure, self.confirmed = reason, time.monotonic()
         if self.objects is None:
             self.objects = MappingProxyType(self._copy)
             self._changed()

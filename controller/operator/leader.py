@@ -40,8 +40,9 @@ from controller.operator.reverification.policy_reports import Reports
 from controller.operator.reverification.recheck import Rechecks
 from controller.operator.reverification.runner import Reverification
 from controller.operator.reverification.signer_changes import Change
+from controller.operator.reverification.summaries import export_doubts
 from controller.operator.reverification.workload_publisher import WorkloadPublisher
-from controller.operator.status.calculate import State
+from controller.operator.status.calculate import RunningCounts, State
 from controller.operator.status.lint_conditions import LintConditions
 from controller.operator.status.named_requests import NamedRequests
 from controller.operator.status.writer import StatusWriter
@@ -196,7 +197,7 @@ class Leader:
             config_map_name=config_map_name(election.name),
             policies=self._policies,
             get_results=lambda: self._reverification.running,
-            limits=limits,
+            settings=settings,
         )
 
     def _set_up_statuses(self) -> None:
@@ -261,6 +262,7 @@ class Leader:
 
     async def _reverify(self) -> None:
         """Verify running images. A round does not wait for registries that are known to be down (`gate.unawaited`)."""
+        export_doubts(self._telemetry, RunningCounts(is_first_round=True))
         # Without its feed, a policy with `onStale: Deny` would report all its workloads after each start of an operator.
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(self._settings.roots.start_wait):

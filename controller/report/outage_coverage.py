@@ -8,20 +8,22 @@ MORE_ROOM: Final = (
     "set sharedCache.outages: true with a Valkey or Redis server. If it is set, raise the server's maxmemory, "
     "or the setting sharedCache.entryBytes or cache.sharedBytes (at most 31Mi), and run kubectl sigward recheck"
 )
-COMPLETE: Final = "if this stays, search the operator's log for errors of the shared cache, and run kubectl sigward recheck"
+COMPLETE: Final = "if this stays, search the operator's log for errors, and run kubectl sigward recheck"
 NEEDS_FEEDS: Final = "feeds of advisories are not stored: while their registry is down too, onStale decides on a new replica"
 
 
 def summary(coverage: OutageCoverage) -> str:
     """Return the main sentence."""
-    return f"{coverage.covered} of {coverage.running} running images can start again in an outage"
+    at_least = "at least " if coverage.unknown else ""
+    return f"{at_least}{coverage.covered} of {coverage.running} running images can start again in an outage"
 
 
 def causes(coverage: OutageCoverage) -> str:
     """Return why the other images cannot; empty if there are none."""
     counts = {
         "no room for the evidence": coverage.no_room,
-        "evidence not stored yet, or lost by the shared cache": coverage.incomplete,
+        "evidence not stored yet, or lost": coverage.incomplete,
         "denied anyway, or not pinned": coverage.refused,
+        "unknown until the registry answers": coverage.unknown,
     }
     return "; ".join(f"{cause} ({count})" for cause, count in counts.items() if count)

@@ -6,6 +6,7 @@ but never renamed. The docstrings of the classes are published in the JSON Schem
 
 from typing import Literal
 
+from controller.report.cluster_report_models import WorkloadsByState
 from controller.report.output_models import ExitCode, Gap, LeftOut, Shape, Version
 
 WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undecided"]
@@ -125,9 +126,63 @@ class WorkloadCounts(Shape, frozen=True):
     undecided: int
 
     @property
+    def denied(self) -> int:
+        """The workloads that the current modes refuse."""
+        return self.cannot_start + self.cannot_restart
+
+    @property
     def failing(self) -> int:
         """The workloads that `Enforce` refuses or would refuse."""
         return self.cannot_start + self.cannot_restart + self.would_be_refused
+
+
+class LeftOutObjects(Shape, frozen=True):
+    """The number of Pods and templates in a namespace that the operator does not evaluate for the same `cause`.
+
+    `example` names one of them as `kubectl` does, such as `pods/web-1`.
+    """
+
+    namespace: str
+    cause: str
+    objects: int
+    example: str
+
+
+class MissingInput(Shape, frozen=True):
+    """Something without which the operator cannot tell whether workloads fail.
+
+    - `what`: `Feed` for a feed that is not loaded, `Watch` for a watch that keeps failing, or `Kind` for objects that
+      could not be listed.
+    - `name`: the name of the feed, or the kind of the objects.
+    - `namespaces`: the affected namespaces; empty if all are.
+    """
+
+    what: str
+    name: str
+    message: str
+    namespaces: list[str]
+
+
+class WorkloadAccount(Shape, frozen=True):
+    """The number of workloads in each state. Idle workloads and excluded namespaces are not counted.
+
+    - `workloads`: the sum of `states`, `pending` and `leftOut`.
+    - `states`: as in the output of `report`.
+    - `pending`: the workloads that wait for their first result.
+    - `leftOut`: the workloads without any result, for the causes in `leftOutObjects`.
+    - `refused`: the workloads in the state `Refused`, by whether they are denied today.
+    - `current`: false if the numbers are outdated or incomplete, or an input is missing.
+    """
+
+    workloads: int
+    states: WorkloadsByState
+    pending: int
+    left_out: int
+    refused: WorkloadCounts
+    current: bool
+    excluded_namespaces: list[str]
+    left_out_objects: list[LeftOutObjects]
+    missing_inputs: list[MissingInput]
 
 
 class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloads"):
@@ -135,10 +190,11 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
 
     - `complete`: whether a running operator has evaluated all requested workloads with the present policies and labels.
     - `omitted`: the number of workloads that are included in `counts`, but left out of `images` because of a size limit.
-    - `leftOut`: idle workloads, excluded namespaces, and Pods that no policy matches unlike their template.
+    - `leftOut`: missing inputs, and what the list does not include, such as idle workloads and excluded namespaces.
     - `asOf`: the time of the list; null if an operator up to version 0.3.0 wrote it.
     - `old`: whether entries come from before the operator's restart. `asOf` is then their time.
     - `unknown`: why `complete` is false; otherwise empty.
+    - `account`: null if an operator up to version 0.4.0 wrote the list.
     """
 
     version: Version
@@ -151,6 +207,7 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     as_of: str | None
     old: bool
     unknown: str
+    account: WorkloadAccount | None
 
 
 class InstallationCheck(Shape, frozen=True):
@@ -211,6 +268,7 @@ class OutageCoverage(Shape, frozen=True):
     - `noRoom`: their evidence does not fit.
     - `incomplete`: their evidence was not read or written yet, or the shared cache has lost it.
     - `refused`: a policy denies them anyway, or their Pods keep the tag.
+    - `unknown`: their Pods name only a tag, which the operator cannot resolve until the registry answers.
     """
 
     running: int
@@ -218,6 +276,7 @@ class OutageCoverage(Shape, frozen=True):
     no_room: int
     incomplete: int
     refused: int
+    unknown: int = 0
 
 
 class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
@@ -234,6 +293,8 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     - `signing`: null without the signing service.
     - `replicas`: null if the status of the webhook's Deployment is unknown.
     - `outages`: null before the operator's first round, or if it stores no evidence.
+    - `account`: null without the operator's list, or if an operator up to version 0.4.0 wrote it.
+    - `leftOut`: missing inputs, and what the numbers of workloads do not include.
     """
 
     version: Version
@@ -253,6 +314,8 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     signing: SigningService | None
     replicas: Replicas | None
     outages: OutageCoverage | None
+    account: WorkloadAccount | None
+    left_out: list[LeftOut]
 
 
 class HistoryEntry(Shape, frozen=True):

@@ -7,6 +7,7 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.model.validity import format_time
+from controller.base.structs import replace
 from controller.inspection.inputs.left_out import as_incomplete, in_order
 from controller.inspection.report import evidence, policies, states, steps
 from controller.output import exit_codes, left_out
@@ -19,9 +20,9 @@ from controller.report.cluster_report_models import (
     ReportedWorkload,
     ReportState,
     StateCounts,
-    WorkloadsByState,
 )
 from controller.report.output_models import LeftOut
+from controller.report.states import WORST_FIRST, by_state, with_missing_feeds, worst
 
 _REASONS_SHOWN: Final = 10
 
@@ -45,15 +46,27 @@ def cluster_report(
 
     `now` is in POSIX seconds. `enforced` says for each workload whether the webhook receives its Pods.
     """
+    evaluated = [
+        replace(
+            each,
+            reports=tuple(map(with_missing_feeds, each.reports)),
+            upcoming=tuple(map(with_missing_feeds, each.upcoming)),
+        )
+        for each in evaluated
+    ]
     workloads = [
         states.reported_workload(workload, enforced=is_enforced)
         for workload, is_enforced in zip(evaluated, enforced or [None] * len(evaluated), strict=True)
     ]
-    workloads.sort(key=lambda row: (states.WORST_FIRST.index(row.state), row.namespace, row.name, row.kind))
+    workloads.sort(key=lambda row: (WORST_FIRST.index(row.state), row.namespace, row.name, row.kind))
     total = _count_states("all", workloads)
     reports = [report for workload in evaluated for report in workload.reports]
-    reported_policies = policies.reported_policies(workloads, reports, snapshot)
-    advisable = {str(policy.id) for policy in snapshot.policies if policies.may_advise_enforcing(policy)}
+    # Workloads that were not read may fail any policy, in any namespace.
+    lacks_workloads = any(omission.incomplete and omission.what == "Workloads" for omission in scope.left_out)
+    advisable = (
+        set() if lacks_workloads else {str(each.id) for each in snapshot.policies if policies.may_advise_enforcing(each)}
+    )
+    reported_policies = policies.reported_policies(workloads, reports, snapshot, advisable)
     omissions = scope.left_out
     if total.states["Refused"]:  # an exception that could not be read may admit such a workload
         omissions = in_order(as_incomplete(omissions, "Exceptions"))
@@ -86,17 +99,7 @@ def cluster_report(
 
 
 def _count_states(name: str, workloads: Sequence[ReportedWorkload]) -> StateCounts:
-    counted = Counter(workload.state for workload in workloads)
-    # The page draws the segments of its bars in the order of these keys.
-    by_state = WorkloadsByState(
-        Verified=counted["Verified"],
-        Warned=counted["Warned"],
-        Exempt=counted["Exempt"],
-        NotCovered=counted["NotCovered"],
-        Undecided=counted["Undecided"],
-        Refused=counted["Refused"],
-    )
-    return StateCounts(name, len(workloads), by_state)
+    return StateCounts(name, len(workloads), by_state(Counter(workload.state for workload in workloads)))
 
 
 def _count_by_namespace(workloads: Sequence[ReportedWorkload]) -> list[StateCounts]:
@@ -130,5 +133,5 @@ def _frequent_reasons(workloads: Sequence[ReportedWorkload]) -> list[FrequentRea
     reasons = []
     for (code, kind), count in workload_counts.most_common(_REASONS_SHOWN):
         example, _ = message_counts[code, kind].most_common(1)[0]
-        reasons.append(FrequentReason(code, kind, count, example, states.worst(caused_states[code, kind])))
+        reasons.append(FrequentReason(code, kind, count, example, worst(caused_states[code, kind])))
     return reasons

@@ -2,7 +2,7 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
 from controller.base.model.validity import format_time
@@ -27,11 +27,12 @@ class _ExpiringTrust(NamedTuple):
 
 
 def reported_policies(
-    workloads: Sequence[ReportedWorkload], reports: Iterable[Report], snapshot: Snapshot
+    workloads: Sequence[ReportedWorkload], reports: Iterable[Report], snapshot: Snapshot, advisable: Collection[str]
 ) -> list[ReportedPolicy]:
     """Return every policy, even if it matches nothing.
 
-    Invalid policies come first, then the policies with the most workloads.
+    Invalid policies come first, then the policies with the most workloads. Only those that are named in `advisable` can be
+    ready to enforce.
     """
     results: dict[str, Counter[str]] = defaultdict(Counter)
     for workload in workloads:
@@ -51,7 +52,7 @@ def reported_policies(
             failing=results[str(policy.id)]["Failing"],
             undecided=results[str(policy.id)]["Undecided"],
             other_modes=describe_modes(policy.namespace_modes),
-            enforceable_namespaces=enforceable.get(policy.id, []) if may_advise_enforcing(policy) else [],
+            enforceable_namespaces=enforceable.get(policy.id, []) if str(policy.id) in advisable else [],
         )
         for policy in snapshot.policies
     ]

@@ -224,7 +224,7 @@ class EvidenceWriter:
             lambda key: answers.state_of(key, self._written.get(secret_of(key), {}).get(key))
         )
         if self.coverage != earlier:
-            for state in ("covered", "no_room", "incomplete", "refused"):
+            for state in ("covered", "no_room", "incomplete", "refused", "unknown"):
                 self._telemetry.outage_images.labels(state).set(getattr(self.coverage, state))
             self.on_coverage(earlier, self.coverage)
 

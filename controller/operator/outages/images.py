@@ -27,9 +27,10 @@ class State(IntEnum):
     """Whether an image can start in an outage, or why not. Of several states of an image, the greatest counts."""
 
     COVERED = 0
-    INCOMPLETE = 1
-    REFUSED = 2
-    NO_ROOM = 3
+    UNKNOWN = 1
+    INCOMPLETE = 2
+    REFUSED = 3
+    NO_ROOM = 4
 
 
 class _Image(Struct, gc=False):
@@ -69,10 +70,13 @@ class EvaluatedImages:
             further = {*needs.to_start, *needs.further, *(each for each in earlier.needs.further if each in held)}
             to_start = earlier.needs.to_start if needs.is_start_in_doubt else needs.to_start
             needs = replace(needs, to_start=to_start, further=tuple(sorted(further.difference(to_start))))
+        state = self._state_if_stored(report)
+        if earlier and state is State.UNKNOWN and not is_counted:  # the tag of a pinned Pod; its template may have a result
+            state = earlier.state_if_stored
         image = _Image(
             named.namespace,
             needs,
-            self._state_if_stored(report),
+            state,
             is_running=True,
             seen_at=now,
             counted_as=earlier.counted_as if earlier else None,
@@ -95,7 +99,8 @@ class EvaluatedImages:
     def _state_if_stored(self, report: Report) -> State:
         denying = [policy for policy in report.policies if policy.can_deny]
         if report.outage_needs and report.outage_needs.is_start_in_doubt:
-            return State.INCOMPLETE
+            # The stored digest of a tag is used when a new Pod is pinned, but not for a Pod that exists.
+            return State.UNKNOWN if report.digest is None and report.container_image.in_pod else State.INCOMPLETE
         if report.undecided_reason and report.undecided_reason.code is Code.BUSY and report.verdict is Verdict.DENY:
             return State.INCOMPLETE
         by_tag = report.digest is not None and report.reference is not None and report.reference.digest is None
@@ -153,6 +158,7 @@ class EvaluatedImages:
             no_room=counts[State.NO_ROOM],
             incomplete=counts[State.INCOMPLETE],
             refused=counts[State.REFUSED],
+            unknown=counts[State.UNKNOWN],
         )
 
 

@@ -18,10 +18,20 @@ import msgspec
 from controller.base.errors import Code, Undecided
 from controller.base.structs import replace
 from controller.policy.compile.compiled import Namespace
-from controller.report.status_models import FailingImage, OutageCoverage, WorkloadCounts, WorkloadState
+from controller.report.status_models import (
+    FailingImage,
+    LeftOutObjects,
+    MissingInput,
+    OutageCoverage,
+    WorkloadCounts,
+    WorkloadState,
+)
 
 REWRITE: Final = 60.0
 """Seconds after which an unchanged list is written again. That shows that its operator is alive, and undoes a deletion."""
+PENDING: Final = "Pending"
+LEFT_OUT: Final = "LeftOut"
+"""In an account, these two stand beside the states of `sigward report`."""
 _KEY: Final = "workloads.json.gz"
 _STORED_BYTES: Final = 700 * 1024
 """The most that the list may have compressed. A ConfigMap holds 1 MiB."""
@@ -50,6 +60,8 @@ class Basis(msgspec.Struct, frozen=True):
 class WorkloadList(msgspec.Struct, frozen=True):
     """The stored list. Versions up to 0.3.0 neither write nor read the attributes after `outages`.
 
+    Version 0.4.0 neither writes nor reads those after `is_cut_off`.
+
     Attributes:
         complete: Whether all workloads were evaluated with the policies in force.
         counts: The number of workloads by namespace, including workloads that do not fit into `images`.
@@ -62,6 +74,10 @@ class WorkloadList(msgspec.Struct, frozen=True):
         is_old: Whether the entries of pending namespaces, or all without a `basis`, come from an earlier leader.
         old_at: When that leader wrote them (POSIX seconds).
         is_cut_off: Whether some images did not fit.
+        accounts: The number of all workloads by namespace and state; None if that is unknown.
+        left_out: The objects that have no result, and why.
+        missing_inputs: The inputs that the operator lacks.
+        excluded_namespaces: The setting `reverification.excludeNamespaces`.
     """
 
     complete: bool
@@ -75,6 +91,10 @@ class WorkloadList(msgspec.Struct, frozen=True):
     is_old: bool = False
     old_at: float | None = None
     is_cut_off: bool = False
+    accounts: dict[str, dict[str, int]] | None = None
+    left_out: tuple[LeftOutObjects, ...] = ()
+    missing_inputs: tuple[MissingInput, ...] = ()
+    excluded_namespaces: tuple[str, ...] = ()
 
     @property
     def has_all_failures(self) -> bool:

@@ -74,7 +74,7 @@ def _plain_pass(policy: PolicyId, mode: Mode, *, has_requirements: bool) -> Poli
 
 def summarize_report(workload: Regarding, report: Report) -> WorkloadImageResult:
     """Reduce the report about an image to the fields that re-verification needs."""
-    is_refused = report.verdict is Verdict.DENY and not report.undecided
+    is_refused = report.verdict is Verdict.DENY and has_definite_refusal(report)
     refusing = []
     exceptions: list[str] = []
     for result in report.policies:

@@ -6,10 +6,10 @@ an event meanwhile: the watch will report their last state in any case.
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any, Final
 
-from controller.base.errors import Code, SigwardError
+from controller.base.errors import Code, Reason, SigwardError
 from controller.base.settings import Settings
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.pods import ImageTable
@@ -18,10 +18,11 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
 from controller.kube.object_watch import ObjectWatch
 from controller.kube.owners import controller_of
-from controller.kube.reflector import WatchEvent
 from controller.kube.resources import ApiResource
 from controller.kube.running_pods import PodKey
-from controller.operator.reverification.table import Group, Table
+from controller.kube.watch import WatchEvent
+from controller.operator.reverification.table import Group, Omission, Table
+from controller.report.status_models import MissingInput
 
 ALL: Final = ""
 """Stands for all namespaces."""
@@ -42,7 +43,7 @@ class Listing:
         watched: Called with the group of a row that a watch has added or changed.
         listed: Called after a list with its scope, the groups of the rows that it has added or changed, and whether the
             scope was stale.
-        changed: Called after a change of `stale`.
+        changed: Called after a change of `stale` or `missing_inputs`.
 
     Attributes:
         forbidden: The kinds of workloads that may not be listed.
@@ -70,7 +71,14 @@ class Listing:
         queries = {resources.PODS: running_pods.NOT_FINISHED} | {resource: {} for resource in waiting_workloads.RESOURCES}
         self._watches = [
             ObjectWatch(
-                client, resource, query, settings.limits, telemetry, changed=self._apply_event, missed=self.mark_stale
+                client,
+                resource,
+                query,
+                settings.limits,
+                telemetry,
+                changed=self._apply_event,
+                missed=self.mark_stale,
+                resumed=changed,
             )
             for resource, query in queries.items()
         ]
@@ -78,6 +86,7 @@ class Listing:
         self._stale: dict[str, int] = {}  # how often each scope was marked, the oldest first
         self._has_stale = asyncio.Event()
         self._touched: set[PodKey] | None = None  # by a watch since the present list began
+        self._unlisted: dict[str, Reason] = {}  # by kind, why its last list has failed
         self.forbidden: set[str] = set()
 
     @property
@@ -88,7 +97,18 @@ class Listing:
     @property
     def is_following(self) -> bool:
         """Whether the watches report every change."""
-        return all(watch.is_running or watch.resource.kind in self.forbidden for watch in self._watches)
+        return all(watch.is_following or watch.resource.kind in self.forbidden for watch in self._watches)
+
+    def missing_inputs(self) -> Iterator[MissingInput]:
+        """Yield the kinds of which the table may lack objects."""
+        for watch in self._watches:
+            kind = watch.resource.kind
+            if reason := self._unlisted.get(kind):
+                yield MissingInput("Kind", kind, f"the operator cannot list {kind}s: {reason}", [])
+            elif reason := watch.lasting_failure:
+                yield MissingInput(
+                    "Watch", kind, f"the operator cannot watch {kind}s, so it may miss new ones: {reason}", []
+                )
 
     def mark_stale(self, scope: str = ALL) -> None:
         """List a namespace, or all, in the background."""
@@ -140,6 +160,8 @@ class Listing:
                 if key not in touched and (group := self._put(resource, key, value)):
                     note(group)
         except SigwardError as error:
+            self._unlisted[resource.kind] = error.reason
+            self._changed()
             if error.reason.code is not Code.UNAUTHORIZED or resource is resources.PODS:
                 _LOG.warning("running images could not be verified: %s", error.reason)
                 return False
@@ -148,6 +170,8 @@ class Listing:
         else:
             if scope == ALL:
                 self.forbidden.discard(resource.kind)
+            if resource.kind not in self.forbidden:
+                self._unlisted.pop(resource.kind, None)
         finally:
             self._touched = None
         for key in unseen - touched:
@@ -198,8 +222,16 @@ class Listing:
             self._table.set_owner(namespace, name, metadata.get("uid", ""), None if controller is nobody else controller)
         if pod:
             return self._table.put(pod)
-        self._table.remove(namespace, name, is_left_out=counts)
+        self._table.remove(namespace, name, self._unreadable(resource, value["metadata"]) if counts else None)
         return None
+
+    def _unreadable(self, resource: ApiResource, metadata: Mapping[str, Any]) -> Omission:
+        owner = Regarding(
+            resource.api_version, resource.kind, metadata["name"], metadata["namespace"], metadata.get("uid", "")
+        )
+        if resource.kind in {"Pod", "ReplicaSet", "Job"}:
+            owner = controller_of(metadata, owner, self._image_table)
+        return Omission("unreadable images", owner)
 
     def _remove(self, key: PodKey) -> None:
         self._table.remove(*key)

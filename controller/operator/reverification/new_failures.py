@@ -50,10 +50,10 @@ class NewFailures:
                 for name in row.group.shape.image_names:
                     self._inherited[namespace][_image(part.workload_of(row.owner), name)] = True
 
-    def update(self, namespace: str, tally: Tally, outdated: Collection[Regarding], *, is_pending: bool) -> None:
+    def update(self, namespace: str, tally: Tally, awaited: Collection[Regarding], *, is_pending: bool) -> None:
         """Warn of the new problems in a namespace.
 
-        The Pods of the `outdated` workloads await an evaluation. The warning about their template waits for it, because it
+        The Pods of the `awaited` workloads are owed an evaluation. The warning about their template waits for it, because it
         matters more that an image runs. `is_pending` says whether any result of the namespace is outdated or missing.
         """
         earlier, inherited = self._known.pop(namespace, {}), self._inherited.pop(namespace, {})
@@ -71,7 +71,7 @@ class NewFailures:
             name = report.container_image.image
             # A new Pod fails as `app:1`, and again as `app:1@sha256:...` when the kubelet has reported the digest.
             problem = "refused", report.digest or name
-            if not report.container_image.in_pod and workload in outdated and (workload, problem) not in earlier:
+            if not report.container_image.in_pod and workload in awaited and (workload, problem) not in earlier:
                 continue
             if is_new(workload, problem, name) and not inherited.get(_image(workload, name)):
                 self._warnings.refused(workload, report)

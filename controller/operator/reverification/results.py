@@ -39,6 +39,7 @@ class _Entry(Struct, frozen=True):
     image: str
     result: WorkloadImageResult
     lacks_pods: bool
+    is_resolved: bool
 
     @property
     def key(self) -> WorkloadImage:
@@ -69,7 +70,10 @@ class Tally:
         self._owners[workload].add(pod.owner)
         self.renamed.add(pod, reports, f"{workload.kind} {pod.namespace}/{workload.name}")
         entries = self._templates if pod.is_template else self._pods
-        entries += [_Entry(each.container_image.image, summarize_report(workload, each), pod.waiting) for each in reports]
+        entries += [
+            _Entry(each.container_image.image, summarize_report(workload, each), pod.waiting, each.digest is not None)
+            for each in reports
+        ]
         self._failing_images += [(pod.is_template, workload, each) for each in failing_images(pod, reports, workload, team)]
         self._opinions.update((each.evidence, each.opinion.result) for each in opinions)
         self.disagreements += [(workload, each) for each in opinions if each.opinion.result is Agreement.DISAGREED]
@@ -106,7 +110,8 @@ class Tally:
             (failing_in_templates if is_template else failing_in_pods).add(key)
         run_by_pods = {each.key for each in self._pods}
         named_by_templates = {each.key for each in self._templates if not each.lacks_pods}
-        only_template_fails = (failing_in_templates - failing_in_pods) & run_by_pods
+        unresolved = {each.key for each in self._templates if not each.is_resolved}  # the Pods may run the same image
+        only_template_fails = (failing_in_templates - failing_in_pods - unresolved) & run_by_pods
         only_pods_fail = (failing_in_pods - failing_in_templates) & named_by_templates
         for keys, remark in ((only_template_fails, _ONLY_TEMPLATE_FAILS), (only_pods_fail, _ONLY_PODS_FAIL)):
             for key in keys:

@@ -6,10 +6,22 @@
     work_queue.py     has the groups that must be evaluated
     pod_evaluator.py  evaluates a group, as an admission request would
     summaries.py      reads the changed namespaces of the table, for all that is published
+    account.py        counts the workloads of these namespaces by state
     rounds.py         knows which evaluations are still owed, and when the next ones are due
 
-This file connects them. Whatever happens, it only puts groups into the queue. A group is *outdated* while it lacks a result
-for the present rules, and its namespace is then *pending*. A new Pod alone makes no namespace pending.
+This file connects them. Whatever happens, it only puts groups into the queue. These words describe work that remains:
+
+    word         describes                                        set by                 cleared by
+    owed         a group without a result for the current rules,  `_mark_owed`, or the   `_settle`, after an evaluation
+                 or for a round                                   beginning of a round   that has begun later
+    stale        a namespace, or all, whose rows may be wrong     `Listing.mark_stale`   the next list
+    unpublished  a namespace whose summary is behind the table    `_namespace_changed`   `_publish_news`
+    unsettled    a changed policy whose counts are not final      `_follow_rules`        `_publish`, when its work is done
+    unfinished   a namespace in which the earlier leader's        `Summaries.begin`      `Summaries.update`, when it first
+                 results are still shown                                                 has no owed group
+
+*Pending* is no further state. It is what users see of a namespace that is stale, or has a group that is owed for the current
+rules. A new Pod or a regular round alone makes no namespace pending.
 """
 
 import asyncio
@@ -45,11 +57,12 @@ from controller.operator.reverification.registry_probes import RegistryProbes
 from controller.operator.reverification.rounds import Cause, Expiries, Owed, Pace, Round, retry_pause
 from controller.operator.reverification.second_opinions import opinions_in
 from controller.operator.reverification.shapes import ReadsByNamespace
-from controller.operator.reverification.summaries import Summaries
+from controller.operator.reverification.summaries import Summaries, export_doubts
 from controller.operator.reverification.table import Group, Result, Table
 from controller.operator.reverification.work_queue import Priority, Work, WorkQueue
 from controller.operator.status.calculate import RunningCounts, active_exceptions
 from controller.policy.compile.compiled import PolicyId, Snapshot
+from controller.report.states import image_state, with_missing_feeds, worst
 from controller.report.status_models import FailingImage
 
 _TICK: Final = 0.5
@@ -139,10 +152,11 @@ class Reverification:
         self._last_round: Round | None = None  # the last that has begun for all groups
         self._evidence_from = clock()  # the beginning of the last that has ended
         self._requests: list[Recheck] = []  # for the next round
-        self._outdated: dict[str, Owed] = {}  # by pending namespace, until its results are published
+        self._owed: dict[str, Owed] = {}  # by pending namespace, until its results are published
         self._unsettled: set[tuple[PolicyId, str]] = set()  # see `Change.unsettled_counts`
         self._unpublished: set[str] = set()  # the namespaces that have changed in the table
         self._slow_namespaces: set[str] = set()  # had a timeout since the last round began
+        self._forbidden: frozenset[str] = frozenset()  # the kinds that could not be listed, as the summaries know them
         self._is_publishing = False
         self.running: RunningCounts | None = None
         self.outages: Mapping[PolicyId, Sequence[str]] = {}
@@ -185,9 +199,9 @@ class Reverification:
             self._queue.put(group, priority, after=after, keeps_evidence=keeps_evidence)
         self._has_work.set()
 
-    def _mark_outdated(self, groups: Iterable[Group]) -> None:
+    def _mark_owed(self, groups: Iterable[Group]) -> None:
         for group in groups:
-            self._outdated.setdefault(group.shape.namespace, Owed()).add([group])
+            self._owed.setdefault(group.shape.namespace, Owed()).add([group])
         self._has_news.set()
 
     def _row_changed(self, group: Group) -> None:
@@ -197,7 +211,7 @@ class Reverification:
         groups = [group for group in groups if group.names]
         self._put(groups, Priority.CLUSTER if scope == ALL else Priority.NAMESPACE)
         if was_stale:
-            self._mark_outdated(groups)
+            self._mark_owed(groups)
             for each in self._rounds if scope == ALL else ():
                 each.owed.add(groups)
 
@@ -206,7 +220,7 @@ class Reverification:
         self._has_news.set()
 
     def _row_moved(self, group: Group, new_group: Group | None) -> None:
-        for owed in (self._outdated.get(group.shape.namespace, Owed()), *(each.owed for each in self._rounds)):
+        for owed in (self._owed.get(group.shape.namespace, Owed()), *(each.owed for each in self._rounds)):
             owed.follow(group, new_group)
         if new_group:  # without a delay, or a Pod that keeps changing would never get a result
             self._put([new_group], Priority.NAMESPACE if group.shape.reads == new_group.shape.reads else Priority.CLUSTER)
@@ -237,7 +251,7 @@ class Reverification:
         groups = [group for scope in scopes for group in table.groups(scope) if change.affects(group)]
         priority = Priority.CLUSTER if change.is_cluster_wide else Priority.NAMESPACE
         self._put(groups, priority, delay, keeps_evidence=change.is_only_of_feeds)
-        self._mark_outdated(groups)
+        self._mark_owed(groups)
         if change.is_cluster_wide:
             self._round_for_change().owed.add(groups)
             tasks.create_task(self._advance_likely_failures(change, {group: group.starts for group in groups}))
@@ -286,7 +300,7 @@ class Reverification:
         self._last_round = new
         self._slow_namespaces.clear()
         self._put(groups, Priority.REGULAR if cause is Cause.INTERVAL else Priority.CLUSTER)
-        self._mark_outdated(groups if cause is Cause.START else ())
+        self._mark_owed(groups if cause is Cause.START else ())
 
     def _has_round(self, *causes: Cause) -> bool:
         return any(each.cause in causes for each in self._rounds)
@@ -361,8 +375,8 @@ class Reverification:
         """
         group, limits, now = work.group, self._settings.limits, asyncio.get_running_loop().time
         namespace, started = group.shape.namespace, now()
-        is_outdated = group in self._outdated.get(namespace, ())
-        is_new = work.priority is Priority.NAMESPACE and group.result is None and not is_outdated
+        is_owed = group in self._owed.get(namespace, ())
+        is_new = work.priority is Priority.NAMESPACE and group.result is None and not is_owed
         seconds = limits.follow_timeout if is_new or namespace in self._slow_namespaces else limits.lookup_timeout
         extra_age = self._clock() - self._evidence_from if work.keeps_evidence else 0.0
         evaluation = await self._evaluate(group.shape.pod(with_object=True), started + seconds, extra_age)
@@ -385,7 +399,8 @@ class Reverification:
     def _record(self, group: Group, evaluation: Evaluation) -> None:
         shape, reports = group.shape, evaluation.reports
         opinions = opinions_in(reports, group.result.opinions if group.result else ())
-        self._table.set_result(group, Result(shape, tuple(map(condensed, reports)), opinions))
+        shown = [with_missing_feeds(report) for report in reports]
+        self._table.set_result(group, Result(shape, tuple(map(condensed, shown)), worst(map(image_state, shown)), opinions))
         self._expiries.set(group, evaluation.expires, self._clock())
         self._probes.add(group, reports)
         if self._history is not None and not shape.is_template:
@@ -393,10 +408,10 @@ class Reverification:
             self._history.add(part.workload_of(part.rows[min(group.names)].owner), reports)
         if self._evidence is not None:
             self._evidence.note_running(group, reports, evaluation.all_reports)
-        self._settle(group, reports)
+        self._settle(group, shown)
 
     def _settle(self, group: Group, reports: Sequence[Report]) -> None:
-        self._outdated.get(group.shape.namespace, Owed()).settle(group)
+        self._owed.get(group.shape.namespace, Owed()).settle(group)
         for each in self._rounds:
             for request in each.requests if each.owed.settle(group) else ():
                 request.add(reports)
@@ -415,12 +430,16 @@ class Reverification:
             self._is_publishing, seconds = True, 0.0
             # A round ends only when all its results are in the summaries, and further results arrive during this loop.
             finished = {each: each.owed.additions for each in self._rounds if not each.owed}
+            if self._forbidden != self._listing.forbidden:
+                self._forbidden = frozenset(self._listing.forbidden)
+                self._unpublished.update(self._table.namespaces)
             async for name in yielding(list(self._unpublished)):
                 started = time.thread_time()
                 self._unpublished.remove(name)
-                self._summaries.update(name, self._rules.snapshot.namespaces.get(name), self._outdated.get(name, Owed()))
-                if not self._outdated.get(name):
-                    self._outdated.pop(name, None)
+                namespace = self._rules.snapshot.namespaces.get(name)
+                self._summaries.update(name, namespace, self._owed.get(name, Owed()), self._forbidden)
+                if not self._owed.get(name):
+                    self._owed.pop(name, None)
                 seconds += time.thread_time() - started
             is_listed = ALL not in self._listing.stale
             self._publish([each for each, additions in finished.items() if is_listed and each.owed.additions == additions])
@@ -430,12 +449,12 @@ class Reverification:
     def _publish(self, ended: Collection[Round]) -> None:
         snapshot, stale = self._rules.snapshot, self._listing.stale
         self._rounds = [each for each in self._rounds if each not in ended]
-        pending = frozenset([*snapshot.namespaces, *self._table.namespaces] if ALL in stale else stale).union(self._outdated)
+        pending = frozenset([*snapshot.namespaces, *self._table.namespaces] if ALL in stale else stale).union(self._owed)
         is_first_round, is_changing = self._has_round(Cause.START), self._has_round(Cause.START, Cause.CHANGE)
         settled = {(policy, name) for policy, name in self._unsettled if not (name in pending if name else is_changing)}
         self._unsettled -= settled
         unsettled = {policy for policy, _ in self._unsettled}
-        sums = self._summaries.export()
+        sums = self._summaries.export(snapshot)
         running = replace(
             sums,
             at=self.running.at if self.running else 0.0,
@@ -445,7 +464,9 @@ class Reverification:
             incomplete_namespaces=frozenset() if self._listing.forbidden else sums.incomplete_namespaces,
             is_first_round=is_first_round,
             pending=pending,
+            missing_inputs=(*sums.missing_inputs, *self._listing.missing_inputs()),
         )
+        export_doubts(self._telemetry, running)
         outages = self._probes.unavailable()
         if ended or (running, outages) != (self.running, self.outages):
             self.running, self.outages = replace(running, at=self._clock()), outages

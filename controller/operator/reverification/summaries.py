@@ -5,6 +5,7 @@ Only the namespaces that have changed are read again.
 
 from collections.abc import Collection, Mapping, Sequence
 from itertools import chain
+from typing import Final
 
 from controller.base.model.verified import Agreement
 from controller.base.settings import SecondOpinion, Settings
@@ -12,6 +13,7 @@ from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Verdict
 from controller.operator.reverification import failing_workloads
+from controller.operator.reverification.account import Account
 from controller.operator.reverification.new_failures import NewFailures, Warnings
 from controller.operator.reverification.policy_reports import ReportResult, Reports
 from controller.operator.reverification.renamed_images import RenamedImage, notices
@@ -20,8 +22,19 @@ from controller.operator.reverification.rounds import Owed
 from controller.operator.reverification.table import NamespaceRows, Table
 from controller.operator.reverification.totals import Totals
 from controller.operator.status.calculate import RunningCounts
-from controller.policy.compile.compiled import Namespace
+from controller.policy.compile.compiled import Namespace, Snapshot
 from controller.report.status_models import FailingImage
+
+_STATE_LABELS: Final = {
+    "Verified": "verified",
+    "Warned": "warned",
+    "Exempt": "exempt",
+    "NotCovered": "not_covered",
+    "Undecided": "undecided",
+    "Refused": "refused",
+    failing_workloads.PENDING: "pending",
+    failing_workloads.LEFT_OUT: "left_out",
+}
 
 
 class Summaries:
@@ -42,13 +55,13 @@ class Summaries:
         self._new_failures = NewFailures(warnings)
         self._last_list: Sequence[FailingImage] = ()
         self._report_hashes: dict[str, int] = {}
-        # These three have only the namespaces with such a problem.
+        # These two have only the namespaces with such a problem.
         self._failures: dict[str, Mapping[WorkloadImage, FailingImage]] = {}
         self._renamed: dict[str, Collection[RenamedImage]] = {}
-        self._incomplete: set[str] = set()
-        self._problems: RunningCounts | None = None  # the sum of the first two; None after a change
+        self._problems: RunningCounts | None = None  # their sum; None after a change
         self.unfinished: set[str] = set()
         self.totals = Totals()
+        self._account = Account()
 
     def begin(self, last_list: Sequence[FailingImage] | None) -> None:
         """Begin the first round. `last_list` has the failing images of an earlier leader, if it knew them all."""
@@ -56,8 +69,11 @@ class Summaries:
         self.unfinished = {*self._table.namespaces, *(image.namespace for image in self._last_list)}
         self._new_failures.inherit(last_list, self._table)
 
-    def update(self, name: str, namespace: Namespace | None, outdated: Owed) -> None:
-        """Read the results of a namespace again. The `outdated` groups have none for the present rules."""
+    def update(self, name: str, namespace: Namespace | None, owed: Owed, forbidden: Collection[str]) -> None:
+        """Read the results of a namespace again.
+
+        The `owed` groups have none for the current rules. `forbidden` has the kinds that may not be listed.
+        """
         part = self._table.namespaces.get(name) or NamespaceRows()
         tally = self._tally(part, namespace.labels if namespace else {})
         self.totals.update(name, tally.facts())
@@ -68,13 +84,11 @@ class Summaries:
             self._failures[name] = tally.failures
         if renamed:
             self._renamed[name] = renamed
-        self._incomplete.discard(name)
-        if part.left_out:
-            self._incomplete.add(name)
+        self._account.update(name, part, tally.failures.values(), forbidden)
 
-        awaited = [row for row in part.rows.values() if row.group in outdated and not row.group.shape.is_template]
-        self._new_failures.update(name, tally, {part.workload_of(row.owner) for row in awaited}, is_pending=bool(outdated))
-        if name in self.unfinished and not outdated:
+        awaited = [row for row in part.rows.values() if row.group in owed and not row.group.shape.is_template]
+        self._new_failures.update(name, tally, {part.workload_of(row.owner) for row in awaited}, is_pending=bool(owed))
+        if name in self.unfinished and not owed:
             self.unfinished.remove(name)
             self._problems = None
         if self._reports and name not in self.unfinished:
@@ -115,21 +129,27 @@ class Summaries:
             else self._tally(self._table.namespaces.get(name) or NamespaceRows(), {}).results()
         )
 
-    def export(self) -> RunningCounts:
+    def export(self, snapshot: Snapshot) -> RunningCounts:
         """Set the metrics, and return the sums."""
-        telemetry, totals = self._telemetry, self.totals
+        telemetry, totals, account = self._telemetry, self.totals, self._account
         if self._problems is None:
             self._problems = self._export_problems()
         for verdict in Verdict:
             telemetry.running_images.labels(verdict).set(totals.verdicts[verdict])
         for result in Agreement if self._settings.second_opinion is not SecondOpinion.DISABLED else ():
             telemetry.second_opinions.labels(result).set(totals.opinions[result])
+        for state, label in _STATE_LABELS.items():
+            telemetry.workloads.labels(label).set(account.total[state])
         return replace(
             self._problems,
             policies=dict(totals.policies),
             exceptions=dict(totals.exceptions),
-            is_complete=not self._incomplete,
-            incomplete_namespaces=frozenset(self._incomplete),
+            is_complete=not account.incomplete_namespaces,
+            incomplete_namespaces=account.incomplete_namespaces,
+            unfinished=frozenset(self.unfinished),
+            accounts=dict(account.by_namespace),
+            left_out=account.left_out(),
+            missing_inputs=tuple(account.missing_feeds(snapshot)),
         )
 
     def _export_problems(self) -> RunningCounts:
@@ -140,5 +160,21 @@ class Summaries:
         workloads = failing_workloads.count([*failures.values(), *self._last_list])  # a restart must not end an alert
         self._telemetry.failing_workloads.set(workloads.failing)
         self._telemetry.blocked_workloads.set(workloads.cannot_start)
+        self._telemetry.denied_workloads.set(workloads.denied)
         self._telemetry.renamed_workloads.set(renamed_workloads)
         return RunningCounts(failures=failures, renamed_workloads=renamed_workloads, notices=notices(renamed))
+
+
+def export_doubts(telemetry: Telemetry, running: RunningCounts) -> None:
+    """Set the metric that says why the account may be wrong."""
+    missing = {each.what for each in running.missing_inputs}
+    reasons = {
+        "first_round": running.is_first_round,
+        "change": bool(running.pending) and not running.is_first_round,
+        "feed": "Feed" in missing,
+        "watch": "Watch" in missing,
+        "kind": "Kind" in missing,
+        "left_out": bool(running.left_out),
+    }
+    for reason, applies in reasons.items():
+        telemetry.workloads_unknown.labels(reason).set(applies)

@@ -18,6 +18,7 @@ from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
 from controller.operator.reverification.second_opinions import ImageOpinion
 from controller.operator.reverification.shapes import ReadsByNamespace, Shape
+from controller.report.cluster_report_models import ReportState
 
 _MAX_MOVES: Final = 16
 """A row that changes its shape more often without getting a result is left out, so that no round waits for it."""
@@ -27,10 +28,11 @@ _MIN_BYTES: Final = 16 * MIB
 
 
 class Result(Struct, frozen=True, eq=False):
-    """The reports on the images of a shape, and the second opinions on their evidence."""
+    """The reports on the images of a shape, their worst state, and the second opinions on their evidence."""
 
     shape: Shape
     reports: tuple[Report, ...]
+    state: ReportState
     opinions: tuple[ImageOpinion, ...] = ()
 
 
@@ -63,6 +65,13 @@ class Row(Struct, frozen=True):
     labels: tuple[tuple[str, str], ...]
 
 
+class Omission(Struct, frozen=True):
+    """Why an object that exists is left out, in words for users, and its controller or else the object itself."""
+
+    cause: str
+    owner: Regarding
+
+
 class NamespaceRows(Struct):
     """The part of the table for a namespace. All names are those of rows.
 
@@ -71,7 +80,7 @@ class NamespaceRows(Struct):
         judged: Each row as it was at its last evaluation, with the result. It stays while a changed row waits.
         groups: The groups by their shapes.
         owners: The uid and the controller of each ReplicaSet and Job that has one, even if it creates no Pods.
-        left_out: The objects that are unreadable, or exceed a limit.
+        left_out: The objects without a result for their current form, which waiting does not bring.
         moves: How often a row has changed its shape since its last result.
         size: The sum of `Shape.size`.
     """
@@ -80,7 +89,7 @@ class NamespaceRows(Struct):
     judged: dict[str, tuple[Row, Result]] = field(default_factory=dict)
     groups: dict[Shape, Group] = field(default_factory=dict)
     owners: dict[str, tuple[str, Regarding]] = field(default_factory=dict)
-    left_out: set[str] = field(default_factory=set)
+    left_out: dict[str, Omission] = field(default_factory=dict)
     moves: Counter[str] = field(default_factory=Counter)
     size: int = 0
 
@@ -131,7 +140,8 @@ class Table:
         earlier, group = part.rows.get(pod.name), part.groups.get(shape)
         is_full = earlier is None and self._counts[pod.is_template] >= self._settings.limits.scanned_pods
         if is_full or (group is None and not self._has_room(part, shape)):
-            self.remove(pod.namespace, pod.name, is_left_out=True)
+            cause = "over limits.scannedPods" if is_full else "too large for limits.scannedPods and limits.namespaceShare"
+            self.remove(pod.namespace, pod.name, Omission(cause, _shared(pod.owner)))
             return None
         if group is None:
             group = part.groups[shape] = Group(shape)
@@ -149,21 +159,19 @@ class Table:
             part.moves[pod.name] += 1
             is_restless = part.moves[pod.name] > _MAX_MOVES
             if is_restless:
-                part.left_out.add(pod.name)
+                part.left_out[pod.name] = Omission("changing faster than they can be evaluated", row.owner)
                 self._changed(pod.namespace)
             self._leave(part, pod.name, earlier.group, None if is_restless else group)
         return group
 
-    def remove(self, namespace: str, name: str, *, is_left_out: bool = False) -> None:
-        """Remove a row. With `is_left_out`, its object exists, and the results are incomplete without it."""
+    def remove(self, namespace: str, name: str, omission: Omission | None = None) -> None:
+        """Remove a row. With an `omission`, its object exists, and the results are incomplete without it."""
         part = self._part(namespace)
         row = part.rows.pop(name, None)
-        if row or is_left_out != (name in part.left_out):
+        if part.left_out.pop(name, None) != omission or row:
             self._changed(namespace)
-        if is_left_out:
-            part.left_out.add(name)
-        else:
-            part.left_out.discard(name)
+        if omission:
+            part.left_out[name] = omission
         if row:
             part.judged.pop(name, None)
             del part.moves[name]
@@ -187,14 +195,15 @@ class Table:
         part = self.namespaces[group.shape.namespace]
         for name in group.names:
             part.judged[name] = part.rows[name], result
+            part.left_out.pop(name, None)
             del part.moves[name]
-        part.left_out -= group.names
         self._changed(group.shape.namespace)
 
     def leave_out(self, group: Group) -> None:
-        """Count the rows of a group as left out until their next result."""
-        if group.names:
-            self.namespaces[group.shape.namespace].left_out |= group.names
+        """Count the rows of a group as left out until their next result, because its evaluation has failed."""
+        for name in group.names:
+            part = self.namespaces[group.shape.namespace]
+            part.left_out[name] = Omission("internal error, see the operator's log", part.rows[name].owner)
             self._changed(group.shape.namespace)
 
     def _part(self, namespace: str) -> NamespaceRows:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import SigwardError
-from controller.base.settings import Limits
+from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.kube import resources
 from controller.kube.client import ClusterClient
@@ -30,6 +30,11 @@ _RETRY: Final = 15.0
 _PAUSE_FACTOR: Final = 20
 """The pause after a write, as a multiple of the processor time for the list. So a long list is written less often."""
 _LONGEST_PAUSE: Final = 2.0
+_ACCOUNT_PAUSE_FACTOR: Final = 3
+"""A change of nothing but the account waits until the list is this many times `reverification.follow` old.
+
+Every Job that starts or ends changes the account, and etcd keeps every version of the list until its next compaction.
+"""
 _KINDS: Final = frozenset(resource.kind for resource in SIGWARD_RESOURCES)
 _CLUSTER: Final = ""
 """The namespace of cluster-scoped resources."""
@@ -46,7 +51,7 @@ class WorkloadPublisher:
         config_map_name: The name of the ConfigMap.
         policies: The policies in force.
         get_results: Returns the results; None until the Pods are listed.
-        limits: `listed_images`.
+        settings: `reverification` and limits.
 
     Attributes:
         changed: Set it after a change of the policies, the results or `outages`.
@@ -62,7 +67,7 @@ class WorkloadPublisher:
         config_map_name: str,
         policies: PolicyWatch,
         get_results: Callable[[], RunningCounts | None],
-        limits: Limits,
+        settings: Settings,
     ) -> None:
         self._client = client
         self._writer = writer
@@ -70,14 +75,15 @@ class WorkloadPublisher:
         self._config_map_name = config_map_name
         self._policies = policies
         self._get_results = get_results
-        self._limits = limits
+        self._limits = settings.limits
+        self._reverification = settings.reverification
         self._reading = asyncio.Lock()
         self._has_read = False
         self._old: WorkloadList | None = None  # the list of the previous leader
-        self._unfinished: frozenset[str] | None = None  # the namespaces that were pending in all results so far
         self._namespace_versions: dict[str, tuple[Namespace, str]] = {}
-        self._written: tuple[object, ...] = ()  # everything that the last written list was made from
-        self._write_due = 0.0  # monotonic seconds
+        self._written_accounts: Mapping[str, dict[str, int]] = {}
+        self._written: tuple[object, ...] = ()  # everything else that the last written list was made from
+        self._written_at = self._write_due = 0.0  # monotonic seconds
         self.changed = asyncio.Event()
         self.outages: OutageCoverage | None = None
 
@@ -117,24 +123,30 @@ class WorkloadPublisher:
             self._has_read = True
 
     async def _write(self) -> None:
-        """Write the list if it has changed or is due. Most results, such as that of a passing Job, change nothing."""
+        """Write the list if it has changed or is due."""
         running, current = self._get_results(), self._policies.current
         inputs = (
             running and (dict(running.failures), running.notices, running.is_complete, running.is_first_round),
-            running and (running.snapshot, running.pending, running.incomplete_namespaces),
+            running and (running.snapshot, running.pending, running.incomplete_namespaces, running.unfinished),
+            running and (running.left_out, running.missing_inputs),
             current and (current.fingerprint, current.namespaces, self._policies.documents),
             self.outages,
         )
+        accounts = running.accounts if running else {}
+        if accounts != self._written_accounts:
+            self._write_due = min(self._write_due, self._written_at + _ACCOUNT_PAUSE_FACTOR * self._reverification.follow)
         if inputs == self._written and time.monotonic() < self._write_due:
             return
         started = time.thread_time()
         workloads = self._with_old_entries(self._new_list(running, current), running)
+        workloads = replace(workloads, excluded_namespaces=self._reverification.exclude_namespaces)
         pause = (time.thread_time() - started) * _PAUSE_FACTOR
         data = await asyncio.to_thread(failing_workloads.encode, workloads, self._limits.listed_images)
         metadata = {"name": self._config_map_name, "namespace": self._namespace}
         config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data}
         await self._writer.apply(resources.CONFIG_MAPS, config_map, self._namespace)
-        self._written, self._write_due = inputs, time.monotonic() + REWRITE
+        self._written, self._written_accounts, self._written_at = inputs, accounts, time.monotonic()
+        self._write_due = self._written_at + REWRITE
         await asyncio.sleep(min(pause, _LONGEST_PAUSE))
 
     def _new_list(self, running: RunningCounts | None, current: Snapshot | None) -> WorkloadList:
@@ -151,6 +163,9 @@ class WorkloadPublisher:
             written_at=now,
             basis=basis,
             counts_all=running.is_complete and not running.is_first_round,
+            accounts=dict(running.accounts),
+            left_out=running.left_out,
+            missing_inputs=running.missing_inputs,
         )
 
     def _with_old_entries(self, new: WorkloadList, running: RunningCounts | None) -> WorkloadList:
@@ -158,9 +173,10 @@ class WorkloadPublisher:
         old = self._old
         if old is None or (running is not None and not running.is_first_round):
             return new
-        if running is not None:
-            self._unfinished = running.pending if self._unfinished is None else self._unfinished & running.pending
-        kept = frozenset(old.counts) if self._unfinished is None else self._unfinished
+        kept = {*old.counts, *(old.accounts or ())} if running is None else running.unfinished
+        accounts = None
+        if old.accounts is not None:
+            accounts = (new.accounts or {}) | {name: account for name, account in old.accounts.items() if name in kept}
         counts = {name: number for name, number in new.counts.items() if name not in kept}
         images = [image for image in new.images if image.namespace not in kept]
         return replace(
@@ -169,6 +185,7 @@ class WorkloadPublisher:
             images=images + [image for image in old.images if image.namespace in kept],
             notices=new.notices or old.notices,
             counts_all=old.has_all_failures and (running is None or running.is_complete),
+            accounts=accounts,
             is_old=True,
             old_at=old.old_at if old.is_old else old.written_at,
         )

@@ -26,7 +26,7 @@ from controller.policy.compile.effect import Effect
 from controller.policy.compile.readiness import first_fault
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.lint.conflicts import has_effect
-from controller.report.status_models import FailingImage
+from controller.report.status_models import FailingImage, LeftOutObjects, MissingInput
 from controller.verify.roots import TrustedRoot
 
 NOT_CHECKED: Final = "NotChecked"
@@ -78,6 +78,10 @@ class RunningCounts(Struct, frozen=True):
         pending: The namespaces with queued work for a change, or for the first round.
         is_first_round: Whether the first round of this leader is still running.
         incomplete_namespaces: Where objects were left out; empty if that is nowhere, or may be anywhere.
+        unfinished: The namespaces that the first round has not finished.
+        accounts: The number of workloads by namespace and state.
+        left_out: The objects that were left out, and why.
+        missing_inputs: The inputs that the operator lacks.
     """
 
     policies: Mapping[PolicyId, Counts] = _EMPTY
@@ -92,6 +96,10 @@ class RunningCounts(Struct, frozen=True):
     pending: frozenset[str] = frozenset()
     is_first_round: bool = False
     incomplete_namespaces: frozenset[str] = frozenset()
+    unfinished: frozenset[str] = frozenset()
+    accounts: Mapping[str, dict[str, int]] = _EMPTY
+    left_out: tuple[LeftOutObjects, ...] = ()
+    missing_inputs: tuple[MissingInput, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,7 +234,7 @@ def _count_fields(policy: CompiledPolicy, state: State) -> dict[str, Any]:
 
     `status.images` has the numbers as they were counted. `status.failing` repeats `status.images.failing`, but
     administrators switch to Enforce when it is 0, so this zero must be certain. `status.failing` is therefore left out if
-    the round skipped Pods, or if it would be 0 while images are undecided.
+    the round skipped Pods, or if it would be 0 while images are undecided or new Pods may be unknown.
     """
     running = state.running
     if running is None or running.evaluated.get(policy.id) != policy:
@@ -235,7 +243,8 @@ def _count_fields(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     images = {"passing": counts.passing, "failing": counts.failing, "undecided": counts.undecided}
     if not running.is_complete:
         return {"images": images}
-    if counts.undecided and not counts.failing:
+    may_lack_pods = any(missing.what != "Feed" for missing in running.missing_inputs)  # a feed makes images undecided
+    if (counts.undecided or may_lack_pods) and not counts.failing:
         return {"images": images, "matched": counts.matched}
     return {"images": images, "matched": counts.matched, "failing": counts.failing, "failingWorkloads": counts.workloads}
 

@@ -16,8 +16,9 @@ from controller.base.settings import Limits
 from controller.base.telemetry import Telemetry
 from controller.kube import resources
 from controller.kube.client import ClusterClient
-from controller.kube.reflector import Reflector, RetryPause, WatchedObjects
+from controller.kube.reflector import Reflector, WatchedObjects
 from controller.kube.resources import ApiResource
+from controller.kube.watch import RetryPause
 from controller.kube.writer import Writer
 
 _MANAGER: Final = "sigward-uninstall"

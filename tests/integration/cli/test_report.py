@@ -203,6 +203,16 @@ async def test_the_page_says_that_the_user_may_not_read_exceptions(world: World)
     assert "could not be read: exceptions" in (await world.run()).out
 
 
+async def test_no_policy_is_ready_to_enforce_while_a_kind_may_not_be_listed(world: World) -> None:
+    world.api.put("clustertrustpolicies", world.policy(mode="Warn"))
+    world.start("good")
+    assert "ready to enforce" in (await world.run("-o", "markdown")).out
+    world.api.faults["cronjobs"] = 403
+    done = await world.run("-o", "markdown")
+    assert (done.code, "ready to enforce" in done.out, "Enforce policy" in done.out) == (3, False, False)
+    assert "CronJobs are left out" in done.out
+
+
 async def test_files_replace_the_workloads_or_the_policies_of_the_cluster(world: World) -> None:
     world.api.put("clustertrustpolicies", world.policy(require=[SIGNED]))
     world.start("plain")

@@ -198,7 +198,7 @@ async def test_bookmarks_confirm_the_copy_and_set_the_version_to_resume_from(api
         for number in range(3):
             api.put("other", ctp(f"o{number}"))
         latest = str(api.version)
-        await until(lambda: reflector._version == latest)
+        await until(lambda: reflector._watch.version == latest)
         api.cut()
         await until(lambda: f"resourceVersion={latest}" in api.asked(CTP, watch=True)[-1].query)
         await until(lambda: reflector.age < 5)

@@ -56,7 +56,7 @@ async def test_an_excluded_namespace_gets_no_all_clear(
             ["Namespaces", "Workloads"],
         )
         ran = await sigward("status", "--failing", "shop")
-        assert (ran.code, "verify --running -n shop" in ran.out, "0 workloads" in ran.out) == (3, True, False)
+        assert (ran.code, "verify --running -n shop" in ran.out, "no failing" in ran.out) == (3, True, False)
         assert (await sigward("status", "--failing", "pay")).code == 0
 
 
@@ -74,10 +74,10 @@ async def test_audit_names_the_workloads_that_enforce_would_refuse(
         done = await sigward("status", "--failing", "shop")
         assert done.lines[1].split()[:5] == ["shop", "Deployment/web", "WouldBeRefused", "sales", str(bad.reference)]
         assert "policy corp, signed: expected a signature" in done.lines[1]
-        assert (done.code, done.lines[-1]) == (1, "Enforce would refuse 1 workload")
+        assert (done.code, done.lines[-1]) == (1, "1 workload would be refused in mode Enforce")
         other = await sigward("status", "--failing", "pay")
-        assert (other.code, other.lines[1:]) == (0, ["Enforce would refuse 0 workloads"])
-        assert (await sigward("status")).lines[-2].startswith("Enforce would refuse 1 workload ")
+        assert (other.code, other.lines[-1]) == (0, "no failing workload found")
+        assert "! 1 workload would be refused in mode Enforce" in (await sigward("status")).lines[:3]
         assert operator.telemetry.registry.get_sample_value("sigward_failing_workloads") == 1
         await until(lambda: api.all("events"))
         assert [(each["reason"], each["regarding"]["name"]) for each in api.all("events")] == [

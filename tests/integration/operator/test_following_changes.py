@@ -285,8 +285,7 @@ async def test_a_result_that_is_not_definite_is_retried_whatever_has_queued_it(
         await cluster.settled(rounds=1)
 
 
-async def test_a_refused_watch_is_tried_again(cluster: Cluster, api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("controller.kube.object_watch._LONG_PAUSE", 0.1)
+async def test_a_refused_watch_is_tried_again(cluster: Cluster, api: ApiServer) -> None:
     api.faults["pods"] = lambda request, _: 403 if request.query.get("watch") else None
     async with cluster.operating():
         await cluster.settled()

@@ -12,8 +12,10 @@ from controller.policy.api.predicate_types import SPDX
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders.reviews import pod, review
 from tests.support.builders.stored_documents import scanned
+from tests.support.drivers.cluster import running_pod
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import asked, put, until
+from tests.support.scenes.failing_workloads import put_workload
 from tests.support.scenes.feeds import advisory_feed, naming, push_feed
 from tests.support.scenes.shared_evidence import ADMITTED, ALL_GOOD, ATTESTED, RELEASE, TYPE, Installation, attest, coverage
 from tests.support.servers.apiserver import ApiServer
@@ -53,6 +55,21 @@ async def test_documents_for_audit_displace_no_enforced_evidence_of_the_same_lis
     async with site.operator() as operator, site.replica() as replica:
         assert coverage(operator) == {"covered": 6}, "neither does a new leader"
         assert [(await asked(replica, image))[0] for image in images] == [True] * 6
+
+
+async def test_a_new_leader_in_an_outage_does_not_call_stored_evidence_missing(site: Installation) -> None:
+    put_workload(site.api, "ReplicaSet", "web", site.image, replicas=1)
+    by_tag = site.run("by-tag")
+    Signer(site.registry).sign(by_tag, RELEASE)
+    site.api.put("pods", running_pod("by-tag", str(by_tag.reference), owner="by-tag"))
+    async with site.operator() as operator:
+        assert coverage(operator) == {"covered": 2}
+    site.fail()
+    async with site.operator() as operator:
+        assert coverage(operator) == {"covered": 1, "unknown": 1}
+        site.api.delete("pods", "by-tag", "shop")
+        await site.next_round(operator)
+        assert coverage(operator) == {"covered": 1}
 
 
 async def test_a_gap_is_announced_and_what_cannot_fit_is_not_downloaded_again(site: Installation) -> None:

@@ -3,6 +3,9 @@
 A seed gives a history of bursts. A burst mostly has one kind of change, because the work for one change can hide that
 another was missed. Watches get lost and the operator restarts in between. After each burst, a second operator starts in a
 copy of the cluster that lacks all results. SIGWARD_LONG (`make test-long`) runs more and longer histories.
+
+That law cannot find a mistake that a new operator makes, too. So the account is also compared with what the generator has
+put into the cluster, and with `sigward report`, while inputs are missing.
 """
 
 import asyncio
@@ -12,6 +15,7 @@ import os
 import random
 import re
 import time
+from collections import Counter
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, Final
@@ -19,22 +23,37 @@ from typing import Any, Final
 import msgspec
 import pytest
 
-from controller.base.settings import Settings
+from controller.base.settings import RootSettings, Settings
 from controller.base.settings.operator import ReverificationSettings
 from controller.operator.process import OperatorProcess
 from controller.operator.reverification.failing_workloads import decode
+from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, webhook_configuration
+from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import local
 from tests.support.drivers.webhook_in_cluster import PATIENCE
 from tests.support.scenes.changing_cluster import INTERVAL, RESOURCES, WORKLOADS, ChangingCluster
+from tests.support.scenes.failing_workloads import put_workload
+from tests.support.scenes.feeds import FEED_PATH, advisory_feed
+from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
 
 pytestmark = pytest.mark.slow
 
 LONG: Final = bool(os.environ.get("SIGWARD_LONG"))
 GAUGES: Final = tuple(
-    f"sigward_{name}" for name in ("running_images", "failing_workloads", "blocked_workloads", "renamed_workloads")
+    f"sigward_{name}"
+    for name in (
+        "running_images",
+        "failing_workloads",
+        "blocked_workloads",
+        "renamed_workloads",
+        "denied_workloads",
+        "workloads",
+        "workloads_unknown",
+    )
 )
 TIMES: Final = frozenset({"lastTransitionTime", "timestamp", "resultID"})
 """The members that depend on when something was published. A `resultID` hashes a message."""
@@ -54,7 +73,10 @@ def published(api: ApiServer, operator: OperatorProcess) -> dict[str, Any]:
     """Return the list of failing workloads, the statuses, the reports and the gauges."""
     stored = api.get("configmaps", "sigward-operator-workloads", NAMESPACE)
     workloads = msgspec.to_builtins(decode(stored)) if stored else {}
-    found = {name: without_times(workloads.get(name)) for name in ("complete", "counts", "images", "notices", "basis")}
+    found = {
+        name: without_times(workloads.get(name))
+        for name in ("complete", "counts", "images", "notices", "basis", "accounts", "missing_inputs")
+    }
     for plural in (*RESOURCES, "reports"):
         for each in api.all(plural):
             name = f"{plural} {each['metadata'].get('namespace', '')}/{each['metadata']['name']}"
@@ -65,6 +87,11 @@ def published(api: ApiServer, operator: OperatorProcess) -> dict[str, Any]:
         elif family.name == "sigward_reverification_pending":
             found["pending"] = sum(sample.value for sample in family.samples)
     return found
+
+
+def account_gauge(operator: OperatorProcess) -> dict[str, float]:
+    (metric,) = operator.telemetry.workloads.collect()
+    return {sample.labels["state"]: sample.value for sample in metric.samples}
 
 
 def differences(actual: dict[str, Any], expected: dict[str, Any]) -> list[str]:
@@ -89,6 +116,7 @@ async def check_law(
                 await asyncio.sleep(0.2)
                 actual, expected = published(api, operator), published(copy, new)
                 if actual == expected and expected["complete"] and not expected.get("pending"):
+                    assert sum(account_gauge(operator).values()) == len(cluster.workloads()), "\n".join(cluster.log)
                     return
                 if time.monotonic() > deadline:
                     lines = differences(actual, expected) or ["neither operator has finished"]
@@ -127,3 +155,117 @@ async def test_an_operator_with_an_empty_queue_has_published_what_a_new_one_woul
                 cluster.changes[kind]()
                 operator = await stack.enter_async_context(operating(api, tmp_path, settings, clock=cluster.now))
             await check_law(api, operator, cluster, settings, tmp_path)
+
+
+MISSING: Final = {
+    "nothing": "",
+    "feed": "feed",
+    "statefulsets": "kind",
+    "cronjobs": "kind",
+    "watch": "watch",
+    "room": "left_out",
+}
+"""The inputs that can be missing, each with its label in `sigward_workloads_unknown`."""
+
+
+async def reported(registry: FaultyRegistry) -> list[dict[str, Any]]:
+    """Return the workloads of `sigward report` that are not idle."""
+    report = (await sigward("report", "--insecure-registry", registry.host, "-o", "json")).document
+    return [each for each in report["workloads"] if not each["idle"]]
+
+
+async def failing_status() -> dict[str, Any]:
+    """Return the JSON of `status --failing`, once the statuses of the resources are written, too."""
+    async with asyncio.timeout(PATIENCE):
+        while "not yet" in (shown := (await sigward("status", "--failing", "-o", "json")).document)["unknown"]:  # noqa: ASYNC110 - no event announces it
+            await asyncio.sleep(0.1)
+    return shown
+
+
+def take_away(missing: str, api: ApiServer, registry: FaultyRegistry) -> None:
+    if missing == "feed":
+        registry.inject(faults.status(401), path=FEED_PATH)
+    elif missing == "watch":
+        api.faults["pods"] = lambda request, _: 429 if request.query.get("watch") else None
+    elif missing in WORKLOADS:
+        api.faults[missing] = 403
+
+
+async def final_account(api: ApiServer, operator: OperatorProcess, reason: str) -> dict[str, dict[str, int]]:
+    """Wait until the metric has only this reason for doubt, and return the stored account by namespace."""
+    async with asyncio.timeout(PATIENCE):
+        while True:
+            await asyncio.sleep(0.05)
+            now = published(api, operator)
+            (metric,) = operator.telemetry.workloads_unknown.collect()
+            reasons = {sample.labels["reason"] for sample in metric.samples if sample.value}
+            stored = sum(map(Counter, (now["accounts"] or {}).values()), Counter[str]())
+            exported = {label.title().replace("_", ""): count for label, count in account_gauge(operator).items() if count}
+            is_written = bool(now["missing_inputs"]) == (reason not in {"", "left_out"}) and stored and stored == exported
+            if (
+                reasons == {reason} - {""}
+                and is_written
+                and not now["pending"]
+                and (now["complete"] or reason in {"kind", "left_out"})
+            ):
+                return dict(now["accounts"])
+
+
+@pytest.mark.parametrize("seed", range(24) if LONG else [1, 2])
+async def test_the_account_adds_up_and_a_missing_input_is_never_good_news(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    chance, registry = random.Random(seed), faulty_registry
+    monkeypatch.setenv("KUBECONFIG", str(api.kubeconfig(tmp_path / "user")))
+    cluster = ChangingCluster(api, registry, chance, has_idle=False)
+    put_workload(api, "CronJob", "idle", ImageBuilder(registry).image("shop/app-0", "idle"))
+    idle = api.get("cronjobs", "idle", "shop") or {}
+    api.put("cronjobs", idle | {"spec": idle["spec"] | {"suspend": True}})
+    cluster.keep_policies("feed", *chance.sample(("label", "object-selector", "namespace-selector", "validation"), 2))
+    api.put("advisoryfeeds", advisory_feed(registry))
+    (feed_policy,) = (each for each in api.all("clustertrustpolicies") if each["metadata"]["name"] == "feed")
+    feed_policy["spec"]["match"] = {"images": [f"{registry.host}/shop/**"]}
+    api.put("clustertrustpolicies", feed_policy)
+    api.put("deployments", {"metadata": {"name": "sigward", "namespace": NAMESPACE}})
+    api.put("validatingwebhookconfigurations", webhook_configuration("validate.sigward.dev"))
+    for missing, reason in MISSING.items():
+        for kind in chance.choices(("pod", "label", "exception", "tenant"), k=2):
+            cluster.changes[kind]()
+        verified = [each for each in await reported(registry) if each["state"] == "Verified"]
+        take_away(missing, api, registry)
+        changes = {"feed_refresh": 0.3, "follow_timeout": PATIENCE, "watch_resume": 1.0 if missing == "watch" else 60.0}
+        limits = QUICK.model_copy(update=changes | ({"scanned_pods": 5} if missing == "room" else {}))
+        settings = local(
+            registry.host,
+            limits=limits,
+            reverification=ReverificationSettings(delay=0.02, follow=0.02),
+            roots=RootSettings(refresh=0, start_wait=0.1),
+        )
+        async with operating(api, tmp_path, settings) as operator:
+            accounts = await final_account(api, operator, reason)
+            shown = await failing_status()
+        history = "\n".join([*cluster.log, f"missing: {missing}"])
+
+        # The states add up to all workloads.
+        expected = Counter(namespace for namespace, _, _ in cluster.workloads(unlisted=missing))
+        assert {name: sum(states.values()) for name, states in accounts.items()} == expected, history
+        assert (shown["account"]["workloads"], shown["account"]["current"]) == (expected.total(), not reason), history
+        assert shown["account"]["states"]["Refused"] == sum(shown["counts"].values()) - shown["counts"]["undecided"], history
+        assert shown["exitCode"] != 0 or not reason, history
+
+        # A workload is verified only if it passes with every input, and needs none of the missing ones.
+        unaffected = [
+            each
+            for each in verified
+            if missing not in {f"{each['kind'].lower()}s", *(entry["policy"] for entry in each["policies"])}
+        ]
+        bounds = Counter(each["namespace"] for each in unaffected)
+        assert all(states.get("Verified", 0) <= bounds[name] for name, states in accounts.items()), history
+
+        # `report` has the same counts. It needs no watch, and has limits of its own.
+        if missing != "room":
+            counted = {(name, state): count for name, states in accounts.items() for state, count in states.items()}
+            assert counted == Counter((each["namespace"], each["state"]) for each in await reported(registry)), history
+        api.faults.clear()
+        registry.heal()
+        api.delete("configmaps", "sigward-operator-workloads", NAMESPACE)

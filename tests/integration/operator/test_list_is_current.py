@@ -11,6 +11,7 @@ import pytest
 
 from controller.base.concurrency.background import cancel
 from controller.base.model.validity import format_time
+from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.kube.client import ClusterClient
@@ -86,8 +87,8 @@ async def test_there_is_no_all_clear_without_an_operator_or_a_namespace(api: Api
         await listed()
         assert (await sigward("status", "--failing", "shpo")).code == 2
     done = await sigward("status", "--failing")
-    assert (done.code, done.lines[-1]) == (3, "no operator is running: its Lease is free or has expired")
-    assert done.lines[0].startswith(f"As of {format_time(stored(api).written_at or 0)}; workloads that are suspended")
+    assert (done.code, done.lines[-1]) == (3, "unknown: no operator is running: its Lease is free or has expired")
+    assert done.lines[-2] == f"As of {format_time(stored(api).written_at or 0)}"
     for times, code in (({"renewed_ago": 700}, 3), ({"acquired_ago": -2}, 3), ({}, 0)):
         put_lease(api, **times)
         assert (await sigward("status", "--failing")).code == code, times
@@ -129,7 +130,7 @@ async def publishing(api: ApiServer, folder: Path, **results: Any) -> AsyncItera
             config_map_name=LIST,
             policies=watch,
             get_results=lambda: replace(running, at=time.time()) if results else None,
-            limits=QUICK,
+            settings=Settings(limits=QUICK),
         )
         started, task = time.time(), asyncio.create_task(publisher.run())
         try:
@@ -148,13 +149,14 @@ async def test_the_last_list_survives_restarts_until_its_namespace_is_finished(
     api: ApiServer, tmp_path: Path, lacks: str
 ) -> None:
     old = [failure("pay", "a"), failure("shop", "b"), failure("shop", "c")]
+    shop = frozenset({"shop"})
     put_lease(api)
     first = WorkloadList(lacks != "workloads", count_by_namespace(old), old, written_at=1000.0)
     store(api, first, limit=2 if lacks == "an image" else 3)
     async with publishing(api, tmp_path):
         shown = (await sigward("status", "--failing", "pay", "-o", "json")).document
         assert (shown["exitCode"], shown["old"], shown["asOf"], len(shown["images"])) == (3, True, format_time(1000), 1)
-    async with publishing(api, tmp_path, is_first_round=True, pending=frozenset({"shop"})) as publisher:
+    async with publishing(api, tmp_path, is_first_round=True, pending=shop, unfinished=shop) as publisher:
         assert await publisher.last_failures() == (old if lacks == "nothing" else None)
         assert (await codes(), stored(api).complete, stored(api).old_at) == ([3, 0, 3], False, 1000)
     new = {(Regarding("apps/v1", "Deployment", "web", "shop"), "d"): failure("shop", "d")}

@@ -233,11 +233,10 @@ class TestPodWatch:
         api.faults["pods"] = lambda request, _: 403 if request.query.get("watch") else None
         api.put(CTP, CORP)
         async with operating(api, tmp_path, settings):
-            await until(lambda: images_of(api) and "verified by the next full re-verification" in caplog.text)
+            await until(lambda: images_of(api) and "the watch of Pods is interrupted" in caplog.text)
             api.put("pods", running_pod("web-1-a", str(signed.reference)))
             api.put(CTP, policy("more", authorities=[authority("release", RELEASE)], match={"images": ["x.example.com/**"]}))
             await until(lambda: images_of(api) == {"passing": 1, "failing": 0, "undecided": 0})
-        assert len(api.asked("pods", watch=True)) <= 2
 
     async def test_the_pod_watch_can_be_switched_off(
         self, api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry

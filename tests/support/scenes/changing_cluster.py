@@ -51,7 +51,8 @@ _CHAINS: Final = {"web": ("Deployment", "ReplicaSet"), "db": ("StatefulSet",), "
 class ChangingCluster:
     """Fills an API server and a registry. `changes` has a function for each kind of change. `log` describes the changes."""
 
-    def __init__(self, api: ApiServer, registry: EmbeddedRegistry, chance: random.Random) -> None:
+    def __init__(self, api: ApiServer, registry: EmbeddedRegistry, chance: random.Random, *, has_idle: bool = True) -> None:
+        self._replicas = (0, 2, 2, 3) if has_idle else (2, 3)
         self._api, self._registry, self._chance = api, registry, chance
         self._started, self._shift, self._feeds = time.time(), 0, 0
         self._sigstores = (PrivateSigstore("first"), PrivateSigstore("second"))
@@ -84,6 +85,29 @@ class ChangingCluster:
     def now(self) -> float:
         """The clock of the operators."""
         return time.time() + self._shift
+
+    def workloads(self, unlisted: str = "") -> set[tuple[str, str, str]]:
+        """Return namespace, kind and name of the workloads that run or create Pods, without the objects `unlisted`."""
+        found = set()
+        for plural in set(WORKLOADS) - {"deployments", unlisted}:  # the ReplicaSets of a Deployment create its Pods
+            for each in self._api.all(plural):
+                is_idle = each["spec"].get("suspend") or each["spec"].get("replicas") == 0
+                if not is_idle:  # the fake API server also lists finished Pods
+                    found.add(self._top_owner(each.get("kind", "Pod"), each["metadata"]))
+        return found
+
+    def _top_owner(self, kind: str, metadata: Document) -> tuple[str, str, str]:
+        for owner in metadata.get("ownerReferences", ()):
+            stored = self._api.get(f"{owner['kind'].lower()}s", owner["name"], metadata["namespace"])
+            return self._top_owner(
+                owner["kind"], stored["metadata"] if stored else {**metadata, **owner, "ownerReferences": []}
+            )
+        return metadata["namespace"], kind, metadata["name"]
+
+    def keep_policies(self, *names: str) -> None:
+        """Delete the other cluster policies, so that more workloads pass."""
+        for name in sorted(self._policy_specs().keys() - names):
+            self._deletes("clustertrustpolicies", name, probability=1)
 
     def _add_evidence(self, number: int) -> None:
         image, signer, package = self._images[number], Signer(self._registry), _PACKAGES[number]
@@ -156,7 +180,7 @@ class ChangingCluster:
 
     def _put_workload(self, namespace: str, name: str, pods: int) -> None:
         """Give a workload a new template, and replace this many Pods. It may be idle, or lack Pods."""
-        spec, labels, wanted = self._some_spec(), self._some_labels(), self._chance.choice((0, 2, 2, 3))
+        spec, labels, wanted = self._some_spec(), self._some_labels(), self._chance.choice(self._replicas)
         owners: list[Document] = []
         for kind in _CHAINS[name]:
             document = workload(kind, spec, labels=labels, namespace=namespace)

@@ -86,9 +86,7 @@ def run(arguments: argparse.Namespace) -> int:
         print_result(workloads, workloads_text.as_text(workloads, style()), arguments)
         return workloads.exit_code
 
-    # Until the operator has evaluated all workloads, the counts may be too low, so they are left out.
-    workload_counts = workloads.counts if workloads and workloads.complete else None
-    document = build_status(overview, _kubectl_prefix(arguments), workload_counts)
+    document = build_status(overview, _kubectl_prefix(arguments), workloads)
     may_be_installed = overview.is_installed is not False  # None means that it is not known
     text = as_text(document, workloads, _cluster_flags(arguments), may_be_installed=may_be_installed)
     print_result(document, text, arguments)

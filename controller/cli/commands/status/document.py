@@ -23,7 +23,7 @@ _READY_VALUES: Final[Mapping[str, Literal["True", "False"]]] = {"True": "True", 
 
 
 def build_status(
-    overview: "Overview", kubectl_prefix: str, workloads: status_models.WorkloadCounts | None
+    overview: "Overview", kubectl_prefix: str, workloads: status_models.FailingWorkloads | None
 ) -> status_models.Status:
     """Return the status as the JSON output has it.
 
@@ -54,7 +54,8 @@ def build_status(
         resources=[_describe_resource(state) for state in overview.resources],
         pods=[_describe_pod(pod) for pod in overview.pods],
         let_past=_with_cluster_flags(drift, kubectl_prefix),
-        workloads=workloads,
+        # Until the operator has evaluated all workloads, the counts may be too low, so they are left out.
+        workloads=workloads.counts if workloads and workloads.complete else None,
         check=_installation_check(overview),
         missing=[output_models.Gap(name, json.required_reason(reason)) for name, reason in overview.unreadable],
         signing=signing,
@@ -62,6 +63,11 @@ def build_status(
         warnings=doubts.warnings(overview),
         replicas=_describe_replicas(overview),
         outages=overview.workloads.outages if overview.workloads else None,
+        account=workloads.account if workloads else None,
+        # The account counts the workloads under an exception, and `warnings` has the entries about enforcement.
+        left_out=[
+            each for each in (workloads.left_out if workloads else ()) if each.what not in {"Exceptions", "Enforcement"}
+        ],
     )
 
 

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import Code
+from controller.cli.commands.status import account
 
 if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
@@ -33,9 +34,12 @@ def unknown_reasons(overview: "Overview") -> list[str]:
 
     if overview.reverifies:
         # `overview.workloads` is the operator's list of failing workloads.
-        is_list_unfinished = overview.workloads is not None and not overview.workloads.complete
+        published = overview.workloads
+        is_list_unfinished = published and not published.complete and not account.why_never_complete(published, "")
         if is_list_unfinished or not all(resource.evaluated for resource in overview.resources):
             reasons.append(UNFINISHED)
+        if published:
+            reasons += [gap.message for gap in account.gaps(published, "")]
     return reasons
 
 

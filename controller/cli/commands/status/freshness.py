@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import Code
 from controller.base.settings import Limits
+from controller.cli.commands.status.account import why_never_complete
 from controller.cli.commands.status.doubts import UNFINISHED
 from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList, namespace_version
 from controller.policy.compile.compiled import Namespace
@@ -53,7 +54,7 @@ def why_unknown(overview: "Overview", published: WorkloadList, namespace: str) -
         return "no operator is known to have written the list in the last two minutes"
     if namespace and published.basis and namespace not in published.basis.namespaces:
         return f"the operator does not know a namespace {namespace}"
-    return "" if _is_evaluated(overview, published, namespace) else UNFINISHED
+    return "" if _is_evaluated(overview, published, namespace) else why_never_complete(published, namespace) or UNFINISHED
 
 
 def _is_evaluated(overview: "Overview", published: WorkloadList, namespace: str) -> bool:

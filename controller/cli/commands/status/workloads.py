@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import astuple
 
 from controller.base.model.validity import format_time
-from controller.cli.commands.status import freshness
+from controller.cli.commands.status import account, freshness
 from controller.inspection.inputs import left_out
 from controller.operator.reverification.failing_workloads import count
 from controller.output import exit_codes
@@ -20,7 +20,8 @@ from controller.report.status_models import FailingWorkloads, WorkloadCounts
 if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
 
-_IDLE: Final = "workloads that are suspended or scaled to 0 are left out"
+_IDLE: Final = "workloads that are suspended or scaled to 0"
+_EXCEPTED: Final = "images that a TrustException admits"
 
 
 def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | None:
@@ -39,7 +40,12 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     written_at = published.old_at if is_old and published.is_old else published.written_at
 
     omissions = [left_out.entry("Enforcement", notice) for notice in published.notices]
-    omissions += _excluded(overview.excluded_namespaces, namespace)
+    omissions += account.gaps(published, namespace)
+    excluded = sorted({*overview.excluded_namespaces, *published.excluded_namespaces})
+    omissions += _excluded(excluded, namespace)
+    has_exempt = any("Exempt" in states for name, states in (published.accounts or {}).items() if namespace in {"", name})
+    if has_exempt or any(resource.kind == "TrustException" for resource in overview.resources):
+        omissions.append(left_out.entry("Exceptions", _EXCEPTED, "run `sigward report`, which shows them as exempt"))
     omissions.append(left_out.entry("Workloads", _IDLE, "run `sigward verify --running`"))
     if forbidden := freshness.forbidden_parts(overview):
         message = f"the list may be two minutes behind, because you may not read: {', '.join(forbidden)}"
@@ -55,7 +61,10 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     counts_in_list = count(images)
     omitted = (counts.failing + counts.undecided) - (counts_in_list.failing + counts_in_list.undecided)
     as_of = None if written_at is None else format_time(written_at)
-    return FailingWorkloads(VERSION, exit_code, is_complete, counts, omitted, images, omissions, as_of, is_old, unknown)
+    totals = account.document(published, namespace, counts, excluded, is_complete=is_complete)
+    return FailingWorkloads(
+        VERSION, exit_code, is_complete, counts, omitted, images, omissions, as_of, is_old, unknown, totals
+    )
 
 
 def _excluded(excluded: Sequence[str], namespace: str) -> list[LeftOut]:

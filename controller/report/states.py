@@ -1,0 +1,94 @@
+"""The state of an image as if every mode were Enforce. `sigward report` and the operator count workloads by it. No I/O.
+
+An image's `Report` has findings: the reasons why requirements did not pass. Each finding causes a state. An image or
+workload has the worst of these states. For example, an unsigned image under a policy in mode Audit is admitted today, but
+its state is `Refused`.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from controller.base.errors import Code, Reason
+from controller.base.structs import replace
+from controller.gate.decision.report import Outcome, PolicyResult, Report, Verdict
+from controller.policy.compile.effect import Effect
+from controller.report.cluster_report_models import ReportState, WorkloadsByState
+from controller.report.findings import Finding, findings, refusals
+
+WORST_FIRST: Final[tuple[ReportState, ...]] = ("Refused", "Undecided", "NotCovered", "Exempt", "Warned", "Verified")
+
+
+def worst(states: Iterable[ReportState]) -> ReportState:
+    """Return the worst state. For no states, return Undecided: empty input must never count as a pass."""
+    return min(states, key=WORST_FIRST.index, default="Undecided")
+
+
+def by_state(counts: Mapping[str, int]) -> WorkloadsByState:
+    """Return the numbers of workloads as the JSON output has them. The report's page draws its bars in this order."""
+    return WorkloadsByState(
+        Verified=counts.get("Verified", 0),
+        Warned=counts.get("Warned", 0),
+        Exempt=counts.get("Exempt", 0),
+        NotCovered=counts.get("NotCovered", 0),
+        Undecided=counts.get("Undecided", 0),
+        Refused=counts.get("Refused", 0),
+    )
+
+
+def image_state(report: Report) -> ReportState:
+    """Return the state of an image. It is verified only if it has no finding, and every policy passed."""
+    states = [state_of(finding) for finding in all_findings(report)]
+    return "Verified" if report.passed and not states else worst(states)
+
+
+def with_missing_feeds(report: Report) -> Report:
+    """Return a report in which a policy is undecided if one of its feeds was not loaded, unless it refuses the image anyway.
+
+    With `onStale: Warn`, such a policy admits the image. That is no statement about the cluster, whose replicas may have the
+    feed and refuse the image.
+    """
+    if not any(result.feeds for result in report.policies):
+        return report
+    return replace(report, policies=tuple(map(_with_missing_feeds, report.policies)))
+
+
+def _with_missing_feeds(result: PolicyResult) -> PolicyResult:
+    missing = [feed.name for feed in result.feeds if not feed.digest]
+    if not missing or result.enforced is Effect.DENY or result.is_undecided or result.reason:
+        return result
+    advice = "check the feed, and the credentials for its repository"
+    reason = Reason(Code.FEED_STALE, f"feed {missing[0]} has not been fetched", advice=advice)
+    requirements = tuple(each for each in result.requirements if not (each.reason and each.reason.code is Code.FEED_STALE))
+    return replace(result, outcome=Outcome.UNDECIDED, reason=reason, requirements=requirements)
+
+
+def all_findings(report: Report) -> Iterator[Finding]:
+    """Yield all findings of a report, whether the mode of their policy makes them deny, warn, or only be logged."""
+    denials = refusals(report) if report.verdict is Verdict.DENY else ()
+    # `denies` means: it would deny in mode Enforce. A denial that belongs to no policy lacks this flag, so it is set here.
+    yield from (replace(finding, denies=True) for finding in denials)
+    yield from findings(report, Effect.WARN)
+    yield from findings(report, Effect.AUDIT)
+    if not report.passed:
+        for finding in findings(report, Effect.IGNORE):
+            # Two kinds of requirements have the effect IGNORE: unmet requirements that the policy ignores, and passed
+            # requirements. A passed requirement has no reason, so `findings` fills in the code INTERNAL.
+            is_passed_requirement = finding.reason.code is Code.INTERNAL
+            if not is_passed_requirement:
+                yield finding
+    # `report.reason` belongs to no policy, such as "no policy matches". If it denies the image, it was yielded above.
+    denial_reasons = [finding.reason for finding in denials]
+    if report.reason and report.reason not in denial_reasons:
+        yield Finding(report.reason)
+
+
+def state_of(finding: Finding) -> ReportState:
+    """Return the state that a finding causes. A finding is definite if another attempt would give the same result."""
+    code = finding.reason.code
+    if code in {Code.EXCEPTED, Code.UNSIGNED_ALLOWED}:
+        return "Exempt"
+    if not finding.is_definite:
+        return "Undecided"
+    if finding.denies:  # also in mode Warn or Audit, if it would deny in mode Enforce
+        return "Refused"
+    return "NotCovered" if code is Code.UNMATCHED else "Warned"

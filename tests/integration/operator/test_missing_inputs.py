@@ -1,0 +1,167 @@
+"""`status` gives no all-clear while the operator lacks an input or has left something out, and names the cause."""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+from aiohttp.web import Response
+
+from controller.base.settings import RootSettings, Settings
+from controller.base.settings.operator import ReverificationSettings
+from controller.policy.api.predicate_types import CYCLONEDX
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.signer import Signer
+from tests.support.builders.evidence import bill
+from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, put_installation, running_pod
+from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import local, policy
+from tests.support.drivers.webhook_in_cluster import PATIENCE, named, put, until
+from tests.support.scenes.failing_workloads import AUDIT, TRUSTED, listed, status_of
+from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_feed
+from tests.support.servers import faults
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.keys import signing_key
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def web(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Image:
+    """A signed image that runs in `shop`, under a policy in mode Audit."""
+    put_installation(api)
+    put(api, named("shop"), named("pay"), AUDIT)
+    monkeypatch.setenv("KUBECONFIG", str(api.kubeconfig(tmp_path / "user")))
+    image = ImageBuilder(faulty_registry).image("shop/web", "1")
+    Signer(faulty_registry).sign(image, signing_key("release"))
+    api.put("pods", running_pod("web-a", str(image.reference), owner="web"))
+    return image
+
+
+def settings(registry: FaultyRegistry, **limits: float) -> Settings:
+    reverification = ReverificationSettings(delay=0.05, follow=0.05, exclude_namespaces=(NAMESPACE,))
+    return local(
+        registry.host,
+        limits=QUICK.model_copy(update={"feed_refresh": 0.2, **limits}),
+        reverification=reverification,
+        roots=RootSettings(refresh=0, start_wait=0.1),
+    )
+
+
+async def status_with(condition: Callable[[dict[str, Any]], object]) -> dict[str, Any]:
+    """Wait until the account in `status` meets a condition, and return the JSON."""
+    async with asyncio.timeout(PATIENCE):
+        while True:
+            found = (await sigward("status", "-o", "json")).document
+            if found["account"] and condition(found["account"]) and not any("not yet" in each for each in found["unknown"]):
+                return found
+            await asyncio.sleep(0.1)
+
+
+async def failing_code(namespace: str) -> int:
+    return (await sigward("status", "--failing", namespace)).code
+
+
+async def test_workloads_are_undecided_while_their_feed_is_missing_and_get_no_second_event(
+    api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path
+) -> None:
+    sbom = bill(CYCLONEDX, name="left-pad", version="1.3.0", purl="pkg:npm/left-pad@1.3.0")
+    Signer(faulty_registry).attest(web, signing_key("release"), predicate_type=CYCLONEDX, predicate=sbom)
+    push_feed(faulty_registry, naming("express", hours_old=1))
+    require = [{"name": "sbom", "sbom": {"advisories": ["daily"]}}]
+    put(api, advisory_feed(faulty_registry), policy(authorities=TRUSTED, require=require))
+
+    def events() -> list[object]:
+        return [each.get("series") for each in api.all("events") if each["reason"] == "ImageFailsPolicy"]
+
+    async with operating(api, tmp_path, settings(faulty_registry)):
+        await listed()
+        push_feed(faulty_registry, naming("left-pad"))
+        await listed(cannotRestart=1)
+        await until(events)
+    faulty_registry.inject(faults.status(401), path=FEED_PATH)
+    async with operating(api, tmp_path, settings(faulty_registry)):
+        (missing,) = (await listed(undecided=1))["account"]["missingInputs"]
+        assert (missing["what"], missing["name"], missing["namespaces"]) == ("Feed", "daily", ["shop"])
+        assert [await failing_code("shop"), await failing_code("pay")] == [3, 0]
+        await until(lambda: status_of(api).get("images", {}).get("undecided") == 1)
+        assert "failing" not in status_of(api)
+        faulty_registry.heal()
+        assert (await listed(cannotRestart=1))["account"]["current"]
+    assert events() == [None]
+
+
+async def test_a_missing_feed_hides_no_definite_failure(
+    api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path
+) -> None:
+    unsigned = ImageBuilder(faulty_registry).image("shop/unsigned", "1")
+    require = [{"name": "sbom", "onMissing": "Warn", "sbom": {"advisories": ["daily"]}}]
+    put(
+        api,
+        advisory_feed(faulty_registry),
+        policy(authorities=TRUSTED),
+        policy("feed", authorities=TRUSTED, require=require),
+    )
+    async with operating(api, tmp_path, settings(faulty_registry)):
+        await listed(undecided=1)
+        api.put("pods", running_pod("unsigned", str(unsigned.reference), owner="unsigned"))
+        assert (await listed(undecided=1, cannotRestart=1))["exitCode"] == 1
+        await until(lambda: any(each["reason"] == "ImageFailsPolicy" for each in api.all("events")))
+
+
+@pytest.mark.parametrize("fault", [429, 403, "ends at once"])
+async def test_a_watch_that_keeps_failing_is_logged_and_replaced_by_lists(
+    api: ApiServer,
+    faulty_registry: FaultyRegistry,
+    web: Image,
+    tmp_path: Path,
+    caplog: pytest.LogCaptureFixture,
+    fault: int | str,
+) -> None:
+    api.bookmarks = 0.1
+    unsigned = ImageBuilder(faulty_registry).image("shop/unsigned", "1")
+    async with operating(api, tmp_path, settings(faulty_registry, watch_resume=1.0)):
+        assert (await status_with(lambda account: account["current"]))["exitCode"] == 0
+        api.faults["pods"] = lambda request, _: (
+            (fault if isinstance(fault, int) else Response()) if request.query.get("watch") else None
+        )
+        api.cut()
+        found = await status_with(lambda account: account["missingInputs"])
+        assert (found["exitCode"], found["account"]["current"], await failing_code("pay")) == (3, False, 3)
+        assert found["unknown"][0].startswith("the operator cannot watch Pods")
+        await until(lambda: "images" in status_of(api) and "failing" not in status_of(api))
+        api.put("pods", running_pod("unsigned", str(unsigned.reference), owner="unsigned"))
+        assert (await listed(wouldBeRefused=1))["exitCode"] == 1
+        api.faults.clear()
+        await status_with(lambda account: account["current"])
+    assert sum("the watch of Pods is interrupted" in message for message in caplog.messages) == 1
+
+
+async def test_a_kind_that_may_not_be_listed_is_named(
+    api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path
+) -> None:
+    api.faults["cronjobs"] = 403
+    async with operating(api, tmp_path, settings(faulty_registry)):
+        found = await status_with(lambda account: account["states"]["Verified"])
+        (unknown,) = found["unknown"]
+        assert (found["exitCode"], unknown.startswith("the operator cannot list CronJobs")) == (3, True)
+        assert (await sigward("status", "--failing", "-o", "json")).document["unknown"] == unknown
+
+
+async def test_a_pod_over_the_limit_is_named_with_its_cause(
+    api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    for name in ("zebra-a", "zebra-b"):
+        api.put("pods", running_pod(name, str(web.reference), owner="zebra"))
+    async with operating(api, tmp_path, settings(faulty_registry, scanned_pods=1)):
+        found = await status_with(lambda account: account["states"]["Verified"])
+        account, message = found["account"], "2 objects in namespace shop, such as pods/zebra-a: over limits.scannedPods"
+        assert (found["exitCode"], account["workloads"], account["leftOut"]) == (3, 2, 1)
+        assert (found["unknown"], account["excludedNamespaces"]) == ([f"the operator has left out {message}"], [NAMESPACE])
+        done = await sigward("status", "--failing", "shop")
+        assert (done.code, message in " ".join(done.out.split()), "not yet" in done.out) == (3, True, False)
+        assert await failing_code("pay") == 0
+    assert [record.levelno for record in caplog.records if "limits.scannedPods" in record.getMessage()] == [logging.WARNING]
