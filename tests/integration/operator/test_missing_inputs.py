@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -26,7 +27,7 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("web")]
 
 
 @pytest.fixture
@@ -149,6 +150,24 @@ async def test_a_kind_that_may_not_be_listed_is_named(
         (unknown,) = found["unknown"]
         assert (found["exitCode"], unknown.startswith("the operator cannot list CronJobs")) == (3, True)
         assert (await sigward("status", "--failing", "-o", "json")).document["unknown"] == unknown
+
+
+async def test_a_page_that_cannot_be_read_in_a_later_round_is_named(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("controller.operator.reverification.listing._RETRY", 0.1)
+    monkeypatch.setattr("controller.operator.reverification.listing._PAGE_ATTEMPTS", 1)
+    api.largest_page, later = 1, 0.0
+    async with operating(api, tmp_path, settings(faulty_registry), clock=lambda: time.time() + later):
+        await status_with(lambda account: account["current"])
+        api.faults["pods"] = lambda request, _: (
+            500 if "continue" in request.query and "phase" in request.query_string else None
+        )
+        later = 3600
+        found = await status_with(lambda account: account["missingInputs"])
+        assert (found["exitCode"], found["unknown"][0].startswith("the operator cannot list Pods")) == (3, True)
+        api.faults.clear()
+        await status_with(lambda account: account["current"])
 
 
 async def test_a_pod_over_the_limit_is_named_with_its_cause(

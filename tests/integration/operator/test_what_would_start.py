@@ -12,6 +12,7 @@ from aiohttp import ClientSession
 
 from controller.base.settings import CacheSettings, Settings
 from controller.base.settings.operator import ReverificationSettings
+from controller.base.structs import replace
 from controller.tools.demo.images import AMD64, Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -107,6 +108,17 @@ async def test_the_tag_beside_a_digest_in_a_template_does_not_count(
     images.image("shop/web", "1", content=b"unsigned")
     async with operating(api, tmp_path, settings):
         await listed()
+
+
+async def test_a_tag_that_is_not_resolved_is_not_said_to_name_another_image(
+    api: ApiServer, tmp_path: Path, settings: Settings, signed: Image
+) -> None:
+    deleted_tag = replace(signed, tag="deleted")
+    put_workload(api, "ReplicaSet", "web-1", deleted_tag, replicas=1)
+    run(api, pinned(deleted_tag), signed.pinned)
+    async with operating(api, tmp_path, settings):
+        (image,) = (await listed(cannotRestart=1))["images"]
+    assert (image["code"], "another one" in image["reason"]) == ("NotFound", False)
 
 
 async def test_expressions_read_the_pod_that_a_running_workload_would_create(
