@@ -323,3 +323,9 @@
   test: tests/attacks/test_outdated_listing_in_a_mirror.py::test_a_newer_scan_in_the_registry_denies
 - reason: A slow mirror denied an image although the registry answered.
   test: tests/simulation/test_mirrors.py::test_a_mirror_that_hangs_leaves_time_for_the_registry
+- reason: A half-down Harbor, Quay or zot counted as a rejection or a deletion.
+  test: tests/attacks/test_rejection_counts_as_outage.py::test_the_real_signs_are_outages_also_without_an_operator
+- reason: A token without rights was kept until it expired.
+  test: tests/integration/registry/test_registry_zoo.py::test_a_token_from_a_failure_of_harbors_database_is_replaced
+- reason: A refused HEAD of a blob renewed the password of a cloud identity.
+  test: tests/integration/registry/test_cloud_logins.py::test_only_a_get_decides_that_a_password_has_expired

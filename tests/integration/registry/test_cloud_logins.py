@@ -11,12 +11,14 @@ import pytest
 
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Reference
+from controller.base.model.source import Descriptor
 from controller.base.settings import parse
 from controller.registry.auth.credentials import DockerConfig, DockerConfigFile
 from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
 from controller.registry.client import RegistryClient
 from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders.pullsecrets import own_config
 from tests.support.builders.reviews import pod, review
@@ -145,6 +147,22 @@ async def test_an_expired_login_is_renewed_once_and_never_hides_evidence(shop: S
         with pytest.raises(Undecided):
             await client.referrers(repository, digest)
     assert shop.cloud.calls[SERVICES[kind][-1]] == 2
+
+
+@pytest.mark.parametrize(("kind", "status"), [("aws irsa", 403), ("aws public", 401)])
+async def test_only_a_get_decides_that_a_password_has_expired(shop: Shop, kind: str, status: int) -> None:
+    cloud, repository = shop.cloud, shop.cloud.repository("shop/web")
+    digest = cloud.put_blob("shop/web", b"known")
+    known = Descriptor("text/plain", digest, len(b"known"), is_known=True)
+    async with shop.transport() as transport:
+        client = RegistryClient(transport)
+        await client.resolve(shop.image.reference)
+        cloud.inject(faults.status(status), Kind.BLOB, methods=["HEAD"], before_authentication=True)
+        assert await client.blob(repository, known, limit=100) == b"known"
+        assert list(cloud.calls.elements()) == SERVICES[kind]
+        cloud.expire()
+        assert await client.blob(repository, known, limit=100) == b"known"
+    assert cloud.calls["ecr"] == 2
 
 
 @pytest.mark.parametrize("kind", ["aws public"])

@@ -1,25 +1,35 @@
 """The same images get the same verdicts in every registry product. docs/reference/registries.md lists the profiles."""
 
+import asyncio
+import json
 import os
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 from yarl import URL
 
+from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest
 from controller.registry.auth.bearer_tokens import is_trusted
+from controller.registry.auth.credentials import DockerConfigFile
+from controller.registry.client import RegistryClient
 from controller.registry.http.endpoints import Endpoints
+from controller.registry.transport import RegistryTransport
 from controller.tools.demo import predicates
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.media_types import SPDX
+from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from controller.tools.docs.field_tables import table
-from tests.support.drivers.gates import authority, policy
+from tests.support.drivers.clocks import set_forward
+from tests.support.drivers.gates import Clock, authority, policy
 from tests.support.drivers.pinning import ADMITTED, pod_verdict
 from tests.support.drivers.webhook import Webhook
 from tests.support.servers.zoo import ZooRegistry
-from tests.support.servers.zoo_profiles import PROFILES, Profile
+from tests.support.servers.zoo_failures import FAILURES, HARBOR_DATABASE, Failure
+from tests.support.servers.zoo_profiles import HARBOR, PROFILES, Oddity, Profile
 from tests.support.signers.keys import signing_key
 
 PAGE = Path(__file__).parents[3] / "docs/reference/registries.md"
@@ -79,6 +89,66 @@ async def test_the_verdicts_are_the_same(profile: Profile, tmp_path: Path) -> No
     assert not registry.storage.requests.authorized
 
 
+_REFUSE_HEAD = {Oddity.BLOB_HEAD_401, Oddity.BLOB_HEAD_403, Oddity.STORAGE_ONLY_FOR_GET}
+
+
+@pytest.mark.parametrize(
+    "profile", [profile for profile in PROFILES if _REFUSE_HEAD & set(profile.oddities)], ids=lambda profile: profile.name
+)
+async def test_a_refused_head_of_a_blob_is_paused_and_costs_no_token(profile: Profile, tmp_path: Path) -> None:
+    clock = Clock()
+    async with (
+        ZooRegistry(profile) as registry,
+        Webhook(tmp_path / "app", POLICIES, registry.settings(tmp_path), clock) as webhook,
+    ):
+        image = ImageBuilder(registry).image("shop/web", "1")
+        (signature,) = Signer(registry).sign(image, KEY, style=Style.BUNDLE)
+
+        async def blob_requests() -> list[str]:
+            clock.pass_(3600)
+            registry.requests.clear()
+            registry.token_service.requests.clear()
+            assert await pod_verdict(webhook, image.pinned) == ADMITTED
+            return [each.method for each in registry.requests.of(Kind.BLOB)]
+
+        assert await blob_requests() == ["GET"]
+        for expected in (["HEAD", "GET"], ["GET"]):
+            assert await blob_requests() == expected
+            assert not registry.requests.of(Kind.TOKEN)
+            assert not registry.token_service.requests
+        registry.delete_blob(image.path, Digest.parse(json.loads(signature.content)["layers"][0]["digest"]))
+        clock.pass_(3600)
+        assert await pod_verdict(webhook, image.pinned) == (False, ["NoEvidence"])
+
+
+@pytest.mark.parametrize("has_robot", [False, True])
+async def test_a_token_from_a_failure_of_harbors_database_is_replaced(tmp_path: Path, *, has_robot: bool) -> None:
+    async with ZooRegistry(HARBOR) as registry, RegistryTransport(registry.settings(tmp_path)) as transport:
+        client = RegistryClient(transport, DockerConfigFile(tmp_path / "config.json") if has_robot else None)
+        image = ImageBuilder(registry).image("private/web" if has_robot else "shop/web", "1")
+        registry.fail(HARBOR_DATABASE)
+        with pytest.raises(Undecided, match="cannot reach its database"):
+            await client.resolve_tag(image.reference)
+        registry.recover()
+        assert await asyncio.gather(*(client.resolve_tag(image.reference) for _ in range(3))) == [image.digest] * 3
+        registry.requests.clear()
+        await client.resolve_tag(image.reference)
+        (request,) = registry.requests.of(Kind.MANIFEST)
+        assert request.headers["Authorization"].startswith("Bearer ")
+
+
+async def test_a_private_repository_costs_one_token_in_the_time_of_a_refusal() -> None:
+    async with ZooRegistry(HARBOR) as registry, RegistryTransport(settings := registry.settings()) as transport:
+        client, image = RegistryClient(transport), ImageBuilder(registry).image("private/web", "1")
+        for tokens in (2, 3, 4):
+            for _ in range(4):
+                with pytest.raises(Undecided) as raised:
+                    await client.resolve_tag(image.reference)
+                assert raised.value.reason.code is Code.UNAUTHORIZED
+            assert len(registry.requests.of(Kind.TOKEN)) == tokens
+            set_forward(settings.cache.refusal_ttl)
+
+
 @pytest.mark.parametrize("hosts", [profile.token_hosts for profile in PROFILES if profile.token_hosts])
 def test_the_token_service_of_a_product_needs_no_setting(hosts: tuple[str, str]) -> None:
     """Only the names are compared: nothing is resolved."""
@@ -91,15 +161,26 @@ def test_the_token_service_of_a_product_needs_no_setting(hosts: tuple[str, str])
 def _row(profile: Profile) -> tuple[str, ...]:
     login = f"token from `{profile.token_hosts[1]}`" if profile.token_hosts else profile.login
     api = "yes" if profile.referrers == 200 else f"no ({profile.referrers})"
-    notes = "; ".join([*profile.oddities, *([f"assumed: {profile.assumed}"] if profile.assumed else [])])
-    return profile.name, api, str(profile.absent), login, profile.storage, notes
+    notes = "; ".join([*profile.oddities, *([f"no source for: {profile.assumed}"] if profile.assumed else [])])
+    source = f"observed: {profile.observed}" if profile.observed else "assumed"
+    return profile.name, source, api, str(profile.absent), login, profile.storage, notes
 
 
-def test_the_page_has_the_table() -> None:
-    head = ("product", "referrers API", "missing signature tag", "login", "blobs redirect to", "also simulated")
-    before, first, rest = PAGE.read_text(encoding="utf-8").partition("| product |")
+def _failure_row(product: str, failure: Failure) -> tuple[str, ...]:
+    return product, failure.name, failure.answers, failure.seen_as, "observed" if failure.is_observed else "assumed"
+
+
+def _with_table(page: str, head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
+    before, first, rest = page.partition(f"| {head[0]} | {head[1]} |")
     assert first
-    page = before + table(head, map(_row, PROFILES)) + "\n" + rest.partition("\n\n")[2]
+    return before + table(head, rows) + "\n" + rest.partition("\n\n")[2]
+
+
+def test_the_page_has_the_tables() -> None:
+    head = ("product", "answers", "referrers API", "missing signature tag", "login", "blobs redirect to", "also simulated")
+    page = _with_table(PAGE.read_text(encoding="utf-8"), head, map(_row, PROFILES))
+    rows = [_failure_row(product, failure) for product, failures in FAILURES.items() for failure in failures]
+    page = _with_table(page, ("product", "state", "the registry answers", "Sigward sees", "source"), rows)
     if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
         PAGE.write_text(page, encoding="utf-8")
     assert PAGE.read_text(encoding="utf-8") == page

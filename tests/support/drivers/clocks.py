@@ -5,11 +5,15 @@ last event, also on a busy machine.
 """
 
 import asyncio
+import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
 from typing import Any, Final, TypeVar
 
 import pytest
+from cachetools import TTLCache
 
 from controller.base.concurrency import load
 
@@ -23,6 +27,7 @@ LATE: Final[dict[str, Any]] = {"request_timeout_longest": 400.0, "deadline_margi
 
 _GUARD: Final = 60.0
 """Seconds after which a test that hangs fails."""
+_WAIT_FOR_THREADS: Final = 0.005
 
 
 def set_forward(seconds: float) -> None:
@@ -30,6 +35,68 @@ def set_forward(seconds: float) -> None:
     loop = asyncio.get_running_loop()
     before = loop.time
     loop.time = lambda: before() + seconds  # type: ignore[method-assign]
+
+
+class FakeClock:
+    """Replaces all clocks of the process, for a test in which servers on loopback must live through many minutes.
+
+    Create it before anything that it is for. Inside `skipping`, work takes no time, and waiting takes almost none.
+    """
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self._real = time.monotonic
+        self._ahead = self._least_step = 0.0
+        self._stopped_at: float | None = None
+        self._epoch = time.time() - time.monotonic()
+        self._jobs: list[Future[Any]] = []
+        selector = asyncio.get_running_loop()._selector  # type: ignore[attr-defined]
+        self._real_select, real_submit = selector.select, ThreadPoolExecutor.submit
+
+        def submit(*arguments: Any, **keywords: Any) -> Future[Any]:
+            job = real_submit(*arguments, **keywords)
+            if threading.current_thread() is threading.main_thread():  # kopf's thread has a job that lasts until it stops
+                self._jobs.append(job)
+            return job
+
+        monkeypatch.setattr(ThreadPoolExecutor, "submit", submit)
+        monkeypatch.setattr(selector, "select", self._select)
+        monkeypatch.setattr(time, "monotonic", self._monotonic)
+        monkeypatch.setattr(time, "time", self)
+        _, *other_defaults = TTLCache.__init__.__defaults__ or ()
+        monkeypatch.setattr(TTLCache.__init__, "__defaults__", (self._monotonic, *other_defaults))
+
+    def __call__(self) -> float:
+        """Return POSIX seconds."""
+        return self._epoch + self._monotonic()
+
+    def _monotonic(self) -> float:
+        return (self._stopped_at or self._real()) + self._ahead
+
+    @contextmanager
+    def skipping(self, least_step: float = 0.0) -> Iterator[None]:
+        """Stop the clock, and set it to the next timer whenever no task, socket or thread of a pool has work."""
+        self._stopped_at = stopped_at = self._real()
+        self._least_step = least_step
+        try:
+            yield
+        finally:
+            self._ahead -= self._real() - stopped_at
+            self._stopped_at = None
+
+    async def wait(self, seconds: float) -> None:
+        """Let time pass in whole seconds, which saves most turns of idle timers. It needs the fixture `without_lag`."""
+        with self.skipping(least_step=1.0):
+            await asyncio.sleep(seconds)
+
+    def _select(self, timeout: float | None) -> Any:
+        if self._stopped_at is None or not timeout:
+            return self._real_select(timeout)
+        had_jobs = bool(self._jobs)  # a job that has just finished may not have woken the loop yet
+        self._jobs[:] = [job for job in self._jobs if not job.done()]
+        events = self._real_select(_WAIT_FOR_THREADS if had_jobs else 0)
+        if not events and not had_jobs:
+            self._ahead += max(timeout, self._least_step)
+        return events
 
 
 async def starve(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,7 +1,9 @@
 """A registry that behaves like a product in `zoo_profiles.py`, with its token service and storage on further ports."""
 
+import asyncio
 import json
 import re
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,37 +17,46 @@ from controller.tools.demo.registry import EmbeddedRegistry, Handler
 from controller.tools.demo.request_log import Kind, kind_of
 from controller.tools.demo.store import StoredManifest, fallback_tag
 from tests.support.servers.authentication import Account, BasicAuthentication, TokenAuthentication
+from tests.support.servers.zoo_failures import CATALOG, Exchange, Failure, harbor_401, unknown_repository
 from tests.support.servers.zoo_profiles import Oddity, Profile
 
 PULL_LIMIT: Final = 100
 _ANONYMOUS: Final = Account("", "", pull=("shop/*",))
-_ROBOT: Final = Account("robot", "secret", pull=("shop/*", "private/*"))
+ROBOT: Final = Account("robot", "secret", pull=("shop/*", "private/*"))
 _SCOPES: Final = {Oddity.PLACEHOLDER_SCOPE: "repository:user/image:pull", Oddity.STAR_SCOPE: "*"}
 _DOWNLOADS: Final = "/artifacts-downloads/"
 
 
 class _Tokens(TokenAuthentication):
-    def __init__(self, oddities: tuple[Oddity, ...]) -> None:
-        super().__init__(_ANONYMOUS, _ROBOT)
+    def __init__(self, oddities: tuple[Oddity, ...], *accounts: Account) -> None:
+        super().__init__(*accounts, clock=lambda: asyncio.get_running_loop().time())
         self._oddities = oddities
+        self._passwords = BasicAuthentication(*accounts, realm="harbor")
 
     def challenge(self, request: web.Request, scope: TokenScope) -> str | None:
         challenge = super().challenge(request, scope)
         if challenge is None:
             return None
+        if Oddity.TOKEN_WITHOUT_RIGHTS in self._oddities and "Authorization" in request.headers:
+            return self._passwords.challenge(request, scope)
         for oddity in _SCOPES.keys() & self._oddities:
             challenge = challenge.replace(str(scope), _SCOPES[oddity])
         return challenge.partition(",")[0] if Oddity.BARE_CHALLENGE in self._oddities else challenge
 
     async def token(self, request: web.Request) -> web.StreamResponse:
-        account = _ROBOT if "Authorization" in request.headers else _ANONYMOUS
+        account = ROBOT if "Authorization" in request.headers else _ANONYMOUS
         if Oddity.TOKEN_REFUSED in self._oddities and not account.allowed(TokenScope.parse(request.query["scope"])):
             return _error(403, "DENIED")
         answer = await super().token(request)
         assert isinstance(answer, web.Response)
+        if answer.status == 401 and Oddity.TOKEN_WITHOUT_RIGHTS in self._oddities:
+            return self.token_without_rights()
         document = json.loads(answer.text or "")
         document.pop("token" if Oddity.ACCESS_TOKEN in self._oddities else "access_token", None)
         return web.json_response(document, status=answer.status)
+
+    def token_without_rights(self) -> web.Response:
+        return web.json_response({"token": self.issue(), "access_token": "", "expires_in": int(self.lifetime)})
 
 
 class _Storage(EmbeddedRegistry):
@@ -63,6 +74,11 @@ class _Storage(EmbeddedRegistry):
     def blob(self, path: str, digest: Digest) -> bytes | None:
         return self._front.blob(path.removeprefix("backend/"), digest)
 
+    async def serve(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        if request.method == "HEAD" and Oddity.STORAGE_ONLY_FOR_GET in self._front.profile.oddities:
+            return web.Response(status=403)
+        return await super().serve(request, handler)
+
 
 class ZooRegistry(EmbeddedRegistry):
     """Anonymous clients may read `shop/*`, and the login of `settings` also `private/*`.
@@ -73,17 +89,46 @@ class ZooRegistry(EmbeddedRegistry):
     """
 
     def __init__(self, profile: Profile) -> None:
-        self._tokens = _Tokens(profile.oddities)
         has_api = profile.referrers == 200 and Oddity.EMPTY_LISTING not in profile.oddities
         super().__init__(referrers_api=has_api, page_size=profile.page_size)
-        if profile.login != "none":
-            self.authentication = self._tokens if profile.login == "token" else BasicAuthentication(_ANONYMOUS, _ROBOT)
         self.profile = profile
         self.storage = _Storage(self)
-        self.token_service = EmbeddedRegistry(authentication=self._tokens)
+        self.token_service = EmbeddedRegistry()
+        self._use_accounts(_ANONYMOUS, ROBOT)
+        self._failure: Failure | None = None
+        self._recovered = asyncio.Event()
         self.pulls = 0
         self.unlisted: set[Digest] = set()
         self._throttled: set[str] = set()
+
+    def _use_accounts(self, *accounts: Account) -> None:
+        self.token_service.authentication = self._tokens = _Tokens(self.profile.oddities, *accounts)
+        if self.profile.login != "none":
+            self.authentication = self._tokens if self.profile.login == "token" else BasicAuthentication(*accounts)
+
+    def disable_robot(self) -> None:
+        """Reject the login of `settings` from here on, as after it has expired or its password has changed."""
+        realm = self._tokens.realm
+        self._use_accounts(_ANONYMOUS)
+        self._tokens.realm = realm
+
+    def revoke_tokens(self) -> None:
+        """Let all tokens expire."""
+        self._tokens.revoke_all()
+
+    def delete_project(self, name: str) -> None:
+        """Delete all repositories below a first path component."""
+        self._repositories = {path: each for path, each in self._repositories.items() if not path.startswith(f"{name}/")}
+
+    def fail(self, failure: Failure) -> None:
+        """Begin a state in `zoo_failures.py`."""
+        self._failure = failure
+        self._recovered.clear()
+
+    def recover(self) -> None:
+        """End the failure, and answer the requests that hang."""
+        self._failure = None
+        self._recovered.set()
 
     @property
     def token_host(self) -> str:
@@ -93,7 +138,7 @@ class ZooRegistry(EmbeddedRegistry):
     def settings(self, folder: Path | None = None, hosts: tuple[str, ...] | None = None, **changes: Any) -> Settings:
         """Return settings that list `hosts`, by default all. With `folder`, they have a login, which is stored there."""
         if folder:
-            login = {"username": _ROBOT.name, "password": _ROBOT.password}
+            login = {"username": ROBOT.name, "password": ROBOT.password}
             changes["docker_config"] = folder / "config.json"
             changes["docker_config"].write_text(json.dumps({"auths": {self.host: login}}))
         own = RegistrySettings(
@@ -112,6 +157,7 @@ class ZooRegistry(EmbeddedRegistry):
 
     async def stop(self) -> None:
         """Stop all three servers."""
+        self.recover()
         await self.token_service.stop()
         await self.storage.stop()
         await super().stop()
@@ -123,7 +169,40 @@ class ZooRegistry(EmbeddedRegistry):
         return (*listed, *([tag] if tag and self._has(Oddity.LISTS_SIG_TAGS) else []))
 
     async def serve(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Answer as the profile says."""
+        """Answer as the profile and the present failure say."""
+        if self._failure is None:
+            return await self._serve_healthy(request, handler)
+        healthy = partial(self._answer_or_error, request, handler)
+        return await self._failure.behaviour(
+            Exchange(request, healthy, self._tokens.token_without_rights, self._recovered.wait)
+        )
+
+    async def _answer_or_error(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        try:
+            return await self._serve_healthy(request, handler)
+        except web.HTTPException as error:
+            return web.Response(status=error.status, headers=error.headers, body=error.body)
+
+    def _before_authentication(self, request: web.Request) -> web.Response | None:
+        path = request.match_info.get("name", "")
+        project = path.partition("/")[0]
+        if path and self._has(Oddity.UNKNOWN_PROJECT_401) and "Authorization" in request.headers:
+            exists = any(each.startswith(f"{project}/") for each in self._repositories)
+            return None if exists else harbor_401(f"project {project} not found", "")
+        is_unknown = path and self._has(Oddity.UNKNOWN_REPOSITORY_401) and path not in self._repositories
+        is_blob_head = request.method == "HEAD" and kind_of(request.path) is Kind.BLOB
+        if is_unknown or (is_blob_head and self._has(Oddity.BLOB_HEAD_401)):
+            challenge = f'Bearer realm="{self.url}/token",service="registry"'
+            return web.json_response(
+                {"errors": [{"code": "UNAUTHORIZED"}]}, status=401, headers={"WWW-Authenticate": challenge}
+            )
+        return web.Response(status=403) if is_blob_head and self._has(Oddity.BLOB_HEAD_403) else None
+
+    async def _serve_healthy(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        if (refusal := self._before_authentication(request)) is not None:
+            return refusal
+        if request.path == CATALOG:
+            return web.json_response({"repositories": sorted(self._repositories)[:1]})
         if request.path.startswith(_DOWNLOADS):
             path, _, digest = request.path.removeprefix(_DOWNLOADS).rpartition("/")
             return web.Response(body=self.blob(path, Digest.parse(digest)))
@@ -181,6 +260,8 @@ class ZooRegistry(EmbeddedRegistry):
             image = self.manifest(request.match_info["name"], Digest.parse(tag.replace("-", ":")))
             if image:
                 return web.Response(body=image.content, content_type=image.media_type)
+        if self._has(Oddity.UNKNOWN_REPOSITORY_404) and request.match_info.get("name") not in self._repositories:
+            return unknown_repository()
         if self._has(Oddity.HTML_404):
             return web.Response(status=404, text="<html>Not found</html>", content_type="text/html")
         code = "NOT_FOUND" if self._has(Oddity.OWN_ERROR_CODE) else "MANIFEST_UNKNOWN"

@@ -1,4 +1,4 @@
-"""The behaviour of registry products, from their documentation and public reports. `zoo.py` runs these profiles.
+"""The behaviour of registry products, from recordings, documentation and public reports. `zoo.py` runs these profiles.
 
 The host names only fill the table in docs/reference/registries.md: all servers run on loopback.
 """
@@ -28,6 +28,13 @@ class Oddity(StrEnum):
     THROTTLES_REFERRERS = "referrers: 429 with `Retry-After`"
     FORWARDS_MANIFESTS = "manifests redirect to another registry"
     SIGNATURE_ONLY_BY_TAG = "a signature's manifest is 404 by its digest"
+    TOKEN_WITHOUT_RIGHTS = "wrong credentials get a token without rights, and that gets a Basic challenge"
+    UNKNOWN_PROJECT_401 = "an unknown project gets 401 with an empty challenge"
+    UNKNOWN_REPOSITORY_401 = "an unknown repository gets 401"
+    UNKNOWN_REPOSITORY_404 = "an unknown repository gets 404 `NAME_UNKNOWN`"
+    BLOB_HEAD_403 = "`HEAD` of a blob: 403 without `ecr:BatchCheckLayerAvailability`"
+    BLOB_HEAD_401 = "`HEAD` of a blob: 401"
+    STORAGE_ONLY_FOR_GET = "the storage answers 403 to `HEAD`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +51,7 @@ class Profile:
         absent: The status for a missing tag `sha256-…`.
         page_size: Referrers on a page.
         assumed: The parts for which no source is known.
+        observed: The version whose answers were recorded; empty if the profile follows documentation and reports.
     """
 
     name: str
@@ -55,6 +63,7 @@ class Profile:
     absent: int = 404
     page_size: int = 1000
     assumed: str = ""
+    observed: str = ""
 
 
 DOCKER_HUB: Final = Profile(
@@ -72,25 +81,36 @@ GITLAB: Final = Profile(
     storage="`cdn.registry.gitlab-static.net`",
 )
 _GHCR: Final = (Oddity.TOKEN_REFUSED, Oddity.PLACEHOLDER_SCOPE)
+_HARBOR: Final = (Oddity.OWN_ERROR_CODE, Oddity.TOKEN_WITHOUT_RIGHTS, Oddity.UNKNOWN_PROJECT_401)
+HARBOR: Final = Profile("Harbor", 200, (*_HARBOR, Oddity.LISTS_SIG_TAGS), observed="2.15.2")
+QUAY: Final = Profile(
+    "Quay",
+    200,
+    (Oddity.UNKNOWN_SUBJECT_400, Oddity.UNKNOWN_REPOSITORY_401),
+    storage="`cdn01.quay.io` to `cdn03.quay.io`",
+    observed="after 3.18.0, self-hosted",
+)
+ZOT: Final = Profile("zot", 200, (Oddity.UNKNOWN_REPOSITORY_404,), login="Basic", observed="after 2.1.20")
 PROFILES: Final = (
     DOCKER_HUB,
     Profile("GHCR", 404, _GHCR, storage="`pkg-containers.githubusercontent.com`"),
     Profile("GHCR, earlier", 303, _GHCR, storage="`pkg-containers.githubusercontent.com`"),
     GITLAB,
     Profile("GitLab Dependency Proxy", 404, (Oddity.HTML_404,)),
-    Profile("Harbor", 200, (Oddity.OWN_ERROR_CODE, Oddity.LISTS_SIG_TAGS), page_size=10, assumed="page size"),
-    Profile("Harbor proxy cache", 200, (Oddity.OWN_ERROR_CODE, Oddity.EMPTY_LISTING)),
+    HARBOR,
+    Profile("Harbor proxy cache", 200, (*_HARBOR, Oddity.EMPTY_LISTING), observed="2.15.2"),
     Profile("Artifactory", 200, absent=403, assumed="token host"),
     Profile("Nexus", 404, login="Basic", assumed="all columns"),
-    Profile("Quay", 200, (Oddity.UNKNOWN_SUBJECT_400,), storage="`cdn01.quay.io` to `cdn03.quay.io`"),
+    QUAY,
     Profile(
         "Amazon ECR",
         200,
-        (Oddity.DENIES_WITH_403,),
+        (Oddity.DENIES_WITH_403, Oddity.BLOB_HEAD_403),
         login="Basic",
         storage="`prod-REGION-starport-layer-bucket.s3.REGION.amazonaws.com`",
         page_size=50,
     ),
+    Profile("Amazon ECR Public", 200, (Oddity.BLOB_HEAD_401,), assumed="both statuses, and where blobs are"),
     Profile("Google Artifact Registry", 200, (Oddity.RELATIVE_BLOBS, Oddity.BARE_CHALLENGE)),
     Profile(
         "Azure Container Registry",
@@ -105,8 +125,14 @@ PROFILES: Final = (
         login="none",
         storage="S3, a CDN, `*.pkg.dev`",
     ),
-    Profile("zot", 200, login="Basic"),
-    Profile("distribution 2 and 3", 404, token_hosts=("registry.example.com", "auth.example.com"), storage="its storage"),
+    ZOT,
+    Profile(
+        "distribution 2 and 3",
+        404,
+        (Oddity.STORAGE_ONLY_FOR_GET,),
+        token_hosts=("registry.example.com", "auth.example.com"),
+        storage="its storage",
+    ),
     Profile("Gitea, Forgejo", 404, (Oddity.STAR_SCOPE,), assumed="referrers API of the newest versions"),
     Profile(
         "Scaleway",
