@@ -26,7 +26,7 @@ from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import OutageNeeds, Report, Verdict
 from controller.gate.pipeline.caller import Caller, CountCacheLookup, ObserveStep, SharedCache
 from controller.gate.pipeline.gate import Gate
-from controller.gate.pipeline.loop.fetcher import Secrets
+from controller.gate.pipeline.loop.fetcher import ContentReads, Secrets
 from controller.gate.pipeline.memory.resolved import Resolved
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
@@ -59,6 +59,7 @@ class OutageGate(Gate):
         writer: Receives the answers of registries; None unless this process is the leading operator.
         on_report: Receives the reports, if there is a `writer`.
         read_content: Reads the bytes of stored answers that do not fit into the Secrets; None without `sharedCache.outages`.
+            It raises `Undecided` if the server fails.
         seen: The last answers of registries to this process.
         unawaited: Describes the lookups in silent registries. Inside `not_awaiting(unawaited)`, they time out at once.
     """
@@ -107,10 +108,14 @@ class OutageGate(Gate):
     def _secrets(self) -> Secrets | None:
         if (read := self.read) is None:
             return None
-        return Secrets(self._stored_readers, partial(self._replay, read))
+        contents = self._content_reads()
+        return Secrets(self._stored_readers, partial(self._replay, read, contents), contents)
 
-    def _replay(self, read: ReadAnswer, source: Source) -> ReplayedSource:
-        return ReplayedSource(source, read, self.seen, self._settings, self._clock(), self.read_content)
+    def _content_reads(self) -> ContentReads | None:
+        return ContentReads(self.read_content) if self.read_content else None
+
+    def _replay(self, read: ReadAnswer, contents: ContentReads | None, source: Source) -> ReplayedSource:
+        return ReplayedSource(source, read, self.seen, self._settings, self._clock(), contents)
 
     def _prepares_outage(self) -> bool:
         return self.writer is not None
@@ -119,7 +124,8 @@ class OutageGate(Gate):
         """Return a source that reports its answers to `seen` and `writer`."""
         if (read := self.read) is None:
             return source
-        return ObservedSource(source, namespace, self.seen, self.writer, self._clock, replay=partial(self._replay, read))
+        replay = partial(self._replay, read, self._content_reads())
+        return ObservedSource(source, namespace, self.seen, self.writer, self._clock, replay=replay)
 
     async def had_content(self, source: Source, repository: Repository, name: Digest | str) -> bool:
         """Whether memory or the Secrets have a manifest of this name. A fallback tag stands for the referrers.

@@ -19,6 +19,7 @@ from typing import Final, Generic, TypeVar
 
 from cachetools import LRUCache
 from msgspec import DecodeError, Struct, msgpack
+from valkey.exceptions import OutOfMemoryError
 
 from controller import __version__
 from controller.base.concurrency.lookup import current_requesters
@@ -41,6 +42,11 @@ _FIRST_POLL_PAUSE: Final = 0.005
 _LONGEST_POLL_PAUSE: Final = 0.1
 _WRITE_OVERHEAD_BYTES: Final = 4 * KIB
 """The memory that a pending write needs in addition to its entry."""
+_FULL_SERVER_PAUSE: Final = 6
+"""With `sharedCache.outages`, a replica stores nothing for this many `cache.evidenceTtl` after the server was full.
+
+Its entries expire meanwhile, and the operator stores the content for outages in their place (ADR 0091).
+"""
 _LEASE_HELD_REPLIES: Final = (None, 1)
 """While another replica holds the lease, the server answers None to `SET … NX`, and 1 to `EXISTS`."""
 
@@ -88,6 +94,8 @@ class ValkeyCache:
         self._last_lookup_times: LRUCache[bytes, float] = LRUCache(max(2 * settings.cache.entries, 1))
         self._writes: set[asyncio.Task[None]] = set()
         self._buffered_bytes = 0
+        self._full_server_pause = _FULL_SERVER_PAUSE * settings.cache.evidence_ttl if cache_settings.outages else 0.0
+        self._stores_from = -math.inf  # before this time, the server's memory is left to the operator
 
     async def run(
         self,
@@ -252,6 +260,9 @@ class ValkeyCache:
         """
         commands: list[Command] = [("DEL", key.entry_name(lookup_hash)) for key in keys]
         size = _WRITE_OVERHEAD_BYTES
+        if sealed and self._clock() < self._stores_from:
+            self._count_write("failed")
+            sealed = None
         if sealed:
             commands.append(("SET", keys[0].entry_name(lookup_hash), sealed, "PX", _milliseconds(ttl)))
             size += len(sealed)
@@ -262,6 +273,8 @@ class ValkeyCache:
             with suppress(Undecided):
                 replies = await self._server.send(*commands)
             self._buffered_bytes -= size
+            if self._full_server_pause and any(isinstance(reply, OutOfMemoryError) for reply in replies):
+                self._stores_from = self._clock() + self._full_server_pause
             if sealed:  # only SET answers "OK"
                 self._count_write("stored" if b"OK" in replies else "failed")
 

@@ -25,6 +25,7 @@ Command = tuple[str | bytes | int, ...]
 _LOG: Final = logging.getLogger("sigward")
 _LOG_INTERVAL: Final = 60.0
 _MAX_MESSAGE_CHARACTERS: Final = 300
+_MOVED_CAUSES: Final = "the primary has changed, or the server is a cluster with several shards, which is not supported"
 
 
 class _BoundedParser(_AsyncRESP2Parser):
@@ -125,8 +126,7 @@ class Connections:
         async with self._slots:
             if loop.time() >= self._paused_until:
                 try:
-                    async with self._timeout(outlasts_lag=outlasts_lag):
-                        return await self._send_on_any_connection(commands)
+                    return await self._send_in_time(commands, outlasts_lag=outlasts_lag)
                 except TimeoutError:
                     self._report_error("timeout", "no answer within sharedCache.timeout")
                 except Exception as error:  # noqa: BLE001 - the library raises errors of many types for an invalid reply
@@ -135,6 +135,19 @@ class Connections:
                 self._paused_until = loop.time() + self._settings.retry_after
                 self._close_idle()
         raise Undecided(Code.UNREACHABLE, "the shared cache is unavailable")
+
+    async def _send_in_time(self, commands: Sequence[Command], *, outlasts_lag: bool) -> list[object]:
+        """Send the commands. If an idle connection gives no answer, try a new one.
+
+        A firewall or a load balancer may forget an idle connection without a reset, which says nothing about the server.
+        """
+        if self._idle:
+            with suppress(TimeoutError):
+                async with self._timeout(outlasts_lag=outlasts_lag):
+                    return await self._send_on_any_connection(commands)
+            self._close_idle()
+        async with self._timeout(outlasts_lag=outlasts_lag):
+            return await self._send_on_any_connection(commands)
 
     @asynccontextmanager
     async def _timeout(self, *, outlasts_lag: bool) -> AsyncIterator[None]:
@@ -181,8 +194,10 @@ class Connections:
             # A failover has made this server a replica. Raising closes the connection, so that a new connection can reach
             # the primary.
             raise
-        except exceptions.ResponseError as error:  # a full server rejects writes, but still answers reads
-            self._report_error("command", error)
+        except exceptions.ResponseError as error:
+            if str(error).startswith("MOVED "):  # the same in cluster mode, unless the cluster has several shards
+                raise exceptions.ResponseError(f"{error}: {_MOVED_CAUSES}") from None
+            self._report_error("command", error)  # a full server rejects writes, but still answers reads
             return error
 
     def _new_connection(self) -> _Connection:

@@ -7,7 +7,6 @@ removed, and can only withhold. The name of an entry depends on its content and 
 import itertools
 import math
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from typing import Final
 
 from valkey.exceptions import OutOfMemoryError
@@ -28,7 +27,7 @@ _SPARE_SECONDS: Final = 3600
 
 
 class ContentServer:
-    """Reads and writes compressed content by its fingerprint. Only `read` does not raise `Undecided` if the server is down.
+    """Reads and writes compressed content by its fingerprint. The methods raise `Undecided` if the server is down.
 
     Attributes:
         settings: The settings of the server.
@@ -52,13 +51,12 @@ class ContentServer:
         self._milliseconds = math.ceil((settings.cache.max_stale + _SPARE_SECONDS) * 1000)
 
     async def read(self, fingerprint: bytes) -> bytes:
-        """Return the content; empty if it is missing or forged, or if the server is unavailable."""
-        with suppress(Undecided):
-            for key in self._key_file.current():
-                name = key.entry_name(_LABEL + fingerprint)
-                (sealed,) = await self._server.send(("GETRANGE", name, 0, self.settings.entry_bytes - 1), outlasts_lag=True)
-                if sealed and isinstance(sealed, bytes) and (packed := key.open(_LABEL + fingerprint, sealed)):
-                    return packed
+        """Return the content; empty if it is missing or forged."""
+        for key in self._key_file.current():
+            name = key.entry_name(_LABEL + fingerprint)
+            (sealed,) = await self._server.send(("GETRANGE", name, 0, self.settings.entry_bytes - 1), outlasts_lag=True)
+            if sealed and isinstance(sealed, bytes) and (packed := key.open(_LABEL + fingerprint, sealed)):
+                return packed
         return b""
 
     async def write_some(self, contents: Mapping[bytes, bytes]) -> dict[bytes, bool]:

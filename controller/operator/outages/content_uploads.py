@@ -20,6 +20,11 @@ _MAX_LOSSES: Final = 2
 """Content that the server has lost this often does not fit. Otherwise each round would fetch what a full server evicts."""
 _LOSS_MEMORY_SHARE: Final = 1 / 4
 """Losses are forgotten after this share of `cache.maxStale`, because the server may have been enlarged."""
+_RETRY_AFTER_REJECTION: Final = 2
+"""Content that a full server has rejected is tried once more after this many `cache.evidenceTtl`.
+
+The replicas' lookups may have used the memory. Replicas stop storing in a full server, so these have expired (ADR 0091).
+"""
 _SHARE_AFTER_RESTART: Final = 1 / 10
 """A server with no more than this share of its entries was emptied. It has received these since."""
 _SHORTEST_PAUSE: Final = 1.0
@@ -35,6 +40,8 @@ class ContentUploads:
         self._changed = changed
         self._stored: set[bytes] = set()
         self._losses: TTLCache[bytes, int] = TTLCache(max(cache.verdicts, 1), cache.max_stale * _LOSS_MEMORY_SHARE, clock)
+        retry_seconds = cache.evidence_ttl * _RETRY_AFTER_REJECTION
+        self._just_rejected: TTLCache[bytes, None] = TTLCache(max(cache.verdicts, 1), retry_seconds, clock)
         self._queue: dict[bytes, bytes] = {}
         self._queued_bytes = 0
         self._woken = asyncio.Event()
@@ -51,7 +58,8 @@ class ContentUploads:
 
     def has_room_for(self, fingerprint: bytes, size: int) -> bool:
         """Whether the server is expected to keep this content."""
-        return size <= self._server.max_bytes and self._losses.get(fingerprint, 0) < _MAX_LOSSES
+        is_given_up = self._losses.get(fingerprint, 0) >= _MAX_LOSSES
+        return size <= self._server.max_bytes and not is_given_up and fingerprint not in self._just_rejected
 
     def wants(self, fingerprint: bytes, size: int) -> bool:
         """Whether the server lacks this content, and would take it."""
@@ -69,6 +77,7 @@ class ContentUploads:
     def forget_losses(self) -> None:
         """Try again to store what did not fit."""
         self._losses.clear()
+        self._just_rejected.clear()
 
     async def run(self) -> None:
         """Upload until cancelled."""
@@ -86,7 +95,8 @@ class ContentUploads:
                 if is_stored:
                     self._stored.add(fingerprint)
                 else:
-                    self._losses[fingerprint] = _MAX_LOSSES
+                    self._losses[fingerprint] = self._losses.get(fingerprint, 0) + 1
+                    self._just_rejected[fingerprint] = None
             if not self._queue:
                 self._woken.clear()
                 self._changed()

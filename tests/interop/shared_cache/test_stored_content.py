@@ -1,7 +1,10 @@
 """With `sharedCache.outages`, a real server holds what does not fit into the Secrets. It can only withhold."""
 
 import asyncio
+import itertools
 import json
+import re
+import signal
 import time
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -15,8 +18,9 @@ from controller.base.telemetry import Telemetry
 from controller.base.units import KIB
 from controller.gate.shared_cache.contents import ContentServer
 from controller.tools.demo.request_log import Kind
-from tests.interop.shared_cache.fleet import Fleet
-from tests.support.drivers.webhook_in_cluster import put
+from tests.interop.shared_cache.fleet import REVIEWED, Fleet
+from tests.support.builders.reviews import pod, review
+from tests.support.drivers.webhook_in_cluster import asked, put
 from tests.support.scenes.shared_evidence import ADMITTED, ATTESTED, HOUR, UNKNOWN, Installation, coverage
 from tests.support.servers.apiserver import ApiServer
 
@@ -77,13 +81,82 @@ async def test_lost_entries_are_filled_again_also_those_of_further_rounds(site: 
     assert await site.verdict() == ADMITTED
 
 
-async def test_what_a_full_server_rejects_is_reported_and_not_downloaded_again(site: Installation, fleet: Fleet) -> None:
+async def test_what_a_full_server_rejects_is_reported_and_tried_only_once_more(site: Installation, fleet: Fleet) -> None:
     fleet.server.call("CONFIG", "SET", "maxmemory", 1)
     async with site.operator() as operator:
+        assert coverage(operator) == {"no_room": 1}
+        assert (await site.next_round(operator), coverage(operator)) == (1, {"no_room": 1})
         assert (await site.next_round(operator), coverage(operator)) == (0, {"no_room": 1})
         fleet.server.call("CONFIG", "SET", "maxmemory", 0)
         site.clock.pass_(6 * HOUR)
         assert (await site.next_round(operator), coverage(operator)) == (1, {"covered": 1})
+
+
+def limit_memory(fleet: Fleet, free_bytes: int) -> None:
+    """Give the server the guide's eviction policy, and this much free memory."""
+    guide = (Path(__file__).parents[3] / "docs/guides/operations/shared-cache.md").read_text()
+    fleet.server.call("CONFIG", "SET", "maxmemory-policy", re.findall(r"--maxmemory-policy, ([\w-]+)", guide)[0])
+    fleet.server.call("CONFIG", "SET", "maxmemory", fleet.server.call("INFO", "memory")["used_memory"] + free_bytes)
+
+
+@pytest.mark.slow
+async def test_a_server_that_is_too_small_keeps_whole_images_and_the_counts_are_true(
+    site: Installation, fleet: Fleet
+) -> None:
+    images = [site.image, *(site.run(f"web{number}") for number in range(9))]
+    for image, padding in itertools.product(images[1:], (80 * KIB, 81 * KIB, 82 * KIB)):
+        site.attest(good=True, padding=padding, image=image)
+    limit_memory(fleet, 2000 * KIB)
+    async with site.operator() as operator:
+        for _ in range(2):
+            await site.next_round(operator)
+        counts = coverage(operator)
+    site.fail()
+    async with site.replica() as replica:
+        admitted = sum([await asked(replica, image) == ADMITTED for image in images])
+    assert counts == {"covered": admitted, "no_room": len(images) - admitted}
+    assert len(images) / 3 < admitted < len(images)
+
+
+async def test_the_lookups_of_replicas_give_way_to_content_in_a_full_server(site: Installation, fleet: Fleet) -> None:
+    member = fleet.replica(outages=True)
+    images = [fleet.signed(f"shop/large{number}") for number in range(8)]
+    for image in images:
+        fleet.review(image, good=True, note="x" * 300 * KIB)
+        assert await member.admits(image.pinned, REVIEWED)
+    limit_memory(fleet, -1000 * KIB)
+    assert await member.admits(fleet.signed("shop/rejected").pinned)
+    assert member.counted("writes") == {"stored": len(images), "failed": 1}
+    async with site.operator() as operator:
+        assert coverage(operator) == {"no_room": 1}
+        fleet.server.call("FLUSHALL")  # the lookups expire, on the server's own clock
+        fleet.clock.pass_(HOUR / 3)
+        for image in images:
+            assert await member.admits(image.pinned, REVIEWED)
+        assert not fleet.server.entries()
+        await site.next_round(operator)
+        assert coverage(operator) == {"covered": 1}
+    fleet.clock.pass_(HOUR)
+    before = len(fleet.server.entries())
+    assert await member.admits(fleet.signed().pinned)
+    assert len(fleet.server.entries()) == before + 1
+
+
+async def test_the_refusal_tells_a_slow_server_from_lost_content(site: Installation, fleet: Fleet) -> None:
+    await site.operate()
+    site.fail()
+    limits = site.settings.limits.model_copy(update={"object_timeout": 1.0})
+    slow = SharedCacheSettings.model_validate(fleet.server.settings(outages=True, timeout="50ms"))
+    request = review(pod(f"{site.image.reference}@{site.image.digest}"))
+    fleet.server.call("FLUSHALL")
+    async with site.replica() as replica:
+        assert "no earlier evidence that admits this image was stored" in (await replica.validate(request)).message
+    site.settings = site.settings.model_copy(update={"limits": limits, "shared_cache": slow})
+    fleet.server.process.send_signal(signal.SIGSTOP)
+    async with site.replica() as replica:
+        message = (await replica.validate(request)).message
+    assert "the shared cache, which holds the earlier evidence, did not answer, try again" in message
+    assert "was stored" not in message
 
 
 @pytest.mark.parametrize("event", ["deleted", "rejected"])

@@ -383,7 +383,11 @@ class _Evaluation:
             self._suppliers.count("evidence", "stale")
         errors = [error for case in cases if case.policy.revoked.digests and (error := case.view.unreadable)]
         report = self._decision.report([case.result for case in cases], resolved.digest, errors[0] if errors else None)
-        if self._known.is_earlier_late:
+        secrets = self._suppliers.secrets
+        if secrets and secrets.contents and secrets.contents.has_failed:
+            problem = "the shared cache, which holds the earlier evidence, did not answer, try again in a moment"
+            report = replace(report, earlier_problem=problem)
+        elif self._known.is_earlier_late:
             report = replace(
                 report, earlier_problem="Sigward was too busy to read the earlier evidence, try again in a moment"
             )

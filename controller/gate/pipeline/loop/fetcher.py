@@ -43,7 +43,7 @@ from controller.gate.pipeline.sources.configs import ImageConfigs
 from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.gate.pipeline.sources.evidence_lookups import EvidenceLookups, FirstRound, Locations, Round
 from controller.registry.ping import RegistryPings, all_fail
-from controller.registry.replay.shared_answers import ReplayedSource
+from controller.registry.replay.shared_answers import ReadContent, ReplayedSource
 
 _OVERDUE_TIME_SHARE: Final = 1 / 10
 """A need is overdue after this share of the evaluation's time."""
@@ -72,16 +72,34 @@ class Readers(NamedTuple):
         await self.evidence.close()
 
 
+class ContentReads:
+    """Reads stored content from the shared cache for one image. `has_failed` tells a failed server from missing content."""
+
+    def __init__(self, read: ReadContent) -> None:
+        self._read = read
+        self.has_failed = False
+
+    async def __call__(self, fingerprint: bytes) -> bytes:
+        """Return the content; empty if it is not available."""
+        try:
+            return await self._read(fingerprint)
+        except Undecided:
+            self.has_failed = True
+            return b""
+
+
 class Secrets(NamedTuple):
     """The answers that the operator has stored (ADR 0023).
 
     Attributes:
         readers: Separate readers, because lookups that wait for a silent registry use up the limits of the others.
         replay: Returns a source that repeats the stored answers for the logins of a source.
+        contents: Reads the content that these sources lack; None without `sharedCache.outages`.
     """
 
     readers: Readers
     replay: Callable[[Source], ReplayedSource]
+    contents: ContentReads | None = None
 
 
 class Suppliers(Struct, frozen=True):
@@ -420,6 +438,7 @@ class Fetcher:
         if problems:
             rounds.rejection = next((each for each in problems if each.code not in UNANSWERED), None)
             problem = rounds.rejection or problems[0]
+            known.is_earlier_late |= need.stored and rounds.rejection is None
             # Never an outage: an attacker could cause one by pushing evidence until the time or the quota is used up.
             reason = Reason(Code.BUSY, "older evidence is not read yet, the next attempt continues", found=str(problem))
             rounds.interruption = Gap(str(location.repository), reason, is_final=False)
