@@ -284,6 +284,38 @@ def own_repository(bench: ExampleBuilder) -> None:
     bench.root(sigstore)
 
 
+def _called_workflow(repository: str, ref: str) -> Identity:
+    """Return the identity of a reusable workflow. Only its claims tell which repository and ref it ran for."""
+    owner = "https://github.com/acme"
+    claims = {"sourceRepositoryOwnerURI": owner, "sourceRepositoryURI": f"{owner}/{repository}", "sourceRepositoryRef": ref}
+    return Identity(f"{owner}/workflows/.github/workflows/release.yml@refs/tags/v3.0.0", claims=claims)
+
+
+def signed_by_own_repository(bench: ExampleBuilder) -> None:
+    sigstore = PrivateSigstore()
+    for name, caller in (
+        ("shop:own", "shop"),
+        ("billing/api:own", "Billing"),
+        ("shop:other", "Billing"),
+        ("shop:similar", "shop-tools"),
+    ):
+        bench.keyless(bench.image(f"acme/{name}"), sigstore, _called_workflow(caller, "refs/heads/main"))
+    bench.root(sigstore)
+
+
+def signed_for_tag(bench: ExampleBuilder) -> None:
+    sigstore = PrivateSigstore()
+    for tag, ref in (
+        ("v1.4.0", "refs/tags/v1.4.0"),
+        ("v2.0.0", "refs/tags/v1.3.0"),
+        ("v2.1.0", "refs/heads/v2.1.0"),
+        ("v3.0.0", "refs/tags/v1.2.0"),
+        ("latest", "refs/tags/v1.5.0"),
+    ):
+        bench.keyless(bench.image(f"acme/shop:{tag}"), sigstore, _called_workflow("shop", ref))
+    bench.root(sigstore)
+
+
 def every_platform(bench: ExampleBuilder) -> None:
     key, builder = bench.key(), ImageBuilder(bench.shop)
     for tag, signed in (("every", 2), ("one", 1)):
@@ -567,6 +599,8 @@ EXAMPLES: Final[dict[str, tuple[str, Callable[[ExampleBuilder], None]]]] = {
     "red-hat": ("registry.access.redhat.com", red_hat),
     "runtime-warning": ("registry.example.com", runtime_warning),
     "sbom-required": ("registry.example.com", sbom_required),
+    "signed-by-own-repository": ("ghcr.io", signed_by_own_repository),
+    "signed-for-tag": ("ghcr.io", signed_for_tag),
     "signed-name": ("registry.example.com", signed_name),
     "sigward-itself": ("ghcr.io", itself),
     "two-roles": ("registry.example.com", two_roles),

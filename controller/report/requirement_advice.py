@@ -102,6 +102,17 @@ _CONFIG_STEPS: Final[Mapping[Code, Step]] = {
     Code.LIMIT_EXCEEDED: Step("build the image with a smaller configuration, or ask the platform team to raise the limit"),
 }
 """Steps for the requirement `config`, where the usual step is about evidence."""
+_SIGNATURE_STEPS: Final[Mapping[Code, Step]] = {
+    Code.VALIDATION_FAILED: Step(
+        "deploy the image under the repository and tag for which it was signed, "
+        "or release it from a pipeline that meets the rule"
+    ),
+    Code.EXPRESSION_FAILED: Step(
+        "supply the claims, labels or fields that the rule reads, or ask the platform team to correct the rule"
+    ),
+}
+"""Steps for `signature.validations`. They have no command: signing this digest again may be what the rule prevents."""
+_STEPS_BY_KIND: Final = {"config": _CONFIG_STEPS, "signature": _SIGNATURE_STEPS}
 
 _BY_CLUE: Final[Mapping[tuple[Code, Clue], Step]] = {
     (Code.UNREACHABLE, Clue.NEEDS_PLAIN_HTTP): _ADD_REGISTRY,
@@ -130,8 +141,8 @@ def next_step(reason: Reason, kind: str = "", demand: Demand = NO_DEMAND) -> Ste
         demand: The evidence that the requirement asks for.
     """
     code = reason.code
-    if kind == "config" and code in _CONFIG_STEPS:
-        return _CONFIG_STEPS[code]
+    if code in _STEPS_BY_KIND.get(kind, ()):
+        return _STEPS_BY_KIND[kind][code]
     for clue, _ in reason.clues:
         if (code, clue) in _BY_CLUE:
             return _BY_CLUE[code, clue]

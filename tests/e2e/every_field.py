@@ -271,6 +271,7 @@ def _requirements() -> list[dict[str, Any]]:
         "built": {**strict, "provenance": {**_OF, **_STORED_AS, **built, "source": source, "level": 1}},
         "scanned": {**strict, "vulnerabilities": {**_OF, **_STORED_AS, **scan}, "platforms": "IndexOrEach"},
         "aged": {**warns, "signature": {**_OF, "minAge": "3d", "signedName": "Repository"}},
+        "validated": {"signature": {**_OF, "validations": [{"expression": "signer.key != ''", "message": "no"}]}},
         "recent-review": {**warns, "attestation": {**review, **age}},
         "recent-bill": {**warns, "sbom": {**_OF, **age}},
         "recent-scan": {**warns, "vulnerabilities": {**_OF, **age}},

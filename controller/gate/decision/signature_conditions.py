@@ -1,4 +1,4 @@
-"""The conditions that `signature` puts on each signature: its annotations, the name in it, and its age.
+"""The conditions that `signature` puts on each signature: its validations, its annotations, the name in it, and its age.
 
 An `AuthorityResult` is the answer of one authority for one stored signature or attestation. Its `verification` is either
 facts or an error.
@@ -46,9 +46,25 @@ def describe_conditions(rule: CompiledSignature, image: Reference | None) -> str
         text += " with " + ", ".join(f"{name}={value}" for name, value in rule.annotations.items())
     if rule.needs_repository_name:
         text += f" for the name {_repository_of(image)}"
+    if rule.wrapped_authorities:
+        text += ", for which the validations are true"
     if rule.min_age is not None:
         text += f", at least {_format_age(rule.min_age)} old"
     return text
+
+
+def check_validations(result: AuthorityResult) -> AuthorityResult:
+    """Reject signatures for which `SignatureValidations` has found a rule false, or could not evaluate it."""
+    signatures = _signatures(result)
+    problem = next((fact.problem for fact in signatures if fact.problem), None)
+    if problem is None:
+        return result
+    if accepted := tuple(fact for fact in signatures if fact.problem is None):
+        return replace(result, verification=accepted)
+    error = Refused(problem.code, problem.message, expected=problem.expected, found=problem.found).keeping(problem.clues)
+    if problem.code is Code.LIMIT_EXCEEDED:  # the usual advice is about too much evidence
+        error.advising("ask the platform team to simplify the rule, or to raise the limit")
+    return replace(result, verification=error)
 
 
 def check_annotations(result: AuthorityResult, rule: CompiledSignature) -> AuthorityResult:

@@ -23,6 +23,7 @@ from controller.gate.decision.signature_conditions import (
     check_age,
     check_annotations,
     check_name,
+    check_validations,
     describe_conditions,
     is_signature,
     old_enough_from,
@@ -83,8 +84,8 @@ def evaluate_signature(
     all_results: list[AuthorityResult] = []
     any_age_by_authority: list[list[Verified]] = []  # the signatures that meet every condition except `minAge`
     valid_by_authority: list[list[Verified]] = []  # the signatures that meet `minAge`, too
-    for index in rule.of:
-        results_of_any_age = _results_of_any_age(policy.authorities[index], rule, findings, revoked)
+    for authority in rule.wrapped_authorities or [policy.authorities[index] for index in rule.of]:
+        results_of_any_age = _results_of_any_age(authority, rule, findings, revoked)
         results = [check_age(result, rule, findings.now) for result in results_of_any_age]
         all_results += results
         any_age_by_authority.append(_signatures_in(results_of_any_age))
@@ -134,7 +135,7 @@ def _results_of_any_age(
 ) -> list[AuthorityResult]:
     """Return the results of an authority after every condition except `minAge`."""
     results = authority_results(findings, authority, revoked)
-    return [check_name(check_annotations(result, rule), rule, findings.reference) for result in results]
+    return [check_name(check_annotations(check_validations(result), rule), rule, findings.reference) for result in results]
 
 
 def _signatures_in(results: Sequence[AuthorityResult]) -> list[Verified]:

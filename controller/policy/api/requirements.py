@@ -44,6 +44,13 @@ _STORED_AS_DESCRIPTION = (
 StoredAsList = Annotated[tuple[StoredAs, ...], Field(min_length=1, max_length=3, description=_STORED_AS_DESCRIPTION)]
 
 
+class Validation(Part):
+    """A CEL expression that must be true."""
+
+    expression: ExpressionText = Field(description="CEL expression that must be true. An error counts as false.")
+    message: Text | None = Field(default=None, description="Text for the refusal if the expression is not true.")
+
+
 class Signature(Part):
     """The image must be signed."""
 
@@ -75,13 +82,13 @@ class Signature(Part):
             "default only the name in an OpenPGP signature is compared."
         ),
     )
-
-
-class Validation(Part):
-    """A CEL expression that must be true."""
-
-    expression: ExpressionText = Field(description="CEL expression that must be true. An error counts as false.")
-    message: Text | None = Field(default=None, description="Text for the refusal if the expression is not true.")
+    validations: Annotated[tuple[Validation, ...], Field(max_length=16)] | None = Field(
+        default=None,
+        description=(
+            "CEL expressions that must all be true for a signature to count. They can use `signer` and the variables of "
+            "`matchConditions`. Not in a Signer."
+        ),
+    )
 
 
 class Attestation(Part):

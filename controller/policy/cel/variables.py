@@ -3,7 +3,7 @@
 Structured variables are declared field by field (`image.tag`), so that a misspelt field is found when the policy is applied.
 
 A table maps names to types. `dyn` is any JSON value, `map` a map of strings, `list` a list of strings, and `subjects` the
-list of subjects of an in-toto statement. `compile_expression` takes `CONDITION`, `VALIDATION` or `CONFIG_VALIDATION`.
+list of subjects of an in-toto statement. `compile_expression` takes `CONDITION`, or a table for validations.
 """
 
 from collections.abc import Mapping
@@ -39,16 +39,23 @@ ADMISSION_CONTEXT: Final[Mapping[str, str]] = MappingProxyType(
 )
 """Where the image is used: the Kubernetes object, its namespace, and the admission request."""
 NOW: Final[Mapping[str, str]] = MappingProxyType({"now": "timestamp"})
+SIGNER: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        "signer.authority": "string",
+        "signer.identity": "string",
+        "signer.issuer": "string",
+        "signer.key": "string",
+        "signer.claims": "map",
+    }
+)
+"""The verified signer of a signature or statement."""
 STATEMENT: Final[Mapping[str, str]] = MappingProxyType(
     {
         "statement.type": "string",
         "statement.predicateType": "string",
         "statement.subject": "subjects",
         "predicate": "dyn",
-        "signer.authority": "string",
-        "signer.identity": "string",
-        "signer.issuer": "string",
-        "signer.key": "string",
+        **SIGNER,
     }
 )
 """A verified in-toto statement, and its signer."""
@@ -56,6 +63,8 @@ CONDITION: Final[Mapping[str, str]] = MappingProxyType({**IMAGE, **ADMISSION_CON
 """The variables of a match condition."""
 VALIDATION: Final[Mapping[str, str]] = MappingProxyType({**CONDITION, **STATEMENT})
 """The variables of a validation of a statement."""
+SIGNATURE_VALIDATION: Final[Mapping[str, str]] = MappingProxyType({**CONDITION, **SIGNER})
+"""The variables of a validation of a signature."""
 CONFIG_VALIDATION: Final[Mapping[str, str]] = MappingProxyType(
     {**CONDITION, "config.labels": "map", "config.user": "string", "config.created": "timestamp"}
 )

@@ -297,7 +297,8 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
             if isinstance(rule, CompiledAttestation) and rule.wrapped_authorities:
                 authorities += rule.content_authorities
             elif isinstance(rule, (CompiledSignature, CompiledAttestation)):
-                authorities += (self.authorities[index] for index in rule.of)
+                # The wrappers for a signature's validations use the results of the plain authorities, so they come last.
+                authorities += (*(self.authorities[index] for index in rule.of), *rule.wrapped_authorities)
         return tuple(authority.verifier for authority in authorities)
 
     @cached_property

@@ -52,7 +52,7 @@ def _find_expressions(raw_policy: Mapping[str, Any]) -> Iterator[tuple[str, str]
     match = _as_mapping(spec.get("match"))
     yield from _find_expressions_in_list(match.get("matchConditions"), "spec.match.matchConditions")
     for index, requirement in enumerate(_as_list(spec.get("require"))):
-        for kind in ("attestation", "config"):
+        for kind in ("signature", "attestation", "config"):
             rule = _as_mapping(_as_mapping(requirement).get(kind))
             yield from _find_expressions_in_list(rule.get("validations"), f"spec.require[{index}].{kind}.validations")
 

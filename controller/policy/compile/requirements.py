@@ -5,7 +5,7 @@ A rule refers to authorities by their indexes in `CompiledPolicy.authorities`. `
 `gate/decision` evaluates them.
 
 An *effect* is what an unmet requirement does to the admission request: ignore, audit, warn or deny. A *validation* is a CEL
-expression that an attestation or an image configuration must satisfy. It may also read variables of the admission request.
+expression that a signature, an attestation or an image configuration must satisfy. It may also read the admission request.
 A docstring that begins with a word such as `signature` names the field of the policy from which the class is compiled.
 """
 
@@ -78,6 +78,8 @@ class CompiledSignature(Struct, frozen=True):
         annotations: Annotations that the signed content must contain.
         min_age: A signature counts only if a log or timestamp proves that it is at least this many seconds old.
         needs_repository_name: Whether a signature must name the repository of the image.
+        wrapped_authorities: The authorities in `of`, in the same order, wrapped to evaluate `validations`, too. Empty if the
+            requirement has none.
     """
 
     of: tuple[int, ...]
@@ -86,6 +88,7 @@ class CompiledSignature(Struct, frozen=True):
     annotations: Mapping[str, str]
     min_age: float | None = None
     needs_repository_name: bool = False
+    wrapped_authorities: tuple[CompiledAuthority, ...] = ()
 
 
 class CompiledAttestation(Struct, frozen=True):
@@ -256,7 +259,7 @@ class CompiledRequirement(Struct, frozen=True):
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledRequirement":
         """Return a copy in which CEL validations see the variables of an admission request.
 
-        Only `config` rules and rules about attestations have validations. Any other requirement is returned unchanged.
+        A requirement without validations is returned unchanged.
 
         Args:
             values: The variables of the request, such as `namespace` and `object`.
@@ -265,7 +268,7 @@ class CompiledRequirement(Struct, frozen=True):
         rule = self.rule
         if isinstance(rule, CompiledConfig):
             return replace(self, rule=CompiledConfig(rule.rules.for_request(values, hashes)))
-        if not isinstance(rule, CompiledAttestation):
+        if not isinstance(rule, CompiledSignature | CompiledAttestation):
             return self
         paths = _request_paths(rule)
         if not paths:
@@ -281,7 +284,7 @@ class CompiledRequirement(Struct, frozen=True):
         return replace(self, rule=replace(rule, wrapped_authorities=tuple(authorities)))
 
 
-def _request_paths(rule: CompiledAttestation) -> Collection[tuple[str, ...]]:
+def _request_paths(rule: CompiledSignature | CompiledAttestation) -> Collection[tuple[str, ...]]:
     """Return the parts of a request that the rule's validations read, such as `("namespace", "labels")`."""
     if not rule.wrapped_authorities:
         return ()
@@ -305,10 +308,10 @@ def request_variables(requirements: Sequence[CompiledRequirement]) -> frozenset[
 
 
 def content_verifiers(requirements: Iterable[CompiledRequirement]) -> list[EvidenceVerifier]:
-    """Return the verifiers that check the content of attestations: those in the `wrapped_authorities` of every rule."""
+    """Return the verifiers that check more than the signature: those in the `wrapped_authorities` of every rule."""
     verifiers: list[EvidenceVerifier] = []
     for requirement in requirements:
-        if isinstance(requirement.rule, CompiledAttestation):
+        if isinstance(requirement.rule, CompiledSignature | CompiledAttestation):
             verifiers += [authority.verifier for authority in requirement.rule.wrapped_authorities]
     return verifiers
 

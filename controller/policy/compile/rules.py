@@ -14,10 +14,12 @@ from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
 from controller.base.model.reference import Digest
+from controller.base.structs import replace
 from controller.policy.api.field_types import OnFinding, Platforms, SignedName
 from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import Spec
-from controller.policy.compile.configs import compile_config
+from controller.policy.cel import variables
+from controller.policy.compile.configs import compile_config, compile_validations
 from controller.policy.compile.context import AuthorityContext, RequirementContext
 from controller.policy.compile.effect import CEILING, Effect
 from controller.policy.compile.requirements import (
@@ -28,6 +30,7 @@ from controller.policy.compile.requirements import (
     CompiledSignature,
     Rule,
 )
+from controller.policy.predicates.validations import SignatureValidations
 
 if TYPE_CHECKING:
     from controller.policy.compile import attestations
@@ -80,11 +83,12 @@ def _default_requirement(spec: Spec) -> CompiledRequirement:
 
 
 def _count_authorities_with_validations(requirements: Sequence[Requirement], context: RequirementContext) -> int:
-    """Measure the cost of CEL validations: a requirement runs them once per authority on every attestation."""
+    """Measure the cost of CEL validations: a requirement runs them once per authority on every piece of evidence."""
     count = 0
     for requirement in requirements:
-        if requirement.attestation and requirement.attestation.validations:
-            count += len(context.authority_indexes(requirement.attestation.of))
+        for rule in (requirement.signature, requirement.attestation):
+            if rule and rule.validations:
+                count += len(context.authority_indexes(rule.of))
     return count
 
 
@@ -126,7 +130,7 @@ def _compile_rule(requirement: Requirement, context: RequirementContext, field: 
     Return None if it has none; the validation of the policy has reported that.
     """
     if requirement.signature:
-        return _compile_signature(requirement.signature, context)
+        return _compile_signature(requirement.signature, context, f"{field}.signature")
     if requirement.config:
         return compile_config(requirement.config, context, f"{field}.config")
     if requirement.digests is not None:
@@ -137,12 +141,25 @@ def _compile_rule(requirement: Requirement, context: RequirementContext, field: 
     return attestations.compile_rule(requirement, context, field, platforms)
 
 
-def _compile_signature(rule: Signature, context: RequirementContext) -> CompiledSignature:
+def _compile_signature(rule: Signature, context: RequirementContext, field: str) -> CompiledSignature:
+    indexes = context.authority_indexes(rule.of)
+    validations = tuple(
+        compile_validations(rule.validations or (), f"{field}.validations", variables.SIGNATURE_VALIDATION, context)
+    )
+    wrapped_authorities = []
+    # `context.authorities` lacks invalid authorities, so the indexes would be wrong. The policy is refused anyway.
+    if validations and len(context.authorities) == len(context.authority_names):
+        for authority in (context.authorities[index] for index in indexes):
+            verifier = SignatureValidations(
+                authority.verifier, validations, context.limits, is_namespaced=context.is_namespaced
+            )
+            wrapped_authorities.append(replace(authority, verifier=verifier))
     return CompiledSignature(
-        of=context.authority_indexes(rule.of),
+        of=indexes,
         threshold=rule.threshold,
         per_role=MappingProxyType(dict(sorted(rule.per_role.items()))),
         annotations=MappingProxyType(dict(sorted(rule.annotations.items()))),
         min_age=rule.min_age,
         needs_repository_name=rule.signed_name is SignedName.REPOSITORY,
+        wrapped_authorities=tuple(wrapped_authorities),
     )

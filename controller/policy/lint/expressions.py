@@ -23,8 +23,9 @@ def _expressions(spec: Spec) -> Iterator[tuple[str, str, Mapping[str, str]]]:
         yield f"spec.match.matchConditions[{index}].expression", condition.expression, variables.CONDITION
     for index, requirement in enumerate(spec.require or ()):
         for name, rule, variable_types in (
+            ("signature", requirement.signature, variables.SIGNATURE_VALIDATION),
             ("attestation", requirement.attestation, variables.VALIDATION),
             ("config", requirement.config, variables.CONFIG_VALIDATION),
         ):
-            for number, validation in enumerate(rule.validations if rule else ()):
+            for number, validation in enumerate((rule.validations or ()) if rule else ()):
                 yield f"spec.require[{index}].{name}.validations[{number}].expression", validation.expression, variable_types

@@ -1,6 +1,7 @@
-"""Evaluate `validations`: rules in CEL about a verified statement, its signer, and the request for the image.
+"""Evaluate `validations`: rules in CEL about a verified statement or signature, its signer, and the request for the image.
 
-`ValidationAuthority` wraps an authority, and marks its facts that violate a rule.
+`ValidationAuthority` wraps an authority, and marks its statements that violate a rule. `SignatureValidations` does the
+same for signatures.
 
 A `Path` is a variable and the members that a rule reads: `predicate.builder.id` is `("predicate", "builder", "id")`.
 The name of a variable may contain a dot, as in `image.tag`.
@@ -176,11 +177,12 @@ class ValidationAuthority:
             Refused: The inner authority refuses the evidence.
             NeedsStatus: The caller must fetch a certificate's revocation status, and then call the exception's `resume`.
         """
-        # `map_facts` passes the result of `verify` to `_check_facts`, even if the result comes later, from `resume`.
+        # `map_facts` passes the result of `verify` to `check`, even if the result comes later, from `resume`.
         verify = partial(self._inner.verify, evidence, subject, now)
-        return map_facts(verify, partial(self._check_facts, now=now))
+        return map_facts(verify, partial(self.check, now=now))
 
-    def _check_facts(self, facts: tuple[Verified, ...], now: float) -> tuple[Verified, ...]:
+    def check(self, facts: tuple[Verified, ...], now: float) -> tuple[Verified, ...]:
+        """Apply the rules to facts that the inner authority has verified."""
         return tuple(self._evaluate(fact, now) if self._rules_apply_to(fact) else fact for fact in facts)
 
     def _rules_apply_to(self, fact: Verified) -> bool:
@@ -189,13 +191,14 @@ class ValidationAuthority:
 
     def _evaluate(self, fact: Verified, now: float) -> Verified:
         """Return the fact with the first violation as its `problem`. If a rule reads `now`, the fact expires soon."""
-        values = {**self._values, **_statement_values(fact, self._limits), "now": Timestamp.of(now)}
-        problem = self._first_violation(values)
+        values = {**self._values, **_signer_values(fact, self.name), "now": Timestamp.of(now)}
+        problem = self._first_violation(fact, values)
         if self._reads_variable("now"):
             fact = replace(fact, valid_until=min(fact.valid_until, now + self._limits.expression_now))
         return replace(fact, problem=problem) if problem else fact
 
-    def _first_violation(self, values: Mapping[str, Any]) -> Reason | None:
+    def _first_violation(self, fact: Verified, values: Mapping[str, Any]) -> Reason | None:
+        values = {**values, **_statement_values(fact, self._limits)}
         budget = StepBudget(self._limits.expression_steps, self._limits)
         has_wrapper = is_wrapped(values["predicate"])  # by cosign, as `{"Data": …, "Timestamp": …}`
         data = _decode(values["predicate"]["Data"], self._limits) if has_wrapper else None
@@ -204,6 +207,43 @@ class ValidationAuthority:
             if problem:
                 return problem
         return None
+
+
+class SignatureValidations(ValidationAuthority):
+    """An authority that also evaluates `signature.validations`. A signature that violates a rule has `problem` set.
+
+    The rules read nothing of the signed bytes. So a caller that has the facts of `inner` passes them to `check`: another
+    image name then needs neither the payload nor a second verification.
+    """
+
+    __slots__ = ()
+
+    def __init__(
+        self, inner: EvidenceVerifier, validations: Sequence[CompiledValidation], limits: Limits, *, is_namespaced: bool
+    ) -> None:
+        super().__init__(inner, (), validations, limits, is_namespaced=is_namespaced)
+
+    @property
+    def inner(self) -> EvidenceVerifier:
+        """The authority that verifies the signatures."""
+        return self._inner
+
+    def _rules_apply_to(self, fact: Verified) -> bool:
+        return fact.claim is Claim.SIGNATURE and fact.problem is None
+
+    def _first_violation(self, fact: Verified, values: Mapping[str, Any]) -> Reason | None:  # noqa: ARG002 - it overrides
+        budget = StepBudget(self._limits.expression_steps, self._limits)
+        for rule in self._validations:
+            if problem := check_rule(rule, values, budget):
+                return _worded_for_signature(problem, rule)
+        return None
+
+
+def _worded_for_signature(problem: Reason, rule: CompiledValidation) -> Reason:
+    """Word the result of `check_rule` so that it continues "1 signature: ", where `expected` is not shown."""
+    if problem.code is Code.VALIDATION_FAILED:
+        return replace(problem, message=rule.message or f"it violates the rule {problem.expected}", found="")
+    return replace(problem, message=f"the rule {problem.expected} could not be evaluated", expected="")
 
 
 def check_rule(
@@ -264,19 +304,25 @@ def _is_unreadable(data: Any, rule: CompiledValidation) -> bool:
     return not _DATA_WORD.search(rule.expression.text)
 
 
-def _statement_values(fact: Verified, limits: Limits) -> dict[str, Any]:
-    """Return the values of the CEL variables that come from the statement and its signer."""
+def _signer_values(fact: Verified, authority_name: str) -> dict[str, Any]:
+    """Return the values of the CEL variables about the signer and the signed digest.
+
+    Equal authorities share cached facts, so `fact.authority` may be the name of another one.
+    """
     signer = fact.signer
     return {
-        **fact.statement,
-        "statement.predicateType": fact.predicate_type,
-        "predicate": _decode(fact.predicate, limits),
-        _AUTHORITY_VARIABLE: fact.authority,
+        _AUTHORITY_VARIABLE: authority_name,
         "signer.identity": signer.identity,
         "signer.issuer": signer.issuer,
         "signer.key": signer.key,
+        "signer.claims": dict(signer.claims),
         _DIGEST_VARIABLE: str(fact.digest),
     }
+
+
+def _statement_values(fact: Verified, limits: Limits) -> dict[str, Any]:
+    """Return the values of the CEL variables that come from the statement."""
+    return {**fact.statement, "statement.predicateType": fact.predicate_type, "predicate": _decode(fact.predicate, limits)}
 
 
 def _decode(predicate: Any, limits: Limits) -> Any:

@@ -104,6 +104,8 @@ def _image_only_field(rule: Rule) -> str:
             return "config"
         case CompiledSignature(needs_repository_name=True):
             return "signature.signedName"
+        case CompiledSignature() if rule.wrapped_authorities:
+            return "signature.validations"
         case _:
             return ""
 

@@ -95,6 +95,8 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
     "require[].signature.annotations": "{environment: production}",
     "require[].signature.minAge": "72h",
     "require[].signature.signedName": "Repository",
+    "require[].signature.validations[].expression": "signer.claims.sourceRepositoryRef == 'refs/tags/' + image.tag",
+    "require[].signature.validations[].message": "the image was signed for another Git tag",
     "require[].config.validations[].expression": "\"'org.opencontainers.image.source' in config.labels\"",
     "require[].config.validations[].message": "the image does not name its source",
     "require[].attestation.predicateType": "https://acme.example/review/v1",

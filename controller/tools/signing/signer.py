@@ -138,6 +138,10 @@ def _find_problems(spec: SignerSpec) -> Iterator[Problem]:
         if requirement.unsafe_allow_unsigned or not effects.issubset(_UNSET_OR_STRICTEST):
             expected = "no unsafeAllowUnsigned, and no weaker mode, onMissing or onFailure"
             yield Problem(f"spec.require[{index}]", "every requirement of a Signer must pass", expected=expected)
+        # Approvals are counted by person, from the results of the plain authorities. That count would ignore the rules.
+        if requirement.signature and requirement.signature.validations:
+            expected = "claims or claimPatterns in the identities of the authority"
+            yield Problem(f"spec.require[{index}].signature.validations", "does not exist in a Signer", expected=expected)
     yield from _find_approver_problems(spec, approving_authorities)
 
 

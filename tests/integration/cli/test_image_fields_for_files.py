@@ -18,6 +18,7 @@ from tests.support.signers.keys import signing_key
         ({"signature": {}}, 0, ""),
         ({"signature": {"minAge": "1h"}}, 1, "nothing proves the age"),
         ({"signature": {"signedName": "Repository"}}, 2, "signature.signedName works only for images"),
+        ({"signature": {"validations": [{"expression": "true"}]}}, 2, "signature.validations works only for images"),
         ({"config": {"validations": [{"expression": "true"}]}}, 2, "config works only for images"),
     ],
 )

@@ -206,6 +206,10 @@ APPROVAL = {"name": "review", "signature": {"of": ["alice"]}}
         ({"approvalLifetme": "1h"}, "approvalLifetime"),
         ({"require": [{"name": "bill", "sbom": {"of": ["alice"]}}]}, "asks for no approval"),
         ({"require": [{**APPROVAL, "mode": "Warn"}]}, "must pass"),
+        (
+            {"require": [{"name": "review", "signature": {"of": ["alice"], "validations": [{"expression": "false"}]}}]},
+            "signature.validations: does not exist in a Signer",
+        ),
         ({"require": [APPROVAL, {"name": "any", "unsafeAllowUnsigned": {"reason": "none"}}]}, "must pass"),
         ({"require": [{"name": "review", "signature": {"of": ["alice"], "threshold": 2}}]}, "can never be met"),
     ],

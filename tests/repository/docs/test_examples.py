@@ -81,6 +81,8 @@ def test_a_replaced_trust_root_is_reported(ran: Run) -> None:
         "minimum-age",
         "own-repository",
         "provenance-level-3",
+        "signed-by-own-repository",
+        "signed-for-tag",
         "sigward-itself",
     }
 

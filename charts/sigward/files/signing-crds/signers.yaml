@@ -932,6 +932,30 @@ spec:
                           enum:
                           - Repository
                           maxLength: 10
+                        validations:
+                          description: CEL expressions that must all be true for a signature to count. They can use `signer`
+                            and the variables of `matchConditions`. Not in a Signer. At most 16 entries.
+                          type: array
+                          maxItems: 16
+                          items:
+                            description: A CEL expression that must be true.
+                            type: object
+                            required:
+                            - expression
+                            properties:
+                              expression:
+                                description: CEL expression that must be true. An error counts as false.
+                                type: string
+                                minLength: 1
+                                maxLength: 4096
+                              message:
+                                description: Text for the refusal if the expression is not true.
+                                type: string
+                                minLength: 1
+                                maxLength: 1024
+                                pattern: ^[^\x00-\x08\x0b-\x1f\x7f]*$
+                            x-kubernetes-preserve-unknown-fields: true
+                          x-kubernetes-list-type: atomic
                       x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-validations:
                       - rule: '!has(self.threshold) || self.threshold <= (has(self.of) ? size(self.of) : 1)'

@@ -21,7 +21,7 @@ from controller.base.concurrency.load import Load, in_backlog
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, Refused, Undecided
-from controller.base.model.evidence import Envelope, Evidence
+from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusResponses
 from controller.base.settings import SecondOpinion, Settings
@@ -30,7 +30,7 @@ from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.checks.check_threads import Check, CheckKey, CheckThreads, run_check
 from controller.gate.pipeline.checks.revocation import CertificateStatuses, server_names
 from controller.gate.pipeline.checks.shared_statement import SharedStatement, followers_by_leader, without_predicates
-from controller.policy.predicates.validations import ValidationAuthority
+from controller.policy.predicates.validations import SignatureValidations, ValidationAuthority
 from controller.registry.certificate_status import StatusSource
 from controller.verify.keys.work import limit_work
 
@@ -123,7 +123,9 @@ class Verification:
         subject = piece.holder.subject if piece.holder else digest
         results: dict[str, VerificationResult] = {}
         for authority in authorities:
-            cached = self._find_cached(CheckKey(piece.id, authority.fingerprint, subject))
+            cached: VerificationResult | None = self._find_cached(CheckKey(piece.id, authority.fingerprint, subject))
+            if isinstance(authority, SignatureValidations) and not _has_signature(results[authority.inner.fingerprint]):
+                cached = results[authority.inner.fingerprint]
             if not cached:
                 return None
             results[authority.fingerprint] = cached
@@ -142,6 +144,8 @@ class Verification:
     ) -> Mapping[str, VerificationResult]:
         """Verify a piece of evidence under all authorities, and return the results by authority fingerprint.
 
+        A `SignatureValidations` must come after its inner authority, as in `CompiledPolicy.verifiers`.
+
         A status server that is asked after `late_from` (event loop time) is not blamed for a missed deadline. Otherwise a
         tenant could use up the time with a slow rule, and `onUnavailable: Warn` would admit a revoked signer.
         """
@@ -156,6 +160,12 @@ class Verification:
             if fingerprint in results:
                 continue
             key = CheckKey(evidence.id, fingerprint, digest)
+            if isinstance(authority, SignatureValidations):
+                verified = results[authority.inner.fingerprint]
+                results[fingerprint] = await self._validate_signature(
+                    key, evidence, authority, verified, deadline, namespace
+                )
+                continue
             if cached := self._find_cached(key):
                 results[fingerprint] = cached
                 continue
@@ -183,6 +193,38 @@ class Verification:
         if entry and self._clock() < expiry(entry.value):
             return entry.value
         return None
+
+    async def _validate_signature(
+        self,
+        key: CheckKey,
+        evidence: Evidence,
+        rules: SignatureValidations,
+        verified: VerificationResult,
+        deadline: float,
+        namespace: str,
+    ) -> VerificationResult:
+        """Apply `signature.validations` to the result of their inner authority, in the thread for rules."""
+        if not isinstance(verified, tuple) or not _has_signature(verified):
+            return verified
+        if cached := self._find_cached(key):
+            return cached
+        pool = self._rule_pool(rules)
+
+        async def validate() -> VerificationResult:
+            result = await pool.run(partial(rules.check, verified, self._clock()), rules, key)
+            if isinstance(result, NeedsStatus):
+                return Refused(Code.INTERNAL, "a validation asked for the status of a certificate")
+            return self._cache_result(key, evidence, result)
+
+        try:
+            return await pool.checks.join(
+                key, validate, deadline, f"the validations of {evidence.origin}", namespace=namespace
+            )
+        except Undecided as error:  # as in `_wait_for_thread`, a slow rule must not count as an outage of the registry
+            return Undecided(Code.BUSY, error.reason.message, source=error.source)
+
+    def _rule_pool(self, authority: ValidationAuthority) -> CheckThreads:
+        return self._namespaced_rule_pool if authority.is_namespaced else self._cluster_rule_pool
 
     def _create_group_verifier(
         self, evidence: Evidence, digest: Digest, leader: EvidenceVerifier, followers: Sequence[EvidenceVerifier]
@@ -215,7 +257,7 @@ class Verification:
 
         limits = self._limits
         if isinstance(authority, ValidationAuthority):
-            pool = self._namespaced_rule_pool if authority.is_namespaced else self._cluster_rule_pool
+            pool = self._rule_pool(authority)
             is_quick = False
         else:
             pool = self._signature_pool
@@ -353,3 +395,7 @@ class Verification:
             pool.threads.shutdown(wait=False, cancel_futures=True)
         if self._offloading is not None:
             await asyncio.to_thread(self._offloading.close)
+
+
+def _has_signature(result: VerificationResult) -> bool:
+    return isinstance(result, tuple) and any(fact.claim is Claim.SIGNATURE for fact in result)

@@ -1,4 +1,4 @@
-"""Rows for `signature.minAge`, `signature.signedName` and `config`."""
+"""Rows for `signature.minAge`, `signature.signedName`, `signature.validations` and `config`."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -7,7 +7,7 @@ from controller.base.errors import Code
 from controller.base.model.validity import format_time
 from controller.tools.demo.signer import Style
 from tests.support.drivers.gates import authority
-from tests.support.signers.authorities import T0
+from tests.support.signers.authorities import T0, Identity
 from tests.support.signers.keyless import trust_root_of
 from tests.support.signers.logged import SigningParties, signature_tag
 from tests.support.signers.pki import DAY
@@ -64,6 +64,27 @@ def mirrored_with_its_signature(scenario: Scenario) -> Iterator[None]:
     scenario.require(signature={"signedName": "Repository"})
     yield
     scenario.settings["remap"] = {str(mirror.repository): str(scenario.image.repository)}
+
+
+def _sign_for_git_tag(scenario: Scenario, pipeline: Pipeline, **claims: str) -> None:
+    rule = {"expression": "signer.claims.sourceRepositoryRef == 'refs/tags/' + image.tag", "message": "another Git tag"}
+    scenario.require(signature={"validations": [rule]})
+    pipeline.sign(holder=pipeline.sigstore.holder(Identity(claims=claims)))
+
+
+@TABLE.row(Code.VALIDATION_FAILED, "found 1 signature: another Git tag", "the repository and tag for which it was signed")
+def old_release_under_a_new_tag(scenario: Scenario) -> Iterator[None]:
+    _sign_for_git_tag(scenario, Pipeline(scenario), sourceRepositoryRef="refs/tags/0.9")
+    yield
+    scenario.name = f"{scenario.image.repository}:0.9@{scenario.image.digest}"
+
+
+@TABLE.row(Code.EXPRESSION_FAILED, "could not be evaluated", "supply the claims")
+def certificate_without_the_claim(scenario: Scenario) -> Iterator[None]:
+    pipeline = Pipeline(scenario)
+    _sign_for_git_tag(scenario, pipeline)
+    yield
+    _sign_for_git_tag(scenario, pipeline, sourceRepositoryRef="refs/tags/1")
 
 
 @TABLE.row(Code.WRONG_CONFIG, "expected config.user == '1000'", "build the image again", "USER")

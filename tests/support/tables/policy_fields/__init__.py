@@ -10,6 +10,7 @@ WITHOUT_CASE = {
     "helpUrl": "is shown in the refusal",
     "match.matchConditions.name": "names the condition for people",
     "require.attestation.validations.message": "is shown in the refusal",
+    "require.signature.validations.message": "is shown in the refusal",
     "require.config.validations.message": "is shown in the refusal",
     "authorities.keys.name": "names a key for people",
     "authorities.keyless": "is tested through its fields",

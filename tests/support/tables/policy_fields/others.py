@@ -81,6 +81,18 @@ CASES |= {
         "NameNotSigned",
         (image_bundle(signing_key()),),
     ),
+    "require.signature.validations": FieldCase(
+        spec(**signature_field()),
+        spec(**signature_field(validations=[{"expression": "false"}])),
+        ("Allow", "Deny"),
+        "ValidationFailed",
+    ),
+    "require.signature.validations.expression": FieldCase(
+        spec(**signature_field(validations=[{"expression": "signer.key != ''", "message": "no"}])),
+        spec(**signature_field(validations=[{"expression": "signer.identity != ''", "message": "no"}])),
+        ("Allow", "Deny"),
+        "ValidationFailed",
+    ),
     "require.config": FieldCase(
         spec(**require_field({"name": "built", "digests": [str(IMAGE)]})),
         with_config_rule(NOT_ROOT),
