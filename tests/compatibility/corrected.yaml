@@ -329,3 +329,7 @@
   test: tests/integration/registry/test_registry_zoo.py::test_a_token_from_a_failure_of_harbors_database_is_replaced
 - reason: A refused HEAD of a blob renewed the password of a cloud identity.
   test: tests/integration/registry/test_cloud_logins.py::test_only_a_get_decides_that_a_password_has_expired
+- reason: A statement that was removed from an OpenVEX document with the same version suppressed its finding without a warning.
+  test: tests/attacks/test_statement_removed_from_vex_document.py::test_a_finding_that_only_an_earlier_edition_suppresses_causes_a_warning
+- reason: Another spelling of a repository escaped a policy that was imported from Kyverno.
+  test: tests/integration/tools/test_import_kyverno.py::test_a_policy_applies_to_every_spelling_of_a_repository
