@@ -159,8 +159,9 @@ class ContentAuthority:
         explain, predicate = self._explain_other_type, fact.predicate
         if explain is None or fact.claim is not Claim.ATTESTATION or fact.problem:
             return fact
-        reason = predicate.apply(explain) if isinstance(predicate, RemotePredicate) else explain(predicate)
-        return replace(fact, problem=reason) if reason else fact
+        read = partial(_explain, explain)
+        result = predicate.apply(read) if isinstance(predicate, RemotePredicate) else read(predicate)
+        return replace(fact, problem=result.problem) if result.problem else fact
 
     def _read_predicate(self, fact: Verified, predicate_type: str, now: float) -> ReadResult:
         """Apply the reader and the rules to the predicate of a fact."""
@@ -219,6 +220,11 @@ class ContentAuthority:
         if now > created_at + self._max_age:
             return Reason(Code.TOO_OLD, "it is too old", expected, _format_hours(now - created_at)), math.inf
         return None, created_at + self._max_age
+
+
+def _explain(explain: Callable[[Any], Reason | None], predicate: Any) -> ReadResult:
+    """Wrap the result of `explain`. From a worker process, None would mean "no answer", and cause a second parsing."""
+    return ReadResult(problem=explain(predicate))
 
 
 def _read(reader: ContentReader | None, rules: Sequence[ContentRule], context: ReadContext, predicate: Any) -> ReadResult:

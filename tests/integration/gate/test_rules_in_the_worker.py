@@ -13,9 +13,11 @@ from controller.base.model.reference import Digest
 from controller.base.model.verified import Facts, RemotePredicate
 from controller.base.settings import Limits
 from controller.gate.statement_worker import connection, offloading
+from controller.policy.compile.policy import compile_policy
 from controller.policy.predicates.content_check import ContentAuthority
 from controller.verify.formats import statement
 from tests.support.builders import evidence, policies
+from tests.support.signers.keys import signing_key
 from tests.support.tables.policy_fields import CASES
 from tests.support.tables.policy_fields.case import evaluate
 
@@ -76,6 +78,18 @@ def test_the_report_is_the_same(worker: offloading.StatementOffloading, monkeypa
     assert [evaluate(case, case.before), evaluate(case, case.after)] == expected
     assert verified
     assert parsed_here == [], "the rule did not run in the worker"
+
+
+@pytest.mark.parametrize(("predicate", "is_sbom"), [({"note": 1}, False), ({"bomFormat": "CycloneDX"}, True)])
+def test_a_statement_of_another_type_is_searched_for_an_sbom_in_the_worker(
+    worker: offloading.StatementOffloading, monkeypatch: pytest.MonkeyPatch, predicate: Any, *, is_sbom: bool
+) -> None:
+    document = policies.policy_document(policies.spec(require=[{"name": "bill", "sbom": {}}]))
+    (verifier,) = compile_policy(document, Limits()).verifiers
+    piece = evidence.attestation(evidence.statement("https://example.com/note", predicate), signing_key())
+    monkeypatch.setattr(statement, "parse", lambda *_: pytest.fail("the statement was parsed in the replica"))
+    (fact,) = worker.run(partial(verifier.verify, piece, evidence.IMAGE, time.time()))
+    assert (fact.problem is not None) is is_sbom
 
 
 def test_a_predicate_is_never_confused_with_a_later_one(worker: offloading.StatementOffloading) -> None:
