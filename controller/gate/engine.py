@@ -117,6 +117,7 @@ class Engine:
     ) -> None:
         settings = settings.without_opinion_reports() if is_replica else settings
         self._shared = _create_shared_cache(settings, telemetry, clock) if is_replica else None
+        self._saves_pulls = not is_replica  # the operator asks for the same manifests in every round, and has the time
         self._settings = settings
         self._telemetry = telemetry
         self._clock = clock
@@ -144,6 +145,7 @@ class Engine:
             resolver=resolver,
             report_quota=self._export_quota,
             on_answer=silent_hosts.note_answer,
+            is_silent=silent_hosts.is_host_silent,
         )
         self.credentials: Credentials = DockerConfigFile(settings.docker_config) if settings.docker_config else Anonymous()
         self.source = self.source_with(self.credentials)
@@ -194,7 +196,8 @@ class Engine:
 
     def source_with(self, credentials: Credentials) -> Source:
         """Return the registries, accessed with `credentials`."""
-        return RegistryClient(self._transport, credentials, self._telemetry.count_registry_request)
+        count = self._telemetry.count_registry_request
+        return RegistryClient(self._transport, credentials, count, saves_pulls=self._saves_pulls)
 
     def compile(self, documents: Sequence[Document], no_policy_error: str = "") -> Snapshot:
         """Compile policies. This may run in any thread, and has no effect on the policies in force.

@@ -18,6 +18,7 @@ from tests.simulation.history import (
     Push,
     Setup,
     Step,
+    Wait,
 )
 
 
@@ -53,3 +54,17 @@ def test_a_pass_that_a_further_scan_could_undo_waits_for_a_slow_registry() -> No
     slow = Fail("late", Path("referrers", host="registry"))
     (admission,) = admissions(Apply(Policy("corp", ("all-scans",))), *map(Push, scans), slow, Ask())
     assert (admission.report.verdict, bool(admission.report.undecided)) == (Verdict.DENY, False)
+
+
+def test_the_listing_of_a_silent_registry_is_not_awaited() -> None:
+    pieces = [Piece(image, "scan", place) for image in ("app", "next") for place in ("tag", "referrers")]
+    first, second = admissions(
+        Apply(Policy("corp", ("all-scans",))),
+        *map(Push, pieces),
+        Fail("hang", Path(host="registry")),
+        Ask(),
+        Wait(5),
+        Ask(("next",)),
+    )
+    assert (first.report.verdict, second.report.verdict) == (Verdict.ALLOW, Verdict.ALLOW)
+    assert seconds(second) < REQUEST_TIME / 10 < REQUEST_TIME / 2 < seconds(first)

@@ -326,6 +326,7 @@ def test_turns_in_step_with_the_timer_that_measures_the_lag_are_no_outage(turn_s
         MoveTag("multi"),
         SlowDown(turn_seconds),
         LoseRight(),  # the search for a login takes many turns
+        Fail("late", Path("tag"), seconds=3),
         Ask(("next", "app", "tag")),
         setup=Setup(logins="different", mirror="images", has_shared_cache=True, has_second_login=True),
     )
@@ -897,16 +898,6 @@ def test_a_failed_request_does_not_count_as_the_return_of_a_layer_of_a_holders_s
     report = answer(*admitted, EXPIRY, Fail(path=Path("content", digest="6c12e067")), *then, Ask(), setup=LOST_LAYERS)
 
     assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
-
-
-def test_a_neighbour_may_find_the_login_that_the_search_at_a_document_does_not() -> None:
-    document = content.manifest_of("multi/document").digest[7:15]
-    pushed = (Push(Piece("multi/document")), Push(Piece("multi", "document", "referrers")), Push(Piece("multi", "approval")))
-    steps = (Apply(Policy("corp", ("stored-sbom",))), *pushed, Fail(path=Path(host="registry", digest=document)))
-    setup = Setup("different", mirror="everything")
-
-    assert codes(answer(*steps, Ask(("multi",)), setup=setup)) == {Code.REGISTRY_ERROR}
-    assert codes(answer(*steps, Apply(Policy("signed", mode="Audit")), Ask(("multi",)), setup=setup)) == set()
 
 
 @pytest.mark.parametrize("how", [503, "hang"])

@@ -23,6 +23,7 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
+from tests.support.builders.nightly import ADMITTED, nightly, review_requirement
 from tests.support.drivers.clients import QUICK, transport
 from tests.support.drivers.clocks import settled, timed_out
 from tests.support.drivers.webhook_in_cluster import until
@@ -425,6 +426,24 @@ async def test_a_lookup_needs_a_limited_number_of_sequential_requests(
             found = await discover(client, [image.repository], digest, _SIGNATURES, QUICK)
         assert (len(found.attachments), found.gaps) == (3, ())
         assert rounds.count == trips
+
+
+@pytest.mark.parametrize("platforms", ["Index", "IndexOrEach"])
+@pytest.mark.parametrize("select", [None, "Any", "All"])
+async def test_seven_scans_add_no_sequential_request_to_a_pass(select: str | None, platforms: str) -> None:
+    """With `evidenceRounds: 1`, the first round reads all entries."""
+    counts = []
+    for limits in (Limits(), Limits(evidence_rounds=1)):
+        async with nightly(limits) as night:
+            night.image = ImageBuilder(night.registry).index("shop/multi", "1")
+            night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
+            night.attest(7, style=Style.BUNDLE)
+            rounds = _Rounds()
+            night.registry.inject(rounds.behave)
+            require = [{"name": "signed", "signature": {}}, *([review_requirement(select)] if select else [])]
+            assert await night.result(require=require, platforms=platforms) == ADMITTED
+            counts.append(rounds.count)
+    assert counts[0] <= counts[1]
 
 
 async def test_an_unknown_host_name_is_undecided() -> None:
