@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any, Final
 
-from controller.base.settings import Limits, Settings, SharedCacheSettings
+from controller.base.settings import CacheSettings, Limits, Settings, SharedCacheSettings
 from controller.base.settings.operator import ReverificationSettings
 from controller.base.units import KIB
 from controller.operator.reverification.failing_workloads import decode
@@ -38,8 +38,9 @@ def settings() -> Settings:
 
 
 def settings_with(server: CacheServer) -> Settings:
-    """As `settings`, with a server for the evidence that does not fit into the Secrets."""
-    return settings().model_copy(update={"shared_cache": SharedCacheSettings.model_validate(server.settings(outages=True))})
+    """As `settings`, with small Secrets, and a server for the evidence that does not fit into them."""
+    shared_cache = SharedCacheSettings.model_validate(server.settings(outages=True))
+    return settings().model_copy(update={"shared_cache": shared_cache, "cache": CacheSettings(shared_bytes=256 * KIB)})
 
 
 def read(release: Path) -> dict[str, Any]:
@@ -69,7 +70,7 @@ async def _with_large_evidence(folder: Path, registry: EmbeddedRegistry, corp: d
     """The content of an SBOM on the server of the shared cache, and the list with an unsigned workload."""
     image, unsigned = (ImageBuilder(registry).image(f"shop/{name}", "1") for name in ("large", "unsigned"))
     Signer(registry).sign(image, signing_key("release"))
-    predicate = bill(_CYCLONEDX, description=secrets.token_hex(80 * KIB))
+    predicate = bill(_CYCLONEDX, description=secrets.token_hex(16 * KIB))
     Signer(registry).attest(image, signing_key("release"), predicate_type=_CYCLONEDX, predicate=predicate)
     with cache_server() as server:
         async with ApiServer() as api:
