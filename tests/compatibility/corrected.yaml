@@ -333,3 +333,11 @@
   test: tests/attacks/test_statement_removed_from_vex_document.py::test_a_finding_that_only_an_earlier_edition_suppresses_causes_a_warning
 - reason: Another spelling of a repository escaped a policy that was imported from Kyverno.
   test: tests/integration/tools/test_import_kyverno.py::test_a_policy_applies_to_every_spelling_of_a_repository
+- reason: Without its feed, the operator said that no workload fails, and report showed the workloads as only warned.
+  test: tests/integration/operator/test_missing_inputs.py::test_workloads_are_undecided_while_their_feed_is_missing_and_get_no_second_event
+- reason: status exited with 0 although the operator's watch kept failing.
+  test: tests/integration/operator/test_missing_inputs.py::test_a_watch_that_keeps_failing_is_logged_and_replaced_by_lists
+- reason: report called a policy ready to enforce although a kind of workload was not read.
+  test: tests/integration/cli/test_report.py::test_no_policy_is_ready_to_enforce_while_a_kind_may_not_be_listed
+- reason: After an internal error, the earlier policies, feed, key or root stayed in force until the next change.
+  test: tests/integration/operator/test_feed_keeping.py::test_a_compilation_that_fails_once_is_counted_and_repeated
