@@ -25,6 +25,7 @@ class Resource(Shape, frozen=True):
     - `mistakes`: the findings of lint, if the condition LintPassed is false.
     - `warning`: the message of the condition Warning, for example that a policy matches no image. For a feed, why its
       last refresh failed.
+    - `onlyRevokes`: whether it is a policy that has `revoked` and no requirement.
     """
 
     kind: str
@@ -42,6 +43,7 @@ class Resource(Shape, frozen=True):
     outage: str
     mistakes: list[str]
     warning: str
+    only_revokes: bool
 
 
 class Running(Shape, frozen=True):

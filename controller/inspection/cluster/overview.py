@@ -67,6 +67,7 @@ class ResourceState(Struct, frozen=True):
     reason: str
     message: str
     status: Mapping[str, Any]
+    only_revokes: bool = False
 
     @property
     def evaluated(self) -> bool:
@@ -318,7 +319,13 @@ def _resource_state(resource: ApiResource, value: Mapping[str, Any]) -> Resource
         reason=reason,
         message=str(ready.get("message") or ""),
         status=status,
+        only_revokes=_only_revokes(spec),
     )
+
+
+def _only_revokes(spec: Mapping[str, Any]) -> bool:
+    """Whether this is a policy without a requirement. Authorities without `require` stand for a required signature."""
+    return bool(spec.get("revoked")) and not (spec.get("require") or spec.get("authorities"))
 
 
 async def _pod_state(client: ClusterClient, namespace: str, pod: Mapping[str, Any]) -> PodState:

@@ -53,6 +53,7 @@ def reported_policies(
             undecided=results[str(policy.id)]["Undecided"],
             other_modes=describe_modes(policy.namespace_modes),
             enforceable_namespaces=enforceable.get(policy.id, []) if str(policy.id) in advisable else [],
+            only_revokes=not (policy.requirements or policy.invalid_reason),
         )
         for policy in snapshot.policies
     ]

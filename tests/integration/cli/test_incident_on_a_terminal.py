@@ -110,3 +110,7 @@ async def test_nothing_looks_healthier_than_it_is(incident: Incident) -> None:
     assert (await incident.shown("verify", "--running")).lines[-1] == "3 of 4 workloads cannot restart"
     explained = await incident.shown("explain", incident.images[0].reference, "-n", "shop")
     assert "· policy leaked (ClusterTrustPolicy, Enforce): only revokes" in explained.out
+    assert "· leaked (Enforce) state InForce images only revokes;" in words(status.out)
+    assert status.out.split("\n\n")[1].splitlines()[:3] == ["Workloads: 4", "├─ ✗ 3 cannot restart", "├─ ✓ 1 verified"]
+    for form in ("markdown", "html"):
+        assert (await incident.piped("report", "-o", form)).out.count("only revokes") == 1

@@ -40,7 +40,9 @@ def with_name(name: str) -> ClusterReport:
     members |= {
         "gaps": [""],
         "notes": [""],
-        "policies": [msgspec.to_builtins(ReportedPolicy("", "", "", "", [""], 1, 1, "", 0, 0, "", [""]))],
+        "policies": [
+            msgspec.to_builtins(ReportedPolicy("", "", "", "", [""], 1, 1, "", 0, 0, "", [""], only_revokes=False))
+        ],
     }
     expiry = ReportedExpiry("Exception", name, name, "2027-01-01T00:00:00Z", 3)
     members = renamed(members) | {"kind": "ClusterReport", "expiries": [msgspec.to_builtins(expiry)]}

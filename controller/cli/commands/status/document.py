@@ -119,6 +119,7 @@ def _describe_resource(state: "ResourceState") -> status_models.Resource:
         outage=state.outage,
         mistakes=_lint_findings(state),
         warning=state.warning,
+        only_revokes=state.only_revokes,
     )
 
 

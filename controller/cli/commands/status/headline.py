@@ -3,8 +3,10 @@
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from controller.base.errors import Code
 from controller.base.wording import first_few
 from controller.cli.commands.status import workloads_text
+from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.cluster import signing_overview
 from controller.output import exit_codes
 from controller.output.tree import Mark
@@ -67,25 +69,29 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
         failing = [Line(Mark.WARN if workloads.counts.failing else Mark.OPEN, text)]
         steps.append(_list_step(cluster_flags))
     unknown = []
-    if reasons := unknown_reasons(document, workloads):
-        unknown = [Line(Mark.OPEN, f"unknown: {'; '.join(reasons)}")]
+    if reasons := _unknown_reasons(document, workloads):
+        unknown = [Line(Mark.OPEN, f"unknown: {reason}") for reason in reasons]
         steps += _steps_for_unknown(document, workloads)
     is_denial_certain = workloads and workloads.complete and workloads.counts.failing > workloads.counts.would_be_refused
     findings += [*failing, *unknown] if is_denial_certain else [*unknown, *failing]
     return [*(findings or [_without_problems(document)]), *(Line(Mark.NEXT, step) for step in dict.fromkeys(steps))]
 
 
-def unknown_reasons(document: Status, workloads: FailingWorkloads | None) -> list[str]:
+def _unknown_reasons(document: Status, workloads: FailingWorkloads | None) -> list[str]:
     """Return the distinct reasons why the state, or the list of failing workloads, is not fully known."""
-    reasons = [*document.unknown, *([workloads.unknown] if workloads and workloads.unknown else [])]
+    reasons = [*document.unknown, *(omission.message for omission in document.left_out if omission.incomplete)]
+    if workloads and workloads.unknown:
+        reasons.append(workloads.unknown)
     return [reason for reason in dict.fromkeys(reasons) if not any(reason in other for other in {*reasons} - {reason})]
 
 
 def _steps_for_unknown(document: Status, workloads: FailingWorkloads | None) -> Iterator[str]:
-    if document.missing:
-        yield f"see below why these parts could not be read: {', '.join(gap.place for gap in document.missing)}"
-    if workloads and not workloads.complete:
-        yield "run this command again in a minute; if nothing changes, read the log of the operator"
+    gaps = {omission.message: omission.next for omission in document.left_out if omission.incomplete}
+    yield from filter(None, gaps.values())
+    if unread := [gap.place for gap in document.missing if gap.reason.code != Code.NOT_FOUND]:
+        yield f"see below why these parts could not be read: {', '.join(unread)}"
+    if UNFINISHED in document.unknown or (workloads and not workloads.complete and workloads.unknown not in gaps):
+        yield "run this command again in a minute; if nothing changes, check the operator's Pod and its log"
 
 
 def _list_step(cluster_flags: str) -> str:
@@ -138,4 +144,4 @@ def _without_problems(document: Status) -> Line:
     warnings += bool(document.outages and document.outages.no_room)
     if warnings or with_mistakes:
         return Line(Mark.WARN, f"warnings ({warnings}), {text}" if warnings else text)
-    return Line(Mark.NOTE if document.missing else Mark.GOOD, text)
+    return Line(Mark.GOOD if document.workloads and not document.missing else Mark.NOTE, text)

@@ -7,7 +7,7 @@ lists the drift: changes of a webhook configuration by which some requests are n
 from collections.abc import Iterator
 from typing import Final
 
-from controller.cli.commands.status import headline
+from controller.cli.commands.status import account_text, headline
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
 from controller.output.tree import Branch, Field, Mark, draw
@@ -39,8 +39,9 @@ def as_text(
     lines = headline.lines(document, workloads, cluster_flags) if may_be_installed else headline.not_installed(document)
     first_lines = "\n".join(terminal.sign(mark) + terminal.wrap(text) for mark, text in lines)
     details = "\n".join(draw(branch, terminal) for branch in _branches(document))
+    account = [draw(account_text.branch(document, workloads), terminal)] if may_be_installed else []
     # The first line is repeated, because a long output pushes it off the screen.
-    return "\n\n".join([first_lines, details, terminal.wrap(lines[0].text)])
+    return "\n\n".join([first_lines, *account, details, terminal.wrap(lines[0].text)])
 
 
 def _branches(document: status_models.Status) -> Iterator[Branch]:
@@ -122,7 +123,9 @@ def _resource_branch(resource: status_models.Resource) -> Branch:
         state = f"{resource.reason}: {resource.message}" if resource.message else resource.reason
         fields.append(Field("state", state))
     # A policy has all three numbers. An exception has only `passing`: the images that it admits.
-    if resource.failing is not None:
+    if resource.only_revokes:  # it verifies nothing, so the images that it does not revoke have not passed anything
+        fields.append(Field("images", _revocation_effect(resource)))
+    elif resource.failing is not None:
         counts = f"{resource.passing} pass, {resource.failing} fail, {resource.undecided or 0} unknown"
         fields.append(Field("images", counts))
     elif resource.passing is not None:
@@ -138,6 +141,12 @@ def _resource_branch(resource: status_models.Resource) -> Branch:
     return Branch(f"{name} ({modes})" if modes else name, _resource_mark(resource), tuple(fields))
 
 
+def _revocation_effect(policy: status_models.Resource) -> str:
+    counts = {"revoked by digest": policy.failing, "unknown": policy.undecided}
+    found = [f"{number} {words}" for words, number in counts.items() if number]
+    return "; ".join(["only revokes", *found, "images of a revoked signer fail the policies that require it"])
+
+
 def _resource_mark(resource: status_models.Resource) -> Mark:
     """Return a tick only for a ready resource without a finding. Failures that no mode enforces get a dot."""
     if headline.is_unused(resource):
@@ -146,9 +155,10 @@ def _resource_mark(resource: status_models.Resource) -> Mark:
         return _MARKS[resource.ready]
     if resource.outage:
         return Mark.BAD
-    enforces = any("Enforce" in modes for modes in (resource.mode, resource.other_modes))
+    # A cluster policy denies its revoked digests in every mode.
+    enforces = resource.only_revokes or any("Enforce" in modes for modes in (resource.mode, resource.other_modes))
     if resource.warning or (resource.failing and enforces):
         return Mark.WARN
     if resource.undecided:
         return Mark.OPEN
-    return Mark.NOTE if resource.failing else Mark.GOOD
+    return Mark.NOTE if resource.failing or resource.only_revokes else Mark.GOOD

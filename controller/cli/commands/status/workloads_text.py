@@ -40,9 +40,10 @@ def _summary(workloads: FailingWorkloads) -> str:
     found = totals(workloads.counts)
     if workloads.omitted:
         found += f"; {workloads.omitted} of them not listed, because the list was cut off"
-    if not workloads.complete:
+    gaps = left_out.gaps(workloads.left_out)
+    if not workloads.complete and workloads.unknown not in gaps:  # a gap has its own line
         return f"unknown: {workloads.unknown}" + (f". According to the list, {found}" if found else "")
-    if any(omission.incomplete for omission in workloads.left_out):
+    if gaps:
         return f"{found}; the list is incomplete" if found else "unknown: the list is incomplete"
     return found or "no failing workload found"
 

@@ -1,0 +1,44 @@
+"""The account of all workloads as a tree of `sigward status`."""
+
+from controller.output.tree import Branch, Field, Mark
+from controller.report.status_models import FailingWorkloads, Status, WorkloadAccount
+
+
+def branch(document: Status, workloads: FailingWorkloads | None) -> Branch:
+    """Return the workloads by state, the worst first, and what the numbers leave out.
+
+    `workloads` is None if the operator's list could not be read. The headline has the incomplete entries of `leftOut`.
+    """
+    omissions = tuple(
+        Branch(f"left out: {omission.message}", Mark.NOTE, (Field("next", omission.next),) if omission.next else ())
+        for omission in document.left_out
+        if not omission.incomplete
+    )
+    account = document.account
+    if workloads is None:
+        why = "the operator's list is missing or unreadable, or reverification.enabled is false"
+        return Branch("Workloads: not known", Mark.OPEN, (Field("why", why),))
+    if account is None:
+        why = "the operator has not listed them yet, or its version is 0.4.0 or earlier"
+        return Branch("Workloads: not counted by state", Mark.OPEN, (Field("why", why),), omissions)
+    title = f"Workloads: {account.workloads}"
+    if not account.current:
+        title += f" (incomplete or outdated, as of {workloads.as_of or 'an unknown time'})"
+    return Branch(title, Mark.NONE if account.current else Mark.OPEN, children=(*_states(account), *omissions))
+
+
+def _states(account: WorkloadAccount) -> list[Branch]:
+    """Return a line for each state that has workloads. Their numbers add up to `account.workloads`."""
+    states = (
+        (account.refused.cannot_start, "cannot start", Mark.BAD),
+        (account.refused.cannot_restart, "cannot restart", Mark.BAD),
+        (account.refused.would_be_refused, "would be refused in mode Enforce", Mark.WARN),
+        (account.states["Undecided"], "undecided", Mark.OPEN),
+        (account.left_out, "left out by the operator", Mark.OPEN),
+        (account.pending, "not evaluated yet", Mark.OPEN),
+        (account.states["Warned"], "admitted with a warning", Mark.WARN),
+        (account.states["NotCovered"], "not covered by a policy", Mark.NOTE),
+        (account.states["Exempt"], "exempt by an exception or unsafeAllowUnsigned", Mark.NOTE),
+        (account.states["Verified"], "verified", Mark.GOOD if account.current else Mark.NOTE),
+    )
+    return [Branch(f"{number} {words}", mark) for number, words, mark in states if number]
