@@ -109,9 +109,9 @@ def test_an_unknown_status_of_a_revoked_certificate_is_no_outage() -> None:
     certificate, verifier = by_ocsp(), checking_verifier()
     piece = VerifiedPiece(attestation(statement(SPDX), GOOD), {verifier.fingerprint: unknown(certificate, {})})
     findings, trusted = Findings(IMAGE, pieces=(piece,)), CompiledAuthority(verifier)
-    (result,) = authority_results(findings, trusted, frozenset({"key:sha256:other"}))
+    (result,) = authority_results(findings, trusted, {"key:sha256:other": "leaked"})
     assert isinstance(result.verification, Undecided)
-    (result,) = authority_results(findings, trusted, frozenset({f"certificate:sha256:{certificate.read.sha256}"}))
+    (result,) = authority_results(findings, trusted, {f"certificate:sha256:{certificate.read.sha256}": "leaked"})
     assert isinstance(result.verification, Refused)
     assert result.verification.reason.code is Code.REVOKED
 

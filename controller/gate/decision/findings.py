@@ -18,6 +18,7 @@ from controller.base.model.reference import Digest, Reference
 from controller.base.model.verified import Agreement, EvidenceVerifier, Opinion, Verified
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Depth
+from controller.gate.decision.revoked_signers import RevokedSigners, revoking_policy
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.predicates.image_config import ConfigResult
@@ -267,7 +268,7 @@ class AuthorityResult(Struct, frozen=True):
         return self.verification if isinstance(self.verification, tuple) else ()
 
 
-def authority_results(findings: Findings, authority: CompiledAuthority, revoked: frozenset[str]) -> list[AuthorityResult]:
+def authority_results(findings: Findings, authority: CompiledAuthority, revoked: RevokedSigners) -> list[AuthorityResult]:
     """Return the results of an authority for all pieces. Facts by `revoked` signers do not count."""
     name = authority.verifier.name
     results = []
@@ -277,15 +278,16 @@ def authority_results(findings: Findings, authority: CompiledAuthority, revoked:
             result = Undecided(Code.INTERNAL, f"a piece of evidence was not verified under authority {name}")
         elif isinstance(result, tuple):
             result = _filter_facts(result, findings, revoked, name)
-        elif result.signer_ids and all(ids & revoked for ids in result.signer_ids):
-            error = Refused(Code.REVOKED, "a policy revokes its signature", found=min(result.signer_ids[0] & revoked))
+        elif result.signer_ids and all(revoked.keys() & ids for ids in result.signer_ids):
+            signer_id = min(revoked.keys() & result.signer_ids[0])
+            error = Refused(Code.REVOKED, f"{revoking_policy(revoked, signer_id)} revokes its signature", found=signer_id)
             result = error.advising("build the image again, and have it signed by a trusted signer that is not revoked")
         results.append(AuthorityResult(authority, piece.evidence, result))
     return results
 
 
 def _filter_facts(
-    facts: tuple[Verified, ...], findings: Findings, revoked: frozenset[str], authority_name: str
+    facts: tuple[Verified, ...], findings: Findings, revoked: RevokedSigners, authority_name: str
 ) -> VerificationResult:
     """Return the facts that have the right digest, the right image name and no revoked signer; a refusal if none has."""
     valid_digests = (findings.digest, findings.index) if findings.includes_index else (findings.digest,)
@@ -299,7 +301,7 @@ def _filter_facts(
     accepted = []
     for fact in with_right_name:
         # `depends_on` has the IDs of the keys and certificates behind the fact: its chain, logs and timestamp authorities.
-        if fact.signer.id in revoked or not revoked.isdisjoint(fact.depends_on):
+        if fact.signer.id in revoked or not revoked.keys().isdisjoint(fact.depends_on):
             continue
         # Equal authorities of different policies share cached facts, so a fact may carry the name of another authority.
         accepted.append(fact if fact.authority == authority_name else replace(fact, authority=authority_name))
@@ -332,14 +334,16 @@ def _wrong_name_error(fact: Verified, image: Reference | None) -> Refused:
     return Refused(Code.WRONG_IDENTITY, message, expected=expected, found=str(fact.signed_name))
 
 
-def _revocation_error(fact: Verified, revoked: frozenset[str]) -> Refused:
+def _revocation_error(fact: Verified, revoked: RevokedSigners) -> Refused:
     """Say whether the signer is revoked, or something else that the fact depends on."""
     # A policy can revoke a signer by its ID, such as `x509:sha256:…`, or by the hash of its public key.
-    if revoked & {fact.signer.id, f"key:sha256:{fact.signer.key}"}:
-        error = Refused(Code.REVOKED, "the signer is revoked", found=fact.signer.name)
+    if signer_ids := revoked.keys() & {fact.signer.id, f"key:sha256:{fact.signer.key}"}:
+        message = f"the signer is revoked by {revoking_policy(revoked, min(signer_ids))}"
+        error = Refused(Code.REVOKED, message, found=fact.signer.name)
         return error.advising("build the image again, and have it signed by a trusted signer that is not revoked")
-    message = "a policy revokes its timestamp authority, its log or a part of its chain"
-    error = Refused(Code.REVOKED, message, found=min(revoked & fact.depends_on))
+    part_id = min(revoked.keys() & fact.depends_on)
+    message = f"{revoking_policy(revoked, part_id)} revokes its timestamp authority, its log or a part of its chain"
+    error = Refused(Code.REVOKED, message, found=part_id)
     return error.advising("ask the platform team what replaces this entry of spec.revoked, and sign again with it")
 
 

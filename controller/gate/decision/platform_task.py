@@ -16,6 +16,7 @@ from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, PlatformFindings
 from controller.gate.decision.report import Check, Coverage, DecidingEvidence, Depth, Outcome, RequirementResult, SignedBy
 from controller.gate.decision.requirements import evaluate_requirement, result_without_evidence
+from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledRequirement
@@ -36,12 +37,12 @@ class Task(Struct, frozen=True):
 
     policy: CompiledPolicy
     requirement: CompiledRequirement
-    revoked: frozenset[str]
-    revoked_by_namespace: frozenset[str]
+    revoked: RevokedSigners
+    revoked_by_namespace: RevokedSigners
 
     def evaluate(self, findings: Findings) -> RequirementResult:
         """Evaluate the requirement as for a single image, and record the digests that supplied the evidence."""
-        if self.revoked_by_namespace <= self.revoked:  # a subset: the namespace revokes no further signer
+        if self.revoked_by_namespace.keys() <= self.revoked.keys():  # the namespace revokes no further signer
             result = evaluate_requirement(self.policy, self.requirement, findings, self.revoked)
         else:
             result = self._evaluate_with_namespace_revocations(findings)
@@ -57,7 +58,7 @@ class Task(Struct, frozen=True):
         `not_affected`. A namespace must not be able to remove this statement by revoking its signer.
         """
         results = [
-            evaluate_requirement(self.policy, self.requirement, findings, self.revoked | self.revoked_by_namespace),
+            evaluate_requirement(self.policy, self.requirement, findings, {**self.revoked_by_namespace, **self.revoked}),
             evaluate_requirement(self.policy, self.requirement, findings, self.revoked),
         ]
         # Choose the result whose outcome and reason the user sees. A denial comes first. An undecided result comes next,

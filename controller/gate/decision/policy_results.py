@@ -17,6 +17,7 @@ from controller.gate.decision.platforms import evaluate_platforms
 from controller.gate.decision.report import Outcome, PolicyResult, RequirementResult
 from controller.gate.decision.requirements import allow_unsigned
 from controller.gate.decision.revoked_digests import is_treated_as_revoked, revocation_effect
+from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.policy.api.field_types import Platforms
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import CEILING, Effect
@@ -28,7 +29,7 @@ _BEFORE_PLATFORMS: Final = -1
 
 
 def evaluate_policy(
-    policy: CompiledPolicy, findings: Findings, revoked_signers: frozenset[str], revoked_by_namespace: frozenset[str]
+    policy: CompiledPolicy, findings: Findings, revoked_signers: RevokedSigners, revoked_by_namespace: RevokedSigners
 ) -> PolicyResult:
     """Evaluate the requirements of a policy. For an index, a requirement may have a result per platform.
 

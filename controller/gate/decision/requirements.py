@@ -23,6 +23,7 @@ from controller.gate.decision.effects import Effects, effects_of, milder, outcom
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.known_signers import new_signer_reason, refuse_new_signers
 from controller.gate.decision.report import Check, Demand, DemandedSigner, Evaluation, Outcome, RequirementResult, SignedBy
+from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.signatures import evaluate_signature
 from controller.gate.decision.statements import evaluate_attestation, kind_of
 from controller.policy.api.field_types import Select
@@ -43,7 +44,7 @@ _MAX_CHECKS: Final = 64
 
 
 def evaluate_requirement(
-    policy: CompiledPolicy, requirement: CompiledRequirement, findings: Findings, revoked: frozenset[str]
+    policy: CompiledPolicy, requirement: CompiledRequirement, findings: Findings, revoked: RevokedSigners
 ) -> RequirementResult:
     """Evaluate a requirement, ignoring the evidence of `revoked` signers.
 
@@ -106,7 +107,7 @@ def _raise_effects(result: RequirementResult, minimum: Effects) -> RequirementRe
 
 
 def _evaluate_rule(
-    policy: CompiledPolicy, requirement: CompiledRequirement, findings: Findings, revoked: frozenset[str]
+    policy: CompiledPolicy, requirement: CompiledRequirement, findings: Findings, revoked: RevokedSigners
 ) -> RequirementResult:
     """Evaluate the rule of a requirement once, and add the effect, the warnings and the notes to its outcome."""
     match requirement.rule:

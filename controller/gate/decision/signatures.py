@@ -18,6 +18,7 @@ from controller.base.model.verified import Verified
 from controller.gate.decision import reasons
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results, explain_results
 from controller.gate.decision.report import Evaluation, Outcome
+from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.signature_conditions import (
     age_reason,
     check_age,
@@ -73,7 +74,7 @@ class _Quorum:
 
 
 def evaluate_signature(
-    policy: CompiledPolicy, rule: CompiledSignature, findings: Findings, revoked: frozenset[str]
+    policy: CompiledPolicy, rule: CompiledSignature, findings: Findings, revoked: RevokedSigners
 ) -> Evaluation:
     """Evaluate a requirement for signatures.
 
@@ -131,7 +132,7 @@ def evaluate_signature(
 
 
 def _results_of_any_age(
-    authority: CompiledAuthority, rule: CompiledSignature, findings: Findings, revoked: frozenset[str]
+    authority: CompiledAuthority, rule: CompiledSignature, findings: Findings, revoked: RevokedSigners
 ) -> list[AuthorityResult]:
     """Return the results of an authority after every condition except `minAge`."""
     results = authority_results(findings, authority, revoked)

@@ -27,6 +27,7 @@ from controller.gate.decision import reasons
 from controller.gate.decision.document_checks import document_checks, registry_name, short_name
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results
 from controller.gate.decision.report import Check, DecidingEvidence, Evaluation, Outcome
+from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.statement_selection import (
     NO_PROVEN_TIME,
     outvoted_statements,
@@ -70,7 +71,7 @@ _MAX_TYPES_IN_MESSAGE: Final = 2
 
 
 def evaluate_attestation(
-    policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: frozenset[str]
+    policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: RevokedSigners
 ) -> Evaluation:
     """Evaluate a requirement for statements.
 
@@ -152,7 +153,7 @@ def evaluate_attestation(
 
 
 def statement_results(
-    policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: frozenset[str]
+    policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: RevokedSigners
 ) -> list[AuthorityResult]:
     """Return the results of the requirement's authorities for all evidence, judged by its feeds and `grace`."""
     # `wrapped_authorities` are the authorities in `of` with an added check of the content. Without such a check it is empty.

@@ -24,6 +24,7 @@ from controller.gate.decision.policy_results import evaluate_policy, evaluate_wi
 from controller.gate.decision.report import VERDICTS, ContainerImage, Depth, PolicyResult, Report, Verdict
 from controller.gate.decision.requirements import ALLOW_UNSIGNED
 from controller.gate.decision.revoked_digests import check_revoked, is_treated_as_revoked
+from controller.gate.decision.revoked_signers import revoked_by
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
@@ -56,13 +57,12 @@ class Decision:
         # A signer that a cluster policy revokes is revoked for all policies, even if that policy only warns or is invalid.
         # A namespaced policy revokes signers for other policies only if it is valid and enforces. Otherwise a policy in mode
         # Warn could cause a denial, by revoking a signer that an enforcing policy needs.
-        self._revoked_by_cluster: frozenset[str] = frozenset()
-        self._revoked_by_namespace: frozenset[str] = frozenset()
-        for policy in policies.all:
-            if policy.is_cluster:
-                self._revoked_by_cluster |= policy.revoked.signers
-            elif policy.mode is Mode.ENFORCE and not policy.invalid_reason:
-                self._revoked_by_namespace |= policy.revoked.signers
+        self._revoked_by_cluster = revoked_by(policy for policy in policies.all if policy.is_cluster)
+        self._revoked_by_namespace = revoked_by(
+            policy
+            for policy in policies.all
+            if not policy.is_cluster and policy.mode is Mode.ENFORCE and not policy.invalid_reason
+        )
 
     def of_policy(self, policy: CompiledPolicy, findings: Findings, platform_aliases: Sequence[Digest] = ()) -> PolicyResult:
         """Return the result of a policy with its evidence. `platform_aliases` are further digests that it may revoke."""
@@ -73,7 +73,7 @@ class Decision:
         if result is None and (reason := self._failures.get(policy.id)):
             result = fail_policy(policy, reason, manifest_error=None)
         if result is None:
-            revoked = self._revoked_by_cluster | policy.revoked.signers
+            revoked = revoked_by([policy]) | self._revoked_by_cluster
             result = evaluate_policy(policy, findings, revoked, self._revoked_by_namespace)
         return self._complete(result, policy, findings.digest, findings, manifest_error=None)
 

@@ -19,6 +19,7 @@ from controller.gate.decision import reasons
 from controller.gate.decision.document_checks import registry_name, short_name
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results, explain_results
 from controller.gate.decision.report import Check, DecidingEvidence
+from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.policy.api.predicate_types import OPENVEX, matches_type
 from controller.policy.compile.requirements import CompiledVulnerabilities
 
@@ -47,7 +48,7 @@ class VexStatements:
             then ignore the scans that pass only by suppressions.
     """
 
-    def __init__(self, rule: CompiledVulnerabilities, findings: Findings, revoked: frozenset[str]) -> None:
+    def __init__(self, rule: CompiledVulnerabilities, findings: Findings, revoked: RevokedSigners) -> None:
         self._expected = rule.expected
         self._grace = rule.grace
         self.results: list[AuthorityResult] = [

@@ -150,6 +150,8 @@ async def verify_signature(
         if Digest.of(artifact.manifest, algorithm) in revoked.digests:
             raise Refused(Code.REVOKED, f"{artifact} is revoked")
     signer = with_revocations(signer, CompiledRevocations(signers=revoked.signers))
+    # The revocations come from cluster policies. Without a name, this policy is not mistaken for their origin in a message.
+    signer = replace(signer, policies=tuple(replace(each, id=replace(each.id, name="")) for each in signer.policies))
     gate = Gate(settings, clock, statuses=statuses)
     deadline = asyncio.get_running_loop().time() + settings.limits.lookup_timeout
     try:

@@ -21,6 +21,7 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, authority_results
 from controller.gate.decision.matching import MatchedPolicies
+from controller.gate.decision.revoked_signers import revoked_by
 from controller.inspection.find.known_statements import KnownStatements
 from controller.inspection.find.queries import (
     PredicateQuery,
@@ -114,9 +115,7 @@ class TrustedSigners:
         # Only the revocations of cluster policies apply to all policies. As in admission, a namespace's own policy must
         # not hide the documents that another policy trusts. `policies.all` also has the matching policies that fail without
         # evaluation: their revocations count, too.
-        self._revoked_by_cluster = frozenset(
-            signer for policy in policies.all if policy.is_cluster for signer in policy.revoked.signers
-        )
+        self._revoked_by_cluster = revoked_by(policy for policy in policies.all if policy.is_cluster)
 
     @property
     def verifiers(self) -> list[EvidenceVerifier]:
@@ -137,7 +136,7 @@ class TrustedSigners:
         for policy, authority in self._authorities:
             if signature_repository is not None and signature_repository not in policy.repositories:
                 continue
-            for outcome in authority_results(findings, authority, self._revoked_by_cluster | policy.revoked.signers):
+            for outcome in authority_results(findings, authority, revoked_by([policy]) | self._revoked_by_cluster):
                 # A document without a signature of its own has a holder: the signed manifest or index that contains it.
                 holder = outcome.evidence.holder
                 stored_as = holder.place.stored_as if holder else StoredAs.ATTESTATION

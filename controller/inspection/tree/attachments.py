@@ -21,6 +21,7 @@ from controller.base.settings import Limits, SecondName
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.findings import Findings, VerificationResult, VerifiedPiece, authority_results
 from controller.gate.decision.matching import match_policies
+from controller.gate.decision.revoked_signers import revoked_by
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.registry.cosign_tags import cosign_tag
@@ -198,7 +199,7 @@ class _Verifier(Struct, frozen=True):
     def _verify(self, evidence: Evidence) -> Iterator[AttachmentResult]:
         """Yield the result of every authority of the policies that use the repository of the evidence."""
         repository = evidence.origin.repository
-        revoked_signers = frozenset(signer for policy in self.policies for signer in policy.revoked.signers)
+        revoked_signers = revoked_by(self.policies)
         for policy in self.policies:
             if repository != self.origin.repository and repository not in policy.repositories:
                 continue

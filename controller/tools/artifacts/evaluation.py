@@ -20,6 +20,7 @@ from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, VerificationResult, VerifiedPiece
 from controller.gate.decision.report import Outcome, RequirementResult
 from controller.gate.decision.requirements import evaluate_requirement
+from controller.gate.decision.revoked_signers import revoked_by
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAllowUnsigned, CompiledConfig, CompiledSignature, Rule
 from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, SignedArtifact
@@ -63,7 +64,7 @@ async def evaluate(
     verified_pieces = await _verify_pieces(signed, policies, now, fetch, needs_second_opinion=needs_second_opinion)
     sha256, *further_digests = signed.digests
     findings = Findings(sha256, pieces=verified_pieces, aliases=tuple(further_digests), now=now)
-    revoked = frozenset(signer for policy in policies for signer in policy.revoked.signers)
+    revoked = revoked_by(policies)
     results: list[RequirementResult] = []
     for policy in policies:
         results += [evaluate_requirement(policy, requirement, findings, revoked) for requirement in policy.requirements]

@@ -33,7 +33,7 @@ def answer(signed: str, asked: str | None) -> tuple[Verified, ...] | Refused:
         pieces=(VerifiedPiece(piece, {verifier.fingerprint: (fact,)}),),
         reference=Reference.parse(asked) if asked else None,
     )
-    (opinion,) = authority_results(findings, CompiledAuthority(verifier), frozenset())
+    (opinion,) = authority_results(findings, CompiledAuthority(verifier), {})
     assert not isinstance(opinion.verification, Exception) or isinstance(opinion.verification, Refused)
     return opinion.verification
 

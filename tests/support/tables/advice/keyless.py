@@ -302,7 +302,7 @@ def any_subject(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"] = [trusting()]
 
 
-@TABLE.row(Code.REVOKED, "a policy revokes its timestamp authority, its log", "what replaces this entry of spec.revoked")
+@TABLE.row(Code.REVOKED, "revokes its timestamp authority, its log", "what replaces this entry of spec.revoked")
 def revoked_log(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     scenario.spec["revoked"] = {"keys": [hashlib.sha256(ci.sigstore.rekor1.key.public_der).hexdigest()]}
@@ -311,7 +311,7 @@ def revoked_log(scenario: Scenario) -> Iterator[None]:
     ci.sign(logs=("dsse 2",), stamps=1)
 
 
-@TABLE.row(Code.REVOKED, "a policy revokes its timestamp authority")
+@TABLE.row(Code.REVOKED, "revokes its timestamp authority")
 def revoked_timestamp_authority(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     scenario.spec["revoked"] = {"certificates": [hashlib.sha256(ci.sigstore.tsa.signer.der).hexdigest()]}
