@@ -341,3 +341,9 @@
   test: tests/integration/cli/test_report.py::test_no_policy_is_ready_to_enforce_while_a_kind_may_not_be_listed
 - reason: After an internal error, the earlier policies, feed, key or root stayed in force until the next change.
   test: tests/integration/operator/test_feed_keeping.py::test_a_compilation_that_fails_once_is_counted_and_repeated
+- reason: find read a column of fixed versions as affected versions.
+  test: tests/integration/cli/find/test_values.py::test_fixed_versions_are_not_affected
+- reason: find exited with 0 for the first page of an answer of OSV's API.
+  test: tests/integration/cli/find/test_osv.py::test_a_page_of_an_answer_proves_no_absence
+- reason: A tag that could not be resolved was said to name another image than the running Pods have.
+  test: tests/integration/cli/test_running.py::test_only_a_resolved_tag_is_said_to_name_another_image
