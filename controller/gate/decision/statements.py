@@ -314,7 +314,7 @@ def _missing_reason(
                 return replace(reason, found=f"{reason.found}; {fact.problem.message}")
             # The format is in the message, because a long warning loses `found`.
             message = f"missing, because the SBOM in {sbom_format} has another predicate type"
-            return replace(fact.problem, message=message, expected=expected, found=fact.predicate_type)
+            return replace(fact.problem, message=message, expected=expected, found=f"only {fact.predicate_type}")
     if reason.code is Code.NO_EVIDENCE and attestations:
         other_types = sorted({_describe_type(fact) for fact in attestations})
         return reasons.summary(
