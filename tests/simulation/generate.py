@@ -22,6 +22,7 @@ from tests.simulation.history import (
     Delete,
     Fail,
     FailSharedCache,
+    HalfDown,
     Heal,
     History,
     Key,
@@ -83,12 +84,29 @@ def generate(seed: int) -> History:
     chance = random.Random(f"feeds {seed}")
     if chance.random() < 0.4:
         story = replace(story, steps=tuple(_with_feeds(story.steps, chance)))
-    return _with_losses(story, random.Random(f"losses {seed}"))
+    story = _with_losses(story, random.Random(f"losses {seed}"))
+    return _with_half_down_registry(story, random.Random(f"half down {seed}"))
 
 
 def generate_short(seed: int) -> History:
     chance = random.Random(f"short {seed}")
     return _with_losses(_RunningGenerator(chance).history(), chance)
+
+
+def generate_half_down(seed: int) -> History:
+    return _HalfDownGenerator(random.Random(f"known images {seed}")).history()
+
+
+def _with_half_down_registry(story: History, chance: random.Random) -> History:
+    """Let the registry answer some of its outages with 401. A failure of zot's storage needs `_HalfDownGenerator`."""
+    if chance.random() >= 0.4:
+        return story
+    how: HalfDown = "database" if story.setup.logins == "none" else chance.choice(("database", "database", "service key"))
+    steps = (
+        Fail(how, step.path) if isinstance(step, Fail) and step.how in {503, "refuse"} and not step.path.part else step
+        for step in story.steps
+    )
+    return replace(story, steps=tuple(steps))
 
 
 def fault_at(path: Path, chance: random.Random) -> Fail:
@@ -486,3 +504,28 @@ class _RunningGenerator(_Generator):
 
     def _rejection(self) -> Iterator[Step]:
         yield from (*self._start(), *self._admit(), *self._rejection_before_an_outage())
+
+
+class _HalfDownGenerator(_RunningGenerator):
+    """The registry is half down, recovers, and fails completely. Every process has seen the image and its evidence before.
+
+    The laws do not hold for other images, because a failure of zot's storage is a deletion for them.
+    """
+
+    def history(self) -> History:
+        steps: list[Step] = [*self._start()]
+        if self._uses_tag:
+            steps.append(MoveTag(self._images[0]))
+        everybody = [Ask(("tag",) if self._uses_tag else self._ask.images, process=each) for each in self._processes]
+        steps += everybody
+        if self._maybe(0.4):
+            steps += [*self._change_evidence(), Wait(_AFTER_EACH_TIME[2]), *everybody]
+        steps.append(Wait(self._chance.choice(_AFTER_EACH_TIME[1:3])))
+        if self._setup.has_operator and self._maybe(0.6):
+            steps += self._restart()
+        has_tokens = self._setup.logins != "none"
+        steps.append(Fail(self._pick({"storage": 3, "database": 1, "service key": has_tokens})))
+        steps += [*self._some(everybody, 3), Heal()]
+        if self._maybe(0.5):
+            steps += self._some(everybody, 3)
+        return History((*steps, Wait(_AFTER_EACH_TIME[0]), Fail(), *everybody), self._setup)

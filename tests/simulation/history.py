@@ -43,6 +43,8 @@ Requirement = Literal[
 """`content.REQUIREMENTS` has their fields."""
 Listed = Literal["badlib", "goodlib", "otherlib"]
 """The only package in a feed. A bad SBOM has `badlib`, every other has `goodlib`, and none has `otherlib`."""
+HalfDown = Literal["database", "service key", "storage"]
+"""An outage that a registry answers with 401 or 404: Harbor's database, Quay's service key, or zot's storage."""
 Part = Literal["ping", "token", "tag", "tags", "manifest", "config", "referrers", "fallback", ".sig", ".att", "content"]
 """What a request asks for. `content` is a manifest or blob that a place lists, and `tags` is the list of all tags."""
 
@@ -191,12 +193,12 @@ class Wait(Value, frozen=True):
 
 
 class Fail(Value, frozen=True):
-    """Until `Heal`, answer with a status, fail to connect in one of three ways, never answer, or answer late.
+    """Until `Heal`, answer with a status, fail to connect in one of three ways, never answer, answer late, or be half down.
 
     `seconds` is the `Retry-After` of a status, or the delay of a late answer in place of `registry.LATE`.
     """
 
-    how: Literal[401, 404, 429, 503, "refuse", "no route", "no name", "hang", "late"] = 503
+    how: Literal[401, 404, 429, 503, "refuse", "no route", "no name", "hang", "late"] | HalfDown = 503
     path: Path = Path()
     seconds: float = 0
 

@@ -9,7 +9,7 @@ import socket
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from functools import cache
-from typing import Final
+from typing import Final, get_args
 
 from aiohttp import ClientTimeout
 from msgspec import Struct
@@ -19,7 +19,8 @@ from yarl import URL
 
 from tests.simulation import content
 from tests.simulation.content import Content
-from tests.simulation.history import Fail, Lose, Part, Path, Piece, Repository, Setup
+from tests.simulation.history import Fail, HalfDown, Lose, Part, Path, Piece, Repository, Setup
+from tests.support.servers.zoo_failures import NO_DATABASE
 
 ROUND_TRIP: Final = 0.01
 LATE: Final = 4.0
@@ -27,6 +28,10 @@ LATE: Final = 4.0
 SECOND: Final = "second-"
 """The start of the user name in a second pull secret."""
 PLACES: Final[tuple[Part, ...]] = ("referrers", "fallback", ".sig", ".att")
+HALF_DOWN: Final = frozenset(get_args(HalfDown))
+_CATALOG: Final = "/v2/_catalog"
+_NO_RIGHTS: Final = "no-rights"
+"""The token that Harbor issues while its database is down."""
 _CONNECTION_ERRORS: Final[Mapping[object, tuple[type[OSError], int]]] = {
     "refuse": (ConnectionRefusedError, errno.ECONNREFUSED),
     "no route": (OSError, errno.EHOSTUNREACH),
@@ -104,6 +109,28 @@ def _found(item: Content | None) -> _Response:
     return _Response(200, item.raw, headers)
 
 
+def _half_down(how: object, path: Path, url: URL, challenge: str) -> _Response | None:
+    """Return the answer of a registry that is half down; None if that of a healthy one is the same."""
+    if how == "database" and path.part == "token":
+        return _Response(200, json.dumps({"token": _NO_RIGHTS, "expires_in": 1800}).encode())
+    if how == "storage" and url.path == _CATALOG:
+        return _Response(500, b"")
+    if how == "storage" and path.part == "referrers":
+        return _found(content.listing_of(()))
+    answers: dict[object, _Response] = {
+        "database": _Response(401, _error("UNAUTHORIZED", NO_DATABASE), {"WWW-Authenticate": ""}),
+        "service key": _Response(
+            401, b'{"error": "Unknown service key"}', {"Content-Type": "text/html", "WWW-Authenticate": challenge}
+        ),
+        "storage": _Response(404, _error("NAME_UNKNOWN", "repository name not known to registry")),
+    }
+    return answers.get(how) if path.repository else None
+
+
+def _error(code: str, message: str) -> bytes:
+    return json.dumps({"errors": [{"code": code, "message": message}]}).encode()
+
+
 @cache
 def _subjects() -> dict[str, str]:
     return {content.manifest_of(subject).digest: subject for subject in content.SUBJECTS}
@@ -118,8 +145,8 @@ def _configs() -> dict[str, str]:
 def _parse(host: str, url_path: str) -> tuple[Path, str]:  # noqa: PLR0911 - a case for each route
     """Return what a request asks for, and the digest in it."""
     at: Final = "mirror" if host == content.MIRROR else "registry"
-    if url_path in {"/v2/", "/token"}:
-        return Path("ping" if url_path == "/v2/" else "token", host=at), ""
+    if url_path in {"/v2/", _CATALOG, "/token"}:
+        return Path("token" if url_path == "/token" else "ping", host=at), ""
     name_of_repository, route, name = url_path.removeprefix("/v2/shop/").split("/")
     repository: Repository = "app" if name_of_repository == "app" else "signatures"
     if route == "tags":
@@ -178,7 +205,7 @@ class Registry:
         self._lost[step.piece] = lost.digest
 
     @asynccontextmanager
-    async def request(
+    async def request(  # noqa: C901 - a case for each kind of fault
         self,
         process: str,
         method: str,
@@ -211,9 +238,13 @@ class Registry:
             raise TimeoutError
 
         view = None
-        if how == 401 or (self._setup.logins != "none" and not login and how in {None, "late"}):
-            challenge = f'Bearer realm="{url.origin()}/token",service="{url.host}"'
+        challenge = f'Bearer realm="{url.origin()}/token",service="{url.host}"'
+        if how == 401 or (self._setup.logins != "none" and not login and not isinstance(how, int)):
             response = _Response(401, headers={"WWW-Authenticate": challenge})
+        elif how in HALF_DOWN and (half_down := _half_down(how, path, url, challenge)):
+            response = half_down
+        elif login == _NO_RIGHTS and not isinstance(how, int):
+            response = _Response(401, headers={"WWW-Authenticate": 'Basic realm="harbor"'})
         elif isinstance(how, int):
             response = _Response(how, headers={"Retry-After": f"{seconds:.0f}"} if seconds else None)
         elif lacks_right:

@@ -9,7 +9,7 @@ from msgspec.structs import fields, replace
 
 from tests.simulation import cluster, laws
 from tests.simulation.cluster import Trace
-from tests.simulation.generate import fault_at, generate, generate_short
+from tests.simulation.generate import fault_at, generate, generate_half_down, generate_short
 from tests.simulation.history import (
     EVIDENCE_TTL,
     LOOKUP_TIMEOUT,
@@ -29,6 +29,8 @@ _DISSECTED: Final = 0.1
 """The share of the seeds in which each request of an admission fails in turn."""
 _SLOWED: Final = 0.25
 """The share of the seeds in which a request is repeated on a slow processor."""
+_HALF_DOWN: Final = 0.3
+"""The share of the seeds with a further history, in which a registry with known images is half down."""
 _TURNS: Final = (0.01, 0.03, 0.1, 0.2, 0.3, 0.5, 1.0, 4.0)
 
 
@@ -46,6 +48,9 @@ def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
     """Run the histories of a seed. For some seeds, repeat one up to an admission, once for each request of it that fails."""
     short = generate_short(seed)
     yield short, cluster.run(short)
+    if random.Random(f"half down {seed}").random() > 1 - _HALF_DOWN:
+        half_down = generate_half_down(seed)
+        yield half_down, cluster.run(half_down)
     history = generate(seed)
     trace = cluster.run(history)
     yield history, trace
