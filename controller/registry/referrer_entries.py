@@ -31,12 +31,18 @@ def referrers_name(digest: Digest) -> str:
     return f"referrers of {digest.short}"
 
 
+def listing_names(digest: Digest) -> dict[bool, str]:
+    """Return the names of the two listings, by `Descriptor.in_fallback_tag`."""
+    name = referrers_name(digest)
+    return {False: name, True: f"{name} in the fallback tag"}
+
+
 async def list_referrer_entries(
     source: Source, repository: Repository, digest: Digest, on_listing: OnListing, note: str = ""
 ) -> Referrers:
     """List the referrers. `note` ends their name, if a search lists those of the same digest in two repositories."""
     name = referrers_name(digest)
-    names = {False: name, True: f"{name} in the fallback tag"}  # by `in_fallback_tag`
+    names = listing_names(digest)
     source_name = f"{repository} {name}{note}"
     gaps = []
     try:

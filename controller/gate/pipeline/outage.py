@@ -33,7 +33,7 @@ from controller.policy.compile.effect import Effect
 from controller.registry.absence import image_of
 from controller.registry.manifests import fallback_tag
 from controller.registry.ping import RegistryPings
-from controller.registry.referrer_entries import referrers_name
+from controller.registry.referrer_entries import listing_names
 from controller.registry.replay.answer_format import SharedAnswer, answer_keys
 from controller.registry.replay.shared_answers import (
     AnswerWriter,
@@ -140,7 +140,8 @@ class OutageGate(Gate):
         elif name != fallback_tag(image):
             is_in_memory = self._store.has_entries(source, repository, image, name.rpartition(".")[2])
         else:
-            is_in_memory = self._store.has_entries(source, repository, image, referrers_name(image))
+            listings = listing_names(image).values()
+            is_in_memory = any(self._store.has_entries(source, repository, image, listing) for listing in listings)
             keys = answer_keys(source, "referrers", repository, image)
         if is_in_memory:
             return True
