@@ -19,9 +19,9 @@ from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 from controller.report.findings import (
     Finding,
+    findings_with_steps,
     format_expiry,
     has_definite_refusal,
-    leading_finding,
     only_names_outcome,
     pinned_name,
     shown_outcome,
@@ -45,8 +45,7 @@ def branch(report: Report, *, brief: bool = False) -> Branch:
     # The location of evidence starts with its repository and a space. For the image's repository, that is not printed.
     repository_prefix = f"{report.reference.repository} " if report.reference else ""
     children = [_policy_branch(policy, repository_prefix, brief=brief) for policy in report.policies]
-    if cause := leading_finding(report):
-        children.append(next_branch(report, cause))
+    children += dict.fromkeys(next_branch(report, cause) for cause in findings_with_steps(report))
     return Branch(title, _image_mark(report), tuple(_image_fields(report)), tuple(children))
 
 
@@ -229,20 +228,23 @@ def _authority_branches(checks: Iterable[Check], repository_prefix: str, *, requ
     passed with different evidence. A `failing` check is a verified attestation that violates the requirement, such as a
     scan with a critical finding. That check and its authority are always marked as bad.
 
-    If the requirement passed, an authority does not list the signatures by keys other than its own. Otherwise every
-    signature would appear under every authority.
+    Evidence by a key other than an authority's own is listed once at most, and not at all if the requirement passed.
+    Otherwise every signature would appear under every authority.
     """
     by_authority: dict[tuple[str, str], list[Check]] = {}
+    listed: set[str] = set()
     for check in checks:
         by_authority.setdefault((check.authority, check.expected), []).append(check)
+        if not _is_by_other_key(check):
+            listed.add(check.evidence)
     for (name, expected_signer), authority_checks in by_authority.items():
         authority_passed = any(check.reason is None for check in authority_checks)
         failed_mark = Mark.NOTE if requirement_passed or authority_passed else Mark.BAD
         children = []
         for check in authority_checks:
-            is_by_other_key = check.reason is not None and check.reason.code is Code.WRONG_KEY
-            if requirement_passed and is_by_other_key:
+            if _is_by_other_key(check) and (requirement_passed or check.evidence in listed):
                 continue
+            listed.add(check.evidence)
             children.append(_check_branch(check, repository_prefix, Mark.BAD if check.failing else failed_mark))
         title = f"{name}: {expected_signer}" if children else f"{name}: {expected_signer}: nothing signed by it"
         if any(check.failing for check in authority_checks):
@@ -252,6 +254,10 @@ def _authority_branches(checks: Iterable[Check], repository_prefix: str, *, requ
         else:
             mark = failed_mark
         yield Branch(title, mark, children=tuple(children))
+
+
+def _is_by_other_key(check: Check) -> bool:
+    return check.reason is not None and check.reason.code is Code.WRONG_KEY
 
 
 def _check_branch(check: Check, repository_prefix: str, failed_mark: Mark) -> Branch:

@@ -43,6 +43,10 @@ Findings = list[UnreadEntry | Attachment | Gap]
 
 _SIGNATURE_TAG: Final = "sig"
 _ATTESTATION_TAG: Final = "att"
+_BLOCKED_ATTESTATION_TAG: Final = (
+    "the registry applies its rule to the tag .att as if it were an image, as Harbor does: have the pipeline store its "
+    "attestations as bundles, which is the default of cosign 3"
+)
 _ENTRY_BYTES: Final = KIB
 """The memory of an unread entry without its annotations."""
 _ONLY: Final[Mapping[Place, frozenset[Place | DocumentPlace]]] = {place: frozenset({place}) for place in Place}
@@ -193,6 +197,8 @@ class Search:
             # layers are deleted. That would be wrong for a manifest that is too long, which may still contain them.
             if isinstance(error, Refused) and not is_too_long:
                 self._on_listing(Listed(repository, self._digest, suffix, {}))
+            if is_attestation_tag and is_block(error):
+                error.advising(_BLOCKED_ATTESTATION_TAG)
             may_hide_layers = is_too_long or is_block(error)
             return [gap_for_error(f"{repository} {what}", error, hides_attestations=is_attestation_tag and may_hide_layers)]
         self._round_bytes += len(manifest.raw)

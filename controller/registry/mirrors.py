@@ -13,14 +13,14 @@ In this module, `hosts` are the mirrors in order, and then the registry itself.
 
 import asyncio
 from collections.abc import Callable, Collection, Coroutine, Hashable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any, Final, Generic, Self, TypeVar
 
 from controller.base.concurrency.load import lag_error
 from controller.base.concurrency.lookup import current_lookup, current_requesters
 from controller.base.errors import UNAVAILABLE, Code, Refused, Undecided
-from controller.base.model.reference import Digest, Repository
+from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import THE_REGISTRY, Descriptor, Manifest, MirrorListing, PartialListing, Source
 from controller.base.settings import Limits
 from controller.base.structs import replace, shared
@@ -233,6 +233,16 @@ async def read_listed_manifest(source: Source, repository: Repository, entry: De
     if manifest is None:
         return None
     return replace(manifest, layers=tuple(replace(layer, listed_by=entry.listed_by) for layer in manifest.layers))
+
+
+async def digest_in_registry(source: Source, reference: Reference) -> Digest | None:
+    """Return the digest that the registry itself has for the tag of an image, if it lacks the image's digest; else None."""
+    with _setting(_LISTED_BY, frozenset({THE_REGISTRY})), suppress(Refused, Undecided):
+        image = await source.resolve_tag(replace(reference, digest=None))
+        digest = image if isinstance(image, Digest) else image.digest
+        if reference.digest and digest != reference.digest:
+            return None if await source.manifest(reference.repository, reference.digest) else digest
+    return None
 
 
 def hosts_for(hosts: Sequence[Endpoint], blob: Descriptor | None = None) -> Sequence[Endpoint]:

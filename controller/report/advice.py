@@ -47,14 +47,14 @@ class Step(Struct, frozen=True):
             return self.command.removesuffix("IMAGE") + image
         return self.command
 
+    def split_alternative(self) -> tuple[str, str]:
+        """Return the part of the text that the command is for, and the rest: "do A" and "or ask B"."""
+        action, *alternative = _ALTERNATIVE.split(self.text, maxsplit=1) if self.command else (self.text,)
+        return action, "".join(alternative)
+
     def __str__(self) -> str:
-        parts = [self.text]
-        if self.command:  # "do A, or ask B" becomes "do A: COMMAND; or ask B"
-            action, *alternative = _ALTERNATIVE.split(self.text, maxsplit=1)
-            parts = [f"{action}: {self.command}", *alternative]
-        if self.more:
-            parts.append(self.more)
-        return "; ".join(parts)
+        action, alternative = self.split_alternative()
+        return "; ".join(filter(None, (f"{action}: {self.command}" if self.command else action, alternative, self.more)))
 
 
 COSIGN_SIGN: Final = "cosign sign --key KEY IMAGE"
@@ -111,7 +111,10 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "ask the platform team to raise the limit, or to remove the evidence of untrusted signers and superseded scans"
     ),
     Code.DIGEST_MISMATCH: Step("the registry returned wrong content: contact the operators of the registry"),
-    Code.NOT_FOUND: Step("check the name and the tag or digest, and whether the image was pushed"),
+    Code.NOT_FOUND: Step(
+        "check the name and the tag or digest, and whether the image was pushed",
+        more="a registry may drop an image whose last tag has moved, so use a tag that stays",
+    ),
     Code.BLOCKED: Step("correct what the registry objects to, or ask the operators of the registry about its rule"),
     Code.SIGNATURE_INVALID: SIGN_DIGEST,
     Code.WRONG_KEY: SIGN_DIGEST,
@@ -207,7 +210,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     Code.OUTVOTED: Step(
         "build the image again without the named finding, and attest the new image's documents", attests_without_command=True
     ),
-    Code.DIGEST_NOT_LISTED: Step("deploy a digest that the policy lists, or ask the platform team to list this digest"),
+    Code.DIGEST_NOT_LISTED: Step("deploy a digest that the policy lists, or ask the platform team to list yours"),
     Code.NEW_SIGNER: Step("have a known signer sign the image, or ask the platform team to confirm this signer"),
     Code.UNSIGNED_ALLOWED: Step("sign the image, then remove unsafeAllowUnsigned from the policy"),
     Code.EXCEPTED: Step("correct the cause before the exception expires"),

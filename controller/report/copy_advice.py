@@ -1,13 +1,43 @@
 """Advice for images that are copies, or whose registry has mirrors: the places that were read, and the missing setting."""
 
+import re
 from typing import Final
 
-from controller.base.errors import Code, Invalid
+from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.model.reference import Reference
 from controller.gate.decision.report import EvidencePlaces, Outcome, Report, RequirementResult
+from controller.report.advice import USUAL_STEPS, Step
 
 _OUT_OF_REACH: Final = frozenset({Code.UNREACHABLE, Code.DEADLINE, Code.ADDRESS_NOT_ALLOWED, Code.REGISTRY_ERROR})
 """The codes for a registry that a cluster without internet access cannot reach, directly or behind a proxy."""
+_LOOPBACK: Final = re.compile(r"(?:localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?")
+
+
+def node_registry(report: Report) -> str:
+    """Return the image's registry if it has a loopback address and no mirrors, as with Zarf or MicroK8s; else empty."""
+    registry = report.reference.repository.registry if report.reference else ""
+    return registry if _LOOPBACK.fullmatch(registry) and not report.places else ""
+
+
+def for_node_registry(step: Step, reason: Reason, registry: str) -> Step:
+    """Adapt the webhook's step for a `node_registry`. In Sigward's Pod, that address leads to the Pod itself."""
+    is_unreachable = step == USUAL_STEPS[Code.UNREACHABLE]
+    if not registry or not (is_unreachable or reason.value_of(Clue.NEEDS_PRIVATE_ADDRESS) == registry):
+        return step
+    setting = f'registries: {{"{registry}": {{mirrors: [THE_REGISTRY_SERVICE], mirrorsComplete: true}}}}'
+    if is_unreachable:  # the settings allow the address, so Sigward may run on the registry's own host
+        return step.adding(f"if only the nodes reach the registry by this address, ask the platform team to set {setting}")
+    return Step(f"this is the node's own address, which Sigward's Pod cannot reach: ask the platform team to set {setting}")
+
+
+def converted_image_step(report: Report) -> Step | None:
+    """Return the step for an image that only a mirror has, under a tag that names another digest in the registry."""
+    if report.registry_digest is None:
+        return None
+    return Step(
+        f"this digest is only in a mirror, and the registry has {report.registry_digest} for the tag: deploy that digest",
+        more="the mirror is outdated, or converts images, as zot does without preserveDigest",
+    )
 
 
 def copy_hint(report: Report, result: RequirementResult) -> str:

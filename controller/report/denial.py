@@ -1,38 +1,41 @@
-"""The message of a denial (ADR 0028).
+"""The message of a denial, for a developer who has never heard of Sigward (ADR 0028).
 
-    IMAGE (container, pointer): policy, requirement: reason. Next: step | … | +3 more: …. Help: text; details: COMMAND
+    Sigward refused registry.example.com/shop/web:2@sha256:DIGEST (container web):
+    - it has no signature by "ci" (policy corp, signed)                      a line for each cause
+    Build it with the pipeline that signs as "ci". That pipeline needs this step:
+      cosign sign --key KEY IMAGE                                            a step for each cause
+    New signatures can take 20 s to be noticed.
+    The platform team can grant an exception.
+    Help: ask in #platform
 
-Before the help, a sentence mentions exceptions, if one could admit an image.
-
-The first two images have a paragraph each. Further images are listed with their JSON pointers. The message ends with a
-command that can be pasted. Only the parts before the help are ever shortened.
+The first two images have such a paragraph each, and further images are listed in one line. Every line begins with words of
+this module, and all other text is cleaned, so no user or registry can start a line.
 
 The message has at most `MAX_MESSAGE` characters. In this module, `room` is the number of characters that a part may use.
-A "finding" is one cause of a denial, and a "phrase" is its text: "policy, requirement: reason". The reason has the parts
-`expected` (what the policy requires) and `found` (what the image has). `finding.why` is the reason as text.
+A "finding" is one cause of a denial. Its reason has the parts `expected` (what the policy requires) and `found` (what the
+image has).
 """
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Code
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
 from controller.gate.decision.report import ContainerImage, Report
 from controller.policy.compile.compiled import NO_HELP, Help
 from controller.policy.compile.effect import Effect
-from controller.report.advice import Step
-from controller.report.findings import Finding, leading_finding, refusals, short_digests
+from controller.policy.compile.requirements import SignerKind
+from controller.report.findings import Finding, findings_with_steps, only_names_outcome, refusals, short_digests
 from controller.report.sanitize import clean, clip, clip_middle
 
 _MAX_PARAGRAPHS: Final = 2
 _MAX_POLICY_HELPS: Final = 2
-_SEPARATOR: Final = " | "
-_REASON_LENGTH: Final = 1200
-"""Characters of all reasons for an image: enough for several complete identities."""
-_MIN_REASON_LENGTH: Final = 200
+_MAX_NAMES: Final = 3
+_CAUSES_LENGTH: Final = 1200
+"""Characters of all causes of an image: enough for several complete identities."""
 _STEP_LENGTH: Final = 800
 _MIN_LIST_LENGTH: Final = 400
 _LABELS_LENGTH: Final = 400
@@ -43,31 +46,61 @@ _POINTER_LENGTH: Final = 80
 _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
 _ISSUER: Final = re.compile(r"(?<=\(issuer )[^,()]+(?=[,)])")  # finds URL in the signer "SUBJECT (issuer URL)"
-_EXCEPTION_HINT: Final = "; the platform team can grant an exception"
-_NEEDS_MANIFEST: Final = ". A policy reads the object: for the same result, give the command -f FILE instead of the image"
+_ORDINARY_CONTAINER: Final = re.compile(r".*/containers/\d+/image")
+_EVIDENCE_NAMES: Final = {
+    "signature": "signature by",
+    "sbom": "SBOM attested by",
+    "provenance": "provenance attested by",
+    "vulnerabilities": "vulnerability scan attested by",
+}
+_NOT_BY_SIGNER: Final = frozenset({Code.NO_EVIDENCE, Code.WRONG_KEY, Code.WRONG_PREDICATE_TYPE})
+"""With these codes, the trusted signers have made no such evidence for the image."""
+_FURTHER_STEPS: Final = "Further steps do not fit here: deploy again after these to see them."
+_NEEDS_MANIFEST: Final = " (a policy reads the object: for the same result, give the command -f FILE instead of the image)"
 
 
-def message(denied: Sequence[Report], general: Help = NO_HELP) -> str:
-    """Describe all denied images. `general` is the help from the settings, which every denial gets.
+def message(denied: Sequence[Report], general: Help = NO_HELP, refusal_ttl: float = 0, *, is_request: bool = True) -> str:
+    """Describe all denied images. If the message must be shortened, the audit annotations still contain every image.
 
-    If the message must be shortened, the audit annotations still contain every image.
+    Args:
+        denied: The reports.
+        general: The help from the settings, which every denial gets.
+        refusal_ttl: `cache.refusalTtl` in seconds. The text does not depend on the age of a cached refusal, so that the
+            Events of a controller are merged.
+        is_request: False for a running image that would be refused.
     """
     described, rest = denied[:_MAX_PARAGRAPHS], denied[_MAX_PARAGRAPHS:]
-    helps = help_texts(denied, general)
-    help_part = f". Help: {'; '.join(helps)}" if helps else ""
-    ending = (_EXCEPTION_HINT if any(map(_can_be_excepted, denied)) else "") + help_part + _details(described)
-    room = MAX_MESSAGE - len(ending)
+    ending = list(_closing_lines(denied, general, refusal_ttl))
+    room = MAX_MESSAGE - _length(ending)
     # Reserve room for the list of further images, and divide the remainder evenly between the paragraphs.
-    list_room = _MIN_LIST_LENGTH if rest else 0
-    paragraph_room = (room - list_room) // len(described) - len(_SEPARATOR)
-    first, *further = described
-    parts = [_paragraph(first, paragraph_room)]
-    parts += [_paragraph(report, paragraph_room, previous=first) for report in further]
+    paragraph_room = (room - (_MIN_LIST_LENGTH if rest else 0)) // len(described)
+    opening = "Sigward refused " if is_request else ""
+    lines: list[str] = []
+    earlier_body: list[str] = []
+    for report in described:
+        head = f"{opening}{_image_name(report)} ({_location(report.container_image)})"
+        body = _causes_and_steps(report, paragraph_room - len(head) - 2)
+        lines += [f"{head} for the same reasons."] if body == earlier_body else [f"{head}:", *body]
+        earlier_body = body
     if rest:
-        more = f"+{len(rest)} more: "
-        used = sum(len(part) + len(_SEPARATOR) for part in parts) + len(more)
-        parts.append(more + _list_images(rest, room - used))
-    return clip(_SEPARATOR.join(parts), room) + ending
+        more = f"It also refused {len(rest)} more: "
+        lines.append(more + _list_images(rest, room - _length([*lines, more])))
+    return "\n".join([clip("\n".join(lines), room), *ending])
+
+
+def _length(lines: Sequence[str]) -> int:
+    return sum(len(line) + 1 for line in lines)
+
+
+def _closing_lines(denied: Sequence[Report], general: Help, refusal_ttl: float) -> Iterator[str]:
+    """Yield the lines that are the same for all images. They are never shortened."""
+    if refusal_ttl and any(cause.lacks_evidence for report in denied for cause in refusals(report)):
+        yield f"New signatures can take {refusal_ttl:g} s to be noticed."
+    if any(map(_can_be_excepted, denied)):
+        yield "The platform team can grant an exception."
+    if helps := help_texts(denied, general):
+        yield f"Help: {'; '.join(helps)}"
+    yield from _explain_command(denied[:_MAX_PARAGRAPHS])
 
 
 def _can_be_excepted(report: Report) -> bool:
@@ -89,56 +122,66 @@ def help_texts(denied: Sequence[Report], general: Help = NO_HELP) -> list[str]:
     return [clean(str(help_text)) for help_text in helps]
 
 
-def _details(reports: Sequence[Report]) -> str:
-    """Return the end of the message: "; details: " and a command that repeats the evaluation. Empty if no image needs it.
+def _explain_command(reports: Sequence[Report]) -> Iterator[str]:
+    """Yield a command that repeats the evaluation, if the result depends on more than the image and its namespace.
 
-    The command names the namespace with `-n`. Otherwise the namespace of the user's kubeconfig would select the policies.
+    Most developers may not run it, so it is for the platform team. It gets the Pod's labels as flags, but not the
+    Kubernetes object. If the labels are too long, or a denying policy reads the object, a remark advises `-f`.
 
-    Two kinds of image are left out, because the command cannot reproduce their denial: an image without a valid reference,
-    and an image that is denied because its name lacks a digest.
-
-    The command gets the Pod's labels as flags, but not the Kubernetes object. Its result can differ if the labels are too
-    long to be listed, or if a denying policy reads the object. A remark then advises to pass the manifest with `-f`.
+    The command cannot reproduce the denial of an image without a valid reference, or of a Pod that was not pinned.
     """
-    explainable = []
-    for report in reports:
-        is_unpinned = report.reason is not None and report.reason.code is Code.NOT_PINNED
-        if report.reference and not is_unpinned:
-            explainable.append(report)
-    if not explainable:
-        return ""
+    explainable = [each for each in reports if each.reference and not (each.reason and each.reason.code is Code.NOT_PINNED)]
+    labels = sorted({label for report in explainable for label in report.labels})
+    denying = [policy for report in explainable for policy in report.policies if policy.effect is Effect.DENY]
+    reads_object = any(policy.reads_object for policy in denying)
+    if not labels and not reads_object:
+        return
     words = ["sigward", "explain", *dict.fromkeys(report.container_image.image for report in explainable)]
     if namespace := explainable[0].container_image.namespace:
         words += ["-n", namespace[:_NAME_LENGTH]]
-    labels = sorted({label for report in explainable for label in report.labels})
     flags = [word for key, value in labels for word in ("--label", f"{key}={value}")]
     labels_fit = len(shlex.join(flags)) <= _LABELS_LENGTH
     if labels_fit:
         words += flags
-    denying = [policy for report in explainable for policy in report.policies if policy.effect is Effect.DENY]
-    needs_manifest = not labels_fit or any(policy.reads_object for policy in denying)
-    remark = _NEEDS_MANIFEST if needs_manifest else ""
-    return f"{remark}; details: {shlex.join(map(clean, words))}"
+    remark = _NEEDS_MANIFEST if reads_object or not labels_fit else ""
+    yield f"For the platform team{remark}: {shlex.join(map(clean, words))}"
 
 
-def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> str:
-    """Describe a denied image: its name, location, reasons and next step.
+def _image_name(report: Report) -> str:
+    """Return the image's name with the whole digest that was checked, so that it can be copied."""
+    name, at, written_digest = clean(report.container_image.image).partition("@")
+    # An image that was denied for lack of a digest keeps its complete name, to be copied into the manifest.
+    if not (report.reason and report.reason.code is Code.NOT_PINNED):
+        name = clip_middle(name, _IMAGE_LENGTHS[0])
+    if report.digest:
+        return f"{name}@{report.digest}"
+    return f"{name}{at}{clip(written_digest, _PLACE_LENGTH)}"
 
-    `previous` is the image of the previous paragraph. Reasons and a step that are the same as there are not repeated.
-    """
-    causes = refusals(report)
-    head = f"{_image_name(report)} ({_location(report.container_image)}): "
-    step = _next_step(report)
-    ending = f". Next: {clean(str(step), _STEP_LENGTH)}"
-    if previous is not None:
-        if _next_step(previous) == step:
-            ending = ""
-        if list(map(_phrase, causes)) == list(map(_phrase, refusals(previous))):
-            return f"{head}the same reason{ending}"
-    if report.lacks_earlier:
-        ending = f"; {_why_not_bridged(report)}{ending}"
-    reason_room = min(max(room - len(head) - len(ending), _MIN_REASON_LENGTH), _REASON_LENGTH)
-    return head + _fit_phrases(causes, reason_room) + ending
+
+def _location(container_image: ContainerImage) -> str:
+    """Name the container. Its JSON pointer is added for an image in a less obvious place, such as an init container."""
+    pointer = clean(container_image.pointer, _POINTER_LENGTH)
+    if not container_image.container:
+        return pointer
+    container = f"container {clean(container_image.container, _NAME_LENGTH)}"
+    return container if _ORDINARY_CONTAINER.fullmatch(container_image.pointer) else f"{container}, {pointer}"
+
+
+def _causes_and_steps(report: Report, room: int) -> list[str]:
+    """Return the lines below the name of an image. The causes leave the steps up to half of the room."""
+    steps = list(_steps(findings_with_steps(report)))
+    outage = [f"- {_why_not_bridged(report)}"] if report.lacks_earlier else []
+    room -= _length(outage)
+    steps_room = min(sum(map(_length, steps)), room // 2)
+    lines = [*_causes(refusals(report), min(room - steps_room, _CAUSES_LENGTH)), *outage]
+    room -= _length(lines) - _length(outage)
+    for number, step in enumerate(steps):
+        # A command is never cut, because half a command is useless.
+        if number and sum(map(_length, steps[number:])) > room < _length([*step, _FURTHER_STEPS]):
+            return [*lines, _FURTHER_STEPS]
+        lines += step
+        room -= _length(step)
+    return lines
 
 
 def _why_not_bridged(report: Report) -> str:
@@ -147,59 +190,58 @@ def _why_not_bridged(report: Report) -> str:
     return report.earlier_problem or "no earlier evidence that admits this image was stored"
 
 
-def _next_step(report: Report) -> Step:
-    """Return the advice of the finding that the user should resolve first."""
-    finding = leading_finding(report) or refusals(report)[0]
-    return finding.next_step
+def _causes(causes: Sequence[Finding], room: int) -> Iterator[str]:
+    """Yield the first cause, and as many further causes as fit. The rest is only counted."""
+    room -= _length([f"- and {len(causes)} more"])
+    for number, cause in enumerate(causes):
+        line = _cause(cause, _without_repetition(cause, causes[number - 1])) if number else _fit_cause(cause, room)
+        if number and len(line) >= room:
+            yield f"- and {len(causes) - number} more"
+            return
+        yield line
+        room -= _length([line])
 
 
-def _image_name(report: Report) -> str:
-    """Return the image's name with a short digest. The command at the end has the complete name."""
-    name = clip_middle(short_digests(clean(report.container_image.image)), _IMAGE_LENGTHS[0])
-    if report.digest is None or "@" in name:
-        return name
-    # An image that was denied for lack of a digest gets the complete name and digest, to be copied into the manifest.
-    if report.reason and report.reason.code is Code.NOT_PINNED:
-        return f"{clean(report.container_image.image)}@{report.digest}"
-    return f"{name}@{report.digest.short}…"
+def _cause(finding: Finding, text: str = "") -> str:
+    """Return the line for a cause. `text` replaces its description."""
+    place = f" ({clean(finding.policy_and_requirement, _PLACE_LENGTH)})" if finding.policy_and_requirement else ""
+    return f"- {clean(text or _describe(finding))}{place}"
 
 
-def _location(container_image: ContainerImage) -> str:
-    pointer = clean(container_image.pointer, _POINTER_LENGTH)
-    return f"container {clean(container_image.container, _NAME_LENGTH)}, {pointer}" if container_image.container else pointer
+def _describe(finding: Finding) -> str:
+    """Describe a cause. If the trusted signers have made no such evidence, say so in plain words."""
+    reason, demand = finding.reason, finding.situation.demand
+    if reason.code not in _NOT_BY_SIGNER or not only_names_outcome(reason) or not reason.expected:
+        return finding.why
+    # A fingerprint means nothing to a developer, but an identity names the pipeline. So only keys go by their names.
+    has_conditions = demand.needs_quorum or demand.annotations or demand.needs_name
+    if demand.signer_kinds == {SignerKind.KEY} and not has_conditions and finding.kind in _EVIDENCE_NAMES:
+        text = f"it has no {_EVIDENCE_NAMES[finding.kind]} {_quoted([each.authority for each in demand.signers], 'or')}"
+    else:
+        text = f"it lacks {reason.expected}"
+    has_nothing = reason.has(Clue.FOUND_NOTHING) and not reason.has(Clue.FOUND_UNUSED_DOCUMENT)
+    return short_digests(text if has_nothing or not reason.found else f"{text}; found {reason.found}")
 
 
-def _phrase(finding: Finding, why: str = "") -> str:
-    """Return "policy, requirement: reason". `why` replaces the reason of the finding."""
-    place = f"{clean(finding.policy_and_requirement, _PLACE_LENGTH)}: " if finding.policy_and_requirement else ""
-    return place + clean(why or finding.why)
-
-
-def _fit_phrases(causes: Sequence[Finding], room: int) -> str:
-    """Return the first reason and as many further reasons as fit. The rest is only counted."""
-    # Reserve room for the longest possible count at the end.
-    room -= len(f" (+{len(causes)} more)")
-    text = _fit_phrase(causes[0], room)
-    for number, cause in enumerate(causes[1:], start=1):
-        longer = f"{text}; {_without_repetition(cause, causes[number - 1])}"
-        if len(longer) > room:
-            return f"{text} (+{len(causes) - number} more)"
-        text = longer
-    return text
+def _quoted(names: Sequence[str], conjunction: str) -> str:
+    shown = [f'"{clean(name, _NAME_LENGTH)}"' for name in names[:_MAX_NAMES]]
+    if len(names) > _MAX_NAMES:
+        shown.append(f"{len(names) - _MAX_NAMES} others")
+    return f" {conjunction} ".join(shown)
 
 
 def _without_repetition(finding: Finding, previous: Finding) -> str:
-    """Return the phrase of a finding, with "the same …" for the parts that it shares with the previous finding."""
-    if finding.why == previous.why:
-        return _phrase(finding, "the same reason")
-    why = finding.why
+    """Describe a cause, with "the same …" for the long parts that it shares with the previous one."""
+    text, earlier = _describe(finding), _describe(previous)
+    if text == earlier:
+        return "the same reason"
     signers, problem = _expected_signers(finding), _found_problem(finding)
-    # "The same signer" makes sense only if the previous phrase has really printed the signers.
-    if signers and signers == _expected_signers(previous) and signers in previous.why:
-        why = why.replace(f" by {signers}", " by the same signer", 1)
+    # "The same signer" makes sense only if the previous line has really printed the signers.
+    if signers and signers == _expected_signers(previous) and signers in earlier:
+        text = text.replace(f" by {signers}", " by the same signer", 1)
     if problem and problem == _found_problem(previous):
-        why = why.replace(f": {problem}", ": the same problem", 1)
-    return _phrase(finding, why)
+        text = text.replace(f": {problem}", ": the same problem", 1)
+    return text
 
 
 def _expected_signers(finding: Finding) -> str:
@@ -212,32 +254,69 @@ def _found_problem(finding: Finding) -> str:
     return finding.reason.found.partition(": ")[2]
 
 
-def _fit_phrase(finding: Finding, room: int) -> str:
-    """Return the phrase of a finding in at most `room` characters.
+def _fit_cause(finding: Finding, room: int) -> str:
+    """Return the line for a cause in at most `room` characters.
 
     The issuers in `expected` are left out first, unless a wrong issuer is the problem. Then `found` is shortened, and then
-    `expected`, each to no less than a quarter of the room. If the phrase is still too long, its end is cut off.
+    `expected`, each to no less than a quarter of the room. If the line is still too long, its end is cut off.
     """
     reason = finding.reason
 
-    def phrase_with(expected: str, found: str) -> str:
-        return _phrase(replace(finding, reason=replace(reason, expected=expected, found=found)))
+    def line_with(expected: str, found: str) -> str:
+        return _cause(replace(finding, reason=replace(reason, expected=expected, found=found)))
 
     expected, found = short_digests(reason.expected), short_digests(reason.found)
-    if len(whole := phrase_with(expected, found)) <= room:
+    if len(whole := line_with(expected, found)) <= room:
         return whole
     if reason.code is not Code.WRONG_ISSUER:
         expected = _ISSUER.sub("…", expected)
     min_length = room // 4
-    excess = len(phrase_with(expected, found)) - room
+    excess = len(line_with(expected, found)) - room
     found = clip(found, max(len(found) - excess, min_length))
-    excess = len(phrase_with(expected, found)) - room
+    excess = len(line_with(expected, found)) - room
     expected = clip(expected, max(len(expected) - excess, min_length))
-    return clip(phrase_with(expected, found), room)
+    text = _describe(replace(finding, reason=replace(reason, expected=expected, found=found)))
+    return _cause(finding, clip(text, max(len(text) - (len(line_with(expected, found)) - room), min_length)))
+
+
+def _steps(causes: Sequence[Finding]) -> Iterator[list[str]]:
+    """Yield the lines of each step. All evidence that is simply missing shares one step: to build with the pipeline."""
+    missing = [cause for cause in causes if cause.is_for_pipeline]
+    others = dict.fromkeys(cause.next_step for cause in causes if cause not in missing)
+    for number, step in enumerate(others):
+        action, alternative = step.split_alternative()
+        lines = [f"{'Also' if number else 'Next'}: {clean(action, _STEP_LENGTH)}{':' if step.command else ''}"]
+        yield lines + _commands(step.command) + _remarks(alternative, step.more)
+    if missing:
+        yield _pipeline_step(missing, is_first=not others)
+
+
+def _pipeline_step(missing: Sequence[Finding], *, is_first: bool) -> list[str]:
+    """Say which pipeline must build the image, and what it must run. A developer usually has no key to sign with."""
+    signers = [[signer.authority for signer in cause.situation.demand.signers] for cause in missing]
+    steps = dict.fromkeys(cause.next_step for cause in missing)
+    image = "the new image" if any(cause.situation.needs_new_image for cause in missing) else "it"
+    needed = "this step" if len(steps) == 1 else "these steps"
+    if common := [name for name in signers[0] if all(name in others for others in signers)]:
+        pipeline = f"the pipeline that signs as {_quoted(common, 'or')}. That pipeline needs {needed}:"
+    else:
+        names = _quoted(list(dict.fromkeys(names[0] for names in signers)), "and")
+        pipeline = f"a pipeline that signs as {names}, each for its own part. It needs {needed}:"
+    lines = [f"{'Build' if is_first else 'Also build'} {image} with {pipeline}"]
+    return lines + _commands(*(step.command for step in steps)) + _remarks(*(step.more for step in steps))
+
+
+def _commands(*commands: str) -> list[str]:
+    return [f"  {clean(command, _STEP_LENGTH)}" for command in dict.fromkeys(commands) if command]
+
+
+def _remarks(*texts: str) -> list[str]:
+    """Return the further sentences of a step. The brackets tell them from its commands."""
+    return [f"  ({clean(text, _STEP_LENGTH)})" for text in dict.fromkeys(texts) if text]
 
 
 def _list_images(reports: Sequence[Report], room: int) -> str:
-    """List the images with their pointers, or only the pointers if that is too long."""
+    """List the images with their containers, or only the pointers if that is too long."""
     names = [(short_digests(clean(report.container_image.image)), _location(report.container_image)) for report in reports]
     for limit in _IMAGE_LENGTHS:
         listing = ", ".join(f"{clip_middle(name, limit)} ({location})" for name, location in names)

@@ -23,6 +23,7 @@ from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 from controller.report.advice import Step
 from controller.report.command_advice import command_line_step
+from controller.report.copy_advice import for_node_registry, node_registry
 from controller.report.new_image import IMAGE_FAULTS
 from controller.report.requirement_advice import next_step
 from controller.report.situation import Situation
@@ -71,6 +72,7 @@ class Finding(Struct, frozen=True):
         denies: Whether it would deny the image if all modes were Enforce.
         platforms: All platforms of an index with this reason.
         situation: Further facts that the next step depends on.
+        node_registry: The image's registry, if its address is that of the node itself, such as `localhost:32000`.
     """
 
     reason: Reason
@@ -81,26 +83,44 @@ class Finding(Struct, frozen=True):
     denies: bool = False
     platforms: tuple[str, ...] = ()
     situation: Situation = field(default_factory=Situation)
+    node_registry: str = ""
 
     @property
     def next_step(self) -> Step:
-        """The next step for a reader of the webhook's answer."""
-        return self._step(next_step)
+        """The next step for a reader of the webhook's answer. It has no hint to which nothing points."""
+        step = self._step(next_step, guesses=False)
+        return for_node_registry(step, self.reason.cause or self.reason, self.node_registry)
 
     @property
     def command_line_step(self) -> Step:
         """The next step for a user of the command line."""
-        return self._step(command_line_step)
+        return self._step(command_line_step, guesses=True)
 
-    def _step(self, choose_step: Callable[[Reason, str, Demand], Step]) -> Step:
+    @property
+    def lacks_evidence(self) -> bool:
+        """Whether a further signature or attestation may end this finding."""
+        return self.is_definite and bool(self.situation.demand.signers) and not self.situation.has_image_fault
+
+    @property
+    def is_for_pipeline(self) -> bool:
+        """Whether evidence is simply missing, and one command of a trusted signer for the image's digest adds it."""
+        reason, situation, platform = self.reason, self.situation, self.situation.platform
+        is_missing = reason.has(Clue.SAYS_MISSING) and not reason.cause and not reason.has(Clue.MISPLACED_SBOM)
+        is_for_platforms = platform.is_about_one_platform or (platform.needs_document and not platform.is_single_platform)
+        has_one_signer = bool(situation.demand.signers) and not situation.demand.needs_quorum
+        return is_missing and has_one_signer and not is_for_platforms and bool(self.next_step.command)
+
+    def _step(self, choose_step: Callable[[Reason, str, Demand], Step], *, guesses: bool) -> Step:
         """Return the `advice` of the reason, or else the step that `choose_step` has for its code, adapted to the situation.
 
         If the reason has an underlying `cause`, the step is about that cause.
         """
         cause = self.reason.cause or self.reason
         if cause.advice:
-            return self.situation.adapt(Step(cause.advice, attests_without_command=cause.has(Clue.ADVICE_ATTESTS)))
-        return self.situation.adapt(choose_step(cause, self.kind, self.situation.demand))
+            step = Step(cause.advice, attests_without_command=cause.has(Clue.ADVICE_ATTESTS))
+        else:
+            step = choose_step(cause, self.kind, self.situation.demand)
+        return self.situation.adapt(step, guesses=guesses)
 
     @property
     def why(self) -> str:
@@ -189,24 +209,25 @@ def warning_findings(report: Report) -> tuple[Finding, ...]:
     return from_policies
 
 
-def leading_finding(report: Report) -> Finding | None:
-    """Return the finding that supplies the next step; None for an image without a denial or a warning.
+def findings_with_steps(report: Report) -> list[Finding]:
+    """Return the findings whose steps the user should follow, in order; none for an image without a denial or a warning.
 
-    A fault of the image itself, such as a denied package, comes first. It needs a new build, so signing or attesting the
-    present image for the other findings would be wasted. Evidence from another Sigstore instance comes before missing
-    evidence: if that instance is private, signing as the policy asks would publish the signer's identity.
+    A fault of the image itself, such as a denied package, comes first, because it needs a new build. If the image has
+    evidence from another Sigstore instance, missing evidence gets no step: if that instance is private, signing as the
+    policy asks would publish the signer's identity.
     """
     if report.verdict not in {Verdict.DENY, Verdict.WARN}:
-        return None
+        return []
     causes = refusals(report) if report.verdict is Verdict.DENY else warning_findings(report)
-    for finding in causes:
-        if finding.reason.code in IMAGE_FAULTS:
-            return finding
-    if causes and causes[0].reason.code is Code.NO_EVIDENCE:
-        for finding in causes:
-            if finding.reason.code in _CODES_OF_ANOTHER_INSTANCE and finding.reason.cause and finding.reason.cause.advice:
-                return finding
-    return causes[0] if causes else None
+    of_other_instance = (each.reason.cause for each in causes if each.reason.code in _CODES_OF_ANOTHER_INSTANCE)
+    if any(cause and cause.advice for cause in of_other_instance):
+        causes = tuple(each for each in causes if each.reason.code is not Code.NO_EVIDENCE)
+    return sorted(causes, key=lambda finding: finding.reason.code not in IMAGE_FAULTS)
+
+
+def leading_finding(report: Report) -> Finding | None:
+    """Return the first of `findings_with_steps`, for an output that has room for a single step."""
+    return next(iter(findings_with_steps(report)), None)
 
 
 def pinned_name(report: Report) -> str:
@@ -228,7 +249,7 @@ def _each_finding(report: Report, effect: Effect) -> Iterator[Finding]:
     """Yield a finding for each policy that failed as a whole, and for each requirement, if it has this effect."""
     for policy in report.policies:
         if policy.reason and policy.effect is effect:
-            yield _policy_finding(policy, policy.reason)
+            yield replace(_policy_finding(policy, policy.reason), node_registry=node_registry(report))
         for requirement in policy.requirements:
             if requirement.effect is effect:
                 yield _requirement_finding(report, policy, requirement)
@@ -264,6 +285,7 @@ def _requirement_finding(report: Report, policy: PolicyResult, requirement: Requ
         denies=requirement.enforced is Effect.DENY,
         platforms=(requirement.platform,) if requirement.platform else (),
         situation=Situation.of(report, requirement),
+        node_registry=node_registry(report),
     )
 
 

@@ -86,13 +86,13 @@ class PlatformSituation(Struct, frozen=True):
             may_have_signed_platforms=is_missing and is_signature and not result.checks and may_be_index_alone,
         )
 
-    def adapt(self, step: Step) -> Step:
-        """Return the step that helps for this platform."""
+    def adapt(self, step: Step, *, guesses: bool) -> Step:
+        """Return the step that helps for this platform. With `guesses`, an image of unknown kind may be an index."""
         if self.needs_document and not self.is_single_platform and step.attests:
             return self._for_document(step)
         if self.ignores_platforms:
             return step.adding(_LOOK_AT_PLATFORMS)
-        if self.may_have_signed_platforms:
+        if self.may_have_signed_platforms and (guesses or self.platforms_setting):
             return step.adding(_SIGNED_PLATFORMS)
         # A command without an image, or a `sigward` command, is the same for every platform.
         if "IMAGE" not in step.command or step.command.startswith("sigward "):

@@ -22,7 +22,7 @@ from controller.policy.compile.requirements import SignerKind
 from controller.registry.absence import image_of
 from controller.report.advice import NEW_IMAGE, Step
 from controller.report.command_arguments import WITH_CERTIFICATE, with_annotations
-from controller.report.copy_advice import copy_hint
+from controller.report.copy_advice import converted_image_step, copy_hint
 from controller.report.document_commands import with_creation
 from controller.report.new_image import has_image_fault, needs_new_image
 from controller.report.platform_advice import PlatformSituation
@@ -38,6 +38,7 @@ _SIGN_NAME_FLAGS: Final = f"--new-bundle-format=false {NO_SIGNING_CONFIG}"
 _OLD_COSIGN: Final = "cosign before 2.6 signs the name without the flags that are set to false"
 """Follows a command with `_SIGN_NAME_FLAGS`: users of an older cosign can leave these flags out."""
 _REMOVE: Final = "with select: All, its signer must then also delete the failing attestation from the registry"
+_ONLY_NEW_IMAGE: Final = "with select: All, the failing attestation stays with this digest, so only a new image helps"
 _REMOVE_SHARED: Final = (
     "the failing attestation names no platform, so these documents do not replace it: "
     "only when every platform has its own, its signer must delete it from the registry"
@@ -69,7 +70,7 @@ class Situation(Struct, frozen=True):
         needed_stored_as: The entry of `storedAs` with which an existing document would count; usually empty.
         copy_hint: A sentence about the settings for copies and mirrors; usually empty.
         is_missing: Whether the registry has no evidence for the requirement.
-        meant_image: The image whose evidence the given tag holds, if the tag has the form `sha256-HEX`.
+        other_image: The step, if the user has meant another image. No evidence must then be made for this one.
     """
 
     platform: PlatformSituation = PlatformSituation()
@@ -84,7 +85,7 @@ class Situation(Struct, frozen=True):
     needed_stored_as: str = ""
     copy_hint: str = ""
     is_missing: bool = False
-    meant_image: str = ""
+    other_image: Step | None = None
 
     @classmethod
     def of(cls, report: Report, result: RequirementResult) -> Self:
@@ -111,20 +112,22 @@ class Situation(Struct, frozen=True):
             needed_stored_as=reason.value_of(Clue.NEEDS_STORED_AS) if reason else "",
             copy_hint=copy_hint(report, result),
             is_missing=is_missing and not has_unused_document,
-            meant_image="" if has_evidence else _meant_image(report),
+            other_image=None if has_evidence else _meant_image(report) or converted_image_step(report),
         )
 
-    def adapt(self, step: Step) -> Step:
+    def adapt(self, step: Step, *, guesses: bool) -> Step:
         """Return the step that helps in this situation.
 
         The step is rewritten for the signing tool, for the way in which documents are stored, and for the platforms. Then
         its command gets the flags that the policy needs, and a sentence about deleting or copying evidence may be added.
+
+        With `guesses`, it also has the hints to which nothing points, such as that an unsigned image may be a copy.
         """
-        if self.meant_image:
-            return Step(f"a tag of this form holds the evidence of an image: use the image itself, {self.meant_image}")
+        if self.other_image:
+            return self.other_image
         step = self._for_tool(step)
         step = for_storage(step, self.demand, is_single=self.platform.is_single_platform)
-        step = self.platform.adapt(step)
+        step = self.platform.adapt(step, guesses=guesses)
         step = with_stored_as_hint(step, self.demand, self.needed_stored_as)
         command = with_annotations(step.command, self.demand.annotations)
         step = replace(step, command=with_creation(command))
@@ -141,7 +144,7 @@ class Situation(Struct, frozen=True):
             return step.adding(self.copy_hint)
         # Copying signatures from the original does not help if a single platform fails, or a new build is needed anyway.
         # `platform_image` is the reference of such a platform, or empty.
-        if self.may_be_copy and not self.platform.platform_image and not self.needs_new_image:
+        if guesses and self.may_be_copy and not self.platform.platform_image and not self.needs_new_image:
             return step.adding(_MIRROR_HINT_FOR_SIGNED_NAME if self.demand.needs_name else _MIRROR_HINT)
         return step
 
@@ -149,16 +152,17 @@ class Situation(Struct, frozen=True):
         """Return the advice to delete the failing statements from the registry; empty if that is not needed.
 
         Never advise deleting a statement that reports a fault of the image, such as a vulnerability. That would hide the
-        fault, and the image might be admitted.
+        fault, and the image might be admitted. The same statement may fail several requirements, so one fault is enough.
         """
         if self.has_image_fault:
             return ""
+        if self.needs_new_image:
+            return _ONLY_NEW_IMAGE if self.needs_removal else ""
         if self.platform.has_shared_document and self.platform.needs_document:
             # Each platform needs its own document, but the failing document names no platform. It keeps applying to all
             # platforms after they get their own, so it must be deleted even without `select: All`. That is suggested only
             # together with a command that creates the new documents for the present image.
-            creates_replacements = bool(step.command) and not self.needs_new_image
-            if not creates_replacements or not self.failing_statements:
+            if not step.command or not self.failing_statements:
                 return ""
             advice = _REMOVE_SHARED
         elif self.needs_removal:
@@ -189,11 +193,14 @@ class Situation(Struct, frozen=True):
         return step
 
 
-def _meant_image(report: Report) -> str:
+def _meant_image(report: Report) -> Step | None:
+    """Return the step for a tag of the form `sha256-HEX`, which holds the evidence of an image."""
     reference = report.reference
     digest = image_of(reference.tag or "") if reference else None
     # Some pipelines tag an image with its own digest.
-    return f"{reference.repository}@{digest}" if reference and digest and digest != report.digest else ""
+    if reference is None or digest in {None, report.digest}:
+        return None
+    return Step(f"a tag of this form holds the evidence of an image: use the image itself, {reference.repository}@{digest}")
 
 
 def _lacks_issuer(check: Check, demand: Demand) -> bool:

@@ -38,15 +38,16 @@ _REVOCATION_UNKNOWN: Final = (
 _UNPINNED: Final = "not pinned: the tag may name another image when it is pulled"
 
 
-def answer(reports: Sequence[Report], general_help: Help = NO_HELP) -> ReviewAnswer:
-    """Return the answer for the images of an object. The settings add `general_help` to every denial.
+def answer(reports: Sequence[Report], general_help: Help = NO_HELP, refusal_ttl: float = 0) -> ReviewAnswer:
+    """Return the answer for the images of an object. `general_help` and `refusal_ttl` are from the settings.
 
     The object is allowed if no report denies an image, and therefore also if `reports` is empty.
     """
     denied = [report for report in reports if report.verdict is Verdict.DENY]
     return ReviewAnswer(
         allowed=not denied,
-        message=message(denied, general_help) if denied else "",
+        message=message(denied, general_help, refusal_ttl) if denied else "",
+        has_lines=True,
         warnings=warnings(reports),
         audit=_audit_annotations(reports),
     )

@@ -186,7 +186,7 @@ class Replica:
             source=self._engine.source,
             snapshot=lambda: self.policies.current,
             table=self._table,
-            make_answer=partial(answer, general_help=general_help),
+            make_answer=partial(answer, general_help=general_help, refusal_ttl=settings.cache.refusal_ttl),
             help=str(general_help),
             limits=settings.limits,
             pins=settings.mutate,

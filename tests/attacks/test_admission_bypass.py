@@ -44,7 +44,8 @@ def bad(images: ImageBuilder) -> str:
 def check_refused(answer: Response, image: str, pointer: str) -> None:
     assert answer.response["uid"] == UID
     assert not answer.allowed
-    for part in (image, pointer, "policy corp, signed: ", "expected a signature by release", "found none"):
+    assert pointer in answer.response["auditAnnotations"]["images"]
+    for part in (image, '- it has no signature by "release" (policy corp, signed)'):
         assert part in answer.message
 
 

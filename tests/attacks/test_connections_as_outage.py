@@ -93,7 +93,7 @@ async def test_clients_cannot_take_the_descriptors_that_a_lookup_needs(
         answer = await replica.validate(str(unsigned.pinned))
 
     assert not answer["allowed"], answer
-    assert "found none" in answer["status"]["message"]
+    assert "it has no signature" in answer["status"]["message"]
 
 
 async def test_a_low_soft_limit_does_not_limit_the_connections(
@@ -105,4 +105,4 @@ async def test_a_low_soft_limit_does_not_limit_the_connections(
         await replica.hold("metricsPort", 2 * FILES)
         answer = await asyncio.wait_for(replica.validate(str(unsigned.pinned)), 60)
 
-    assert "found none" in answer["status"]["message"]
+    assert "it has no signature" in answer["status"]["message"]

@@ -28,7 +28,7 @@ def test_a_policy_applies_until_it_is_deleted(shop: Shop) -> None:
     shop.cluster.apply(shop.corp())
     message = shop.settles(bad, admitted=False)
     assert 'admission webhook "validate.sigward.dev" denied the request' in message
-    assert "policy corp, signed: expected a signature by release (key SHA256:" in message
+    assert '- it has no signature by "release" (policy corp, signed)' in message
     assert shop.admit("good", good) == ""
     shop.cluster.kubectl("delete", "ctp", "corp")
     shop.settles(bad, admitted=True)
@@ -44,7 +44,7 @@ def test_a_deployment_needs_a_signed_image(shop: Shop) -> None:
         workload_object("Deployment", shop.namespace, pod_spec(str(bad.reference)), "app"), check=False
     )
     assert done.returncode != 0
-    assert "/spec/template/spec/containers/0/image" in done.stderr
+    assert "(container c0):\n- it has no signature" in done.stderr
     scaled = shop.kubectl("scale", "deployment", "app", "--replicas=0")
     assert scaled.returncode == 0, scaled.stderr
 
@@ -138,7 +138,7 @@ def test_an_exception_admits_only_its_images_until_it_expires(shop: Shop) -> Non
     until(3600)
     message = shop.settles(bad, admitted=True)
     assert "admitted by exception night until" in message
-    assert "expected a signature by release" in shop.refuse("other", other)
+    assert 'no signature by "release"' in shop.refuse("other", other)
     until(15)
     shop.settles(bad, admitted=False)
 

@@ -36,17 +36,17 @@ def referring(shop: Shop, kind: str) -> dict[str, Any]:
     return shop.corp(authorities=[{"name": "me", "keys": [{kind: ref}]}])
 
 
-def test_the_command_of_a_refusal_gives_the_webhooks_verdict(shop: Shop, developer: Path) -> None:
+def test_explain_for_the_image_of_a_refusal_gives_the_webhooks_verdict(shop: Shop, developer: Path) -> None:
     signed = shop.signed()
     shop.cluster.apply(dict(config_map("keys", shop.namespace, pub=RELEASE.public_pem).value))
     shop.enforce(referring(shop, "configMapKeyRef"))
     shop.settles(signed, admitted=True)
     deployment = workload_object("Deployment", shop.namespace, pod_spec(str(shop.unsigned().reference)), "web")
     message = shop.cluster.apply(deployment, check=False).stderr
-    command = re.search(r"details: sigward (explain) (\S+) (-n) (\S+)$", message)
-    assert command is not None, message
+    refused = re.search(r"Sigward refused (\S+) ", message)
+    assert refused is not None, message
     flags = ("-n", shop.namespace, "--kubeconfig", developer)
-    ran = run(*command.groups(), "--kubeconfig", developer)
+    ran = run("explain", refused[1], *flags)
     assert ran.code == 1, ran.err
     assert f"namespace {shop.namespace}" in ran.lines[0]
     assert "expected  a signature by me (key SHA256:" in ran.out

@@ -10,11 +10,11 @@ from tests.support.builders.reviews import pod_spec
 pytestmark = pytest.mark.e2e
 
 
-def test_kubectl_shows_the_help_and_the_command_for_a_pod(shop: Shop) -> None:
+def test_kubectl_shows_the_help_for_a_pod_on_its_own_line(shop: Shop) -> None:
     image = shop.unsigned()
     shop.enforce(shop.corp(message="ask #platform", helpUrl="https://wiki.example/signing"))
-    pod = workload_object("Pod", shop.namespace, pod_spec(*[str(image.reference)] * 150), "web")
+    pod = workload_object("Pod", shop.namespace, pod_spec(*[str(image.reference)] * 300), "web")
     shown = shop.cluster.apply(pod, check=False).stderr.partition("denied the request: ")[2].strip()
     assert len(shown) >= MAX_MESSAGE - 1
-    command = f"sigward explain {image.reference}@{image.digest} -n {shop.namespace}"
-    assert shown.endswith(f". Help: ask #platform <https://wiki.example/signing>; details: {command}")
+    assert shown.startswith(f"Sigward refused {image.reference}@{image.digest} (container c0):\n- it has no signature")
+    assert shown.endswith("\nHelp: ask #platform <https://wiki.example/signing>")

@@ -122,7 +122,7 @@ def test_an_unsigned_sidecar_of_a_later_webhook_is_refused(shop: Shop, tmp_path:
     image, sidecar = shop.signed("shop/injected"), shop.unsigned("shop/proxy-unsigned")
     shop.enforce()
     with injector(shop.cluster, tmp_path, str(sidecar.reference), lambda: None):
-        assert "/spec/containers/1/image" in shop.refuse("injected", image)
+        assert f"Sigward refused {sidecar.reference}@" in shop.refuse("injected", image)
 
 
 def test_a_tag_moved_between_mutation_and_validation_has_no_effect(shop: Shop, tmp_path: Path, replica: Replica) -> None:
@@ -139,7 +139,7 @@ def test_a_tag_moved_between_mutation_and_validation_has_no_effect(shop: Shop, t
     assert shop.image_of("moving") == f"{image.reference}@{image.digest}"
     assert replica.audit(shop.namespace)[-1]["images"][0]["digest"] == str(image.digest)
     assert resolutions(shop, image) == 1
-    assert "expected a signature by release" in shop.refuse("moved", image), "by its tag it is another image now"
+    assert 'no signature by "release"' in shop.refuse("moved", image), "by its tag it is another image now"
 
 
 def test_a_wrong_digest_header_does_not_start_the_unsigned_image(shop: Shop) -> None:
@@ -151,7 +151,7 @@ def test_a_wrong_digest_header_does_not_start_the_unsigned_image(shop: Shop) -> 
     shop.registry.inject(lie, Kind.MANIFEST, path="/shop/lied/manifests/2")
     shop.admit("lied", other)
     assert shop.image_of("lied") == f"{other.reference}@{signed.digest}", "the node accepts only the signed bytes"
-    assert "expected a signature by release" in shop.refuse("named", str(other.pinned))
+    assert 'no signature by "release"' in shop.refuse("named", str(other.pinned))
 
 
 def test_an_unresolvable_tag_is_refused_by_validation(shop: Shop) -> None:

@@ -69,7 +69,7 @@ def test_a_mirror_pod_is_visible_and_cannot_become_a_pod_that_runs(shop: Shop) -
     shop.enforce()
     document = pod("static", shop.namespace, image, nodeName="one")
     document["metadata"]["annotations"] = {ANNOTATION: "hash"}
-    assert "expected a signature" in shop.cluster.create(document).stderr
+    assert "no signature by" in shop.cluster.create(document).stderr
     created = shop.cluster.create(document, *AS_NODE)
     assert created.returncode == 0, created.stderr
     assert shop.image_of("static") == str(image.reference)

@@ -50,8 +50,8 @@ class User:
 
     def paste(self, refusal: Verdict, values: dict[str, str]) -> None:
         """Run cosign's part of the command with `values` for its placeholders, and with flags that keep it offline."""
-        message = refusal.message.replace(" && cosign ", ": cosign ")
-        line = message[message.index(": cosign ") + 2 :].partition("IMAGE;")[0] + "IMAGE"
+        lines = refusal.message.replace(" && cosign ", "\n  cosign ").splitlines()
+        line = next(each for each in lines if each.startswith("  cosign "))
         _, command, _key_flag, _key, *words = shlex.split(line)
         self.cosign._must(
             command, *self.cosign._signing(self.key, self.storage), *(values.get(each, each) for each in words)

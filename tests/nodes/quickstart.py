@@ -95,7 +95,7 @@ def apply_policy(cluster: Cluster, publisher: Publisher, unsigned: Image) -> Non
         {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "keys", "namespace": NAMESPACE}, "data": data}
     )
     cluster.apply(policy(cluster))
-    wait_for_answer(cluster, unsigned, "expected a signature by me")
+    wait_for_answer(cluster, unsigned, 'no signature by "me"')
 
 
 def wait_for_answer(cluster: Cluster, image: Image, text: str) -> None:

@@ -14,7 +14,7 @@ def test_an_image_with_a_signature_and_an_sbom_runs_and_an_unsigned_one_is_refus
     assert outcome.pod["status"]["containerStatuses"][0]["imageID"].endswith(outcome.signed.digest)
     assert DENIED in outcome.refusal
     assert outcome.unsigned.name in outcome.refusal
-    assert "expected a signature by me" in outcome.refusal
+    assert 'no signature by "me"' in outcome.refusal
 
 
 def test_a_signature_without_an_sbom_is_not_enough(sigward: Installation, namespace: str) -> None:
@@ -22,7 +22,7 @@ def test_a_signature_without_an_sbom_is_not_enough(sigward: Installation, namesp
     sigward.publisher.sign(image)
     refused = sigward.cluster.attempt("create", "--filename=-", stdin=json.dumps(pod_with(namespace, "web", image)))
     assert DENIED in refused.stderr
-    assert "policy quickstart, sbom:" in refused.stderr
+    assert "(policy quickstart, sbom)" in refused.stderr
 
 
 def test_all_pods_of_the_chart_run_under_pod_security_restricted(sigward: Installation) -> None:

@@ -113,4 +113,4 @@ def test_admission_comes_back_after_a_power_cut_of_all_nodes(power: Lab, sigward
 
     load.assert_no_wrong_admission()
     sigward.run_pod(namespace, "after", sigward.publisher.release("shop/after-cut:1"))
-    wait_for_answer(sigward.cluster, sigward.unsigned, "expected a signature by me")
+    wait_for_answer(sigward.cluster, sigward.unsigned, 'no signature by "me"')

@@ -112,7 +112,7 @@ def test_the_guide_protects_pods_behind_a_rewriting_webhook(
 
     # The mirror alone answers, so an unsigned image is refused for certain.
     follow_guide("A pull-through cache", "A cluster without internet access")
-    quickstart.wait_for_answer(cluster, original(unsigned), f"evidence is searched in {COPY}/shop/unsigned; the platform")
+    quickstart.wait_for_answer(cluster, original(unsigned), f"evidence is searched in {COPY}/shop/unsigned)")
 
     # Pods escape the policy, and the operator prints the settings of the guide.
     with rewriting(lab, "a-rewriter", namespace):
@@ -122,11 +122,11 @@ def test_the_guide_protects_pods_behind_a_rewriting_webhook(
         wait_until("`status` prints the settings", lambda: any(cure in warning for warning in sigward.warnings()))
 
     follow_guide("A webhook that rewrites images")
-    quickstart.wait_for_answer(cluster, unsigned, "expected a signature by me")
+    quickstart.wait_for_answer(cluster, unsigned, 'no signature by "me"')
     for name in BEFORE_AND_AFTER_SIGWARD:
         moving = publisher.release(f"cache/shop/{name}:1")
         with rewriting(lab, name, namespace):
-            for image, reason in ((unsigned, "expected a signature by me"), (revoked, "revoked")):
+            for image, reason in ((unsigned, 'no signature by "me"'), (revoked, "revoked")):
                 error = refusal(cluster, pod_with(namespace, "bad", original(image)))
                 assert DENIED in error
                 assert reason in error.replace(image.name, "")

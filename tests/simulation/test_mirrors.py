@@ -11,6 +11,7 @@ from tests.simulation.history import (
     Ask,
     Fail,
     History,
+    Kind,
     Path,
     Piece,
     Place,
@@ -37,7 +38,8 @@ def seconds(admission: Admission) -> float:
 def test_a_mirror_that_hangs_leaves_time_for_the_registry(image: str, place: Place) -> None:
     policy = Policy("corp", ("signature", "all-scans"), platforms="Each")
     subjects = ("amd64", "arm64") if image == "multi" else ("app",)
-    pieces = [Piece(subject, kind, place) for subject in subjects for kind in ("signature", "scan")]
+    kinds: tuple[Kind, ...] = ("signature", "scan")
+    pieces = [Piece(subject, kind, place) for subject in subjects for kind in kinds]
     (admission,) = admissions(Apply(policy), *map(Push, pieces), Fail("hang", Path(host="mirror")), Ask((image,)))
     assert (admission.report.verdict, admission.report.stale) == (Verdict.ALLOW, False)
 

@@ -269,6 +269,7 @@ class ReviewAnswer(Struct, frozen=True):
     Attributes:
         allowed: Whether the request is allowed.
         message: The reason of a denial.
+        has_lines: Whether its line breaks are all Sigward's own, and are kept. Otherwise it is sent as a single line.
         warnings: Shown to the user, also if the request is allowed.
         audit: Annotations for the API server's audit log. The API server prefixes them with the name of the webhook.
         patch: A JSON patch (RFC 6902); only for `/mutate`.
@@ -279,14 +280,16 @@ class ReviewAnswer(Struct, frozen=True):
     warnings: Sequence[str] = ()
     audit: Mapping[str, str] = _EMPTY
     patch: Sequence[Mapping[str, Any]] = ()
+    has_lines: bool = False
 
 
 def encode(header: ReviewHeader, answer: ReviewAnswer) -> bytes:
     """Return the AdmissionReview to send, with the version and the uid of the request."""
     response: dict[str, Any] = {"uid": header.uid, "allowed": answer.allowed}
     if not answer.allowed:
+        lines = answer.message.split("\n") if answer.has_lines else [answer.message]
         response["status"] = {
-            "message": clean(answer.message, MAX_MESSAGE) or "denied",
+            "message": "\n".join([clean(line, MAX_MESSAGE) for line in lines])[:MAX_MESSAGE] or "denied",
             "reason": "Forbidden",
             "code": HTTPStatus.FORBIDDEN.value,
         }

@@ -388,6 +388,8 @@ class Report(Struct, frozen=True, gc=False):
         revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
             policy.
         places: Where evidence is searched. Set only if the image did not pass, and `remap` or `mirrors` applies to it.
+        registry_digest: The digest of the tag in the registry. Set only for a denied image that the registry lacks, and that
+            has no evidence: a mirror has then answered for the tag.
         outage_needs: Set only by the operator, for the store for outages.
         lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.
         earlier_problem: What has kept the earlier evidence from admitting, for people; empty if it was not stored.
@@ -406,6 +408,7 @@ class Report(Struct, frozen=True, gc=False):
     tag_kept_by: tuple[tuple[PolicyId, str], ...] = ()
     revocation_check_error: Reason | None = None
     places: EvidencePlaces | None = None
+    registry_digest: Digest | None = None
     outage_needs: OutageNeeds | None = None
     lacks_earlier: bool = False
     earlier_problem: str = ""

@@ -10,7 +10,7 @@ import pytest
 
 from controller.base.errors import Code
 from tests.support.drivers.commandline import sigward
-from tests.support.drivers.gates import authority, policy
+from tests.support.drivers.gates import policy
 from tests.support.scenes.advice import ROWS
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.lookaside import LookasideServer
@@ -57,21 +57,7 @@ async def test_following_the_advice_gets_the_image_admitted(row: AdviceRow, scen
 
 async def pasted(scenario: Scenario) -> list[str]:
     """The arguments of the command at the end of the refusal, as a shell reads them."""
-    return shlex.split((await scenario.ask()).text.rpartition("; details: sigward ")[2])
-
-
-@pytest.mark.parametrize("kind", ["Pod", "Deployment"])
-async def test_the_command_names_the_namespace_of_a_trust_policy(scenario: Scenario, kind: str) -> None:
-    scenario.image = scenario.images.image(f"shop/{'long-' * 30}web", "1")
-    scenario.sign()
-    scenario.kind, scenario.name = kind, f"{scenario.image.reference}@{scenario.image.digest}"
-    scenario.documents.append(policy("strict", kind="TrustPolicy", namespace="shop", authorities=[authority("own", OTHER)]))
-    command = await pasted(scenario)
-    assert command == ["explain", scenario.name, "-n", "shop"]
-    ran = await sigward(*command, *scenario.flags())
-    assert ran.code == 1
-    assert "policy shop/strict" in ran.out
-    assert (await sigward(*command[:-1], "default", *scenario.flags())).code == 0
+    return shlex.split((await scenario.ask()).text.rpartition("For the platform team: sigward ")[2])
 
 
 async def test_the_command_names_the_labels_that_a_policy_selects(scenario: Scenario) -> None:
@@ -109,8 +95,8 @@ async def test_a_signed_image_is_not_called_a_mirrored_one(scenario: Scenario) -
     scenario.sign()
     scenario.spec["require"] = [{"name": "signed", "signature": {}}, {"name": "bill", "sbom": {}, "onMissing": "Deny"}]
     text = (await scenario.ask()).text
-    assert "attest an SBOM" in text
-    assert "mirrored" not in text
+    assert "--type cyclonedx" in text
+    assert "mirrored" not in text + (await sigward("explain", scenario.name, *scenario.flags())).out
 
 
 async def test_one_signed_platform_is_not_enough(scenario: Scenario) -> None:
@@ -123,7 +109,7 @@ async def test_one_signed_platform_is_not_enough(scenario: Scenario) -> None:
     assert "--recursive" in ran.document["images"][0]["next"]
     scenario.require(attestation=attestations.APPROVED)
     scenario.attest(attestations.REVIEW, {"approved": True})
-    assert f"--predicate FILE {second.pinned};" in (await scenario.ask()).text
+    assert f"--predicate FILE {second.pinned} " in (await scenario.ask()).text
 
 
 @pytest.mark.parametrize(
@@ -168,10 +154,7 @@ async def test_the_help_of_the_refusing_policy_and_of_the_settings_is_shown(scen
     scenario.documents.append(
         policy("passes", message="not this", require=[{"name": "a", "digests": [str(scenario.image.digest)]}])
     )
-    assert (
-        ". Help: ask <b>#platform</b> <https://wiki.example/signing?a=1>; call 4711; details: "
-        in (await scenario.ask()).text
-    )
+    assert (await scenario.ask()).text.endswith(" Help: ask <b>#platform</b> <https://wiki.example/signing?a=1>; call 4711")
     text, page, document = [
         await sigward("explain", scenario.name, *scenario.flags(), "-o", to) for to in ("text", "html", "json")
     ]

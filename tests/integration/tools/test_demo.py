@@ -58,22 +58,22 @@ EXPECTED: Mapping[str, str] = MappingProxyType(
 
 SAYS: Mapping[str, str] = MappingProxyType(
     {
-        "unsigned": "policy corp, signed: expected a signature by release (key SHA256:",
+        "unsigned": '- it has no signature by "release" (policy corp, signed)',
         "signed with the wrong key": "found 1 signature by an untrusted key (key hint SHA256:",
         "another image's signature": "found 1 signature: the signature is about another image: sha256:",
         "hidden in an init container": "(container init, /spec/template/spec/initContainers/0/image)",
-        "keyless, another workflow's identity": "policy platform, signed: expected a signature by workflow (",
+        "keyless, another workflow's identity": "- expected a signature by workflow (",
         "signed with notation, under another root": "expected a signature by pki (",
         "signed with OpenPGP, under another name": "vendor/agent:1.0",
         "a classical key alone": "2 of release, lattice, each by another signer; found release; missing",
         "one of three signers": "expected signatures by 2 of alice, bob, carol, each by another signer; found bob; missing",
         "no SBOM": "policy catalog, bill-of-materials: ",
         "an SBOM without a signature": "policy catalog, bill-of-materials: ",
-        "another image's SBOM": "policy catalog, bill-of-materials: the statement is about another image",
-        "a vulnerable image": "policy edge, no-severe-vulnerability: it has vulnerabilities that count: expected",
+        "another image's SBOM": "- the statement is about another image",
+        "a vulnerable image": "- it has vulnerabilities that count: expected",
         "a VEX statement by an untrusted signer": "found CVE-2026-4102",
-        "a tag that moved after signing": "; found none. Next: sign this digest with a key the policy trusts",
-        "registry unavailable": "(the connection broke: connection refused). Next: check the registry's name; try again",
+        "a tag that moved after signing": 'Build it with the pipeline that signs as "release"',
+        "registry unavailable": "connection refused) (policy corp)\nNext: check the registry's name; try again",
     }
 )
 
@@ -129,7 +129,7 @@ def test_the_command_prints_each_scenario(any_port: None) -> None:
     for part in (
         "1. signed with cosign 2",
         "webhook: allowed",
-        "webhook: denied: 127.0.0.1:",
+        "webhook: denied\n    Sigward refused",
         "warning: 127.0.0.1:",
         "└─ ✓",
     ):
@@ -139,7 +139,7 @@ def test_the_command_prints_each_scenario(any_port: None) -> None:
 
 def test_the_command_tells_one_story_and_lists_all_verdicts(any_port: None) -> None:
     ran = run("demo")
-    assert (ran.code, len(ran.lines) <= 85) == (0, True), ran.out
+    assert (ran.code, len(ran.lines) <= 90) == (0, True), ran.out
     assert ran.out.count("webhook: ") == 4
     assert "pkg:npm/event-stream@3.3.6" in ran.out
     assert all(name in ran.out.partition("All verdicts")[2] for name in EXPECTED)

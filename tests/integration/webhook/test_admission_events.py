@@ -46,7 +46,7 @@ def counted(webhook: Webhook, outcome: str) -> float:
     return webhook.app.telemetry.registry.get_sample_value("sigward_events_total", {"outcome": outcome}) or 0.0
 
 
-async def test_the_event_of_a_long_refusal_keeps_the_command(
+async def test_the_event_of_a_long_refusal_keeps_its_first_and_last_lines(
     api: ApiServer, tmp_path: Path, images: ImageBuilder, registry: EmbeddedRegistry
 ) -> None:
     image = str(images.image("shop/bad", "1").pinned)
@@ -55,7 +55,7 @@ async def test_the_event_of_a_long_refusal_keeps_the_command(
         await until(lambda: api.all("events"))
     note = api.all("events")[0]["note"]
     assert len(note.encode()) <= 1024 < len(answer.message)
-    assert note.endswith(f"; details: sigward explain {image} -n shop")
+    assert (f"Sigward refused {image}" in note, note.endswith("can grant an exception.")) == (True, True)
 
 
 async def test_a_denied_pod_causes_an_event_on_its_owner(
@@ -71,7 +71,7 @@ async def test_a_denied_pod_causes_an_event_on_its_owner(
         assert (event["regarding"]["uid"], event["metadata"]["namespace"]) == ("uid-1", "shop")
         assert (event["reason"], event["type"], event["action"]) == ("ImageRefused", "Warning", "Admission")
         assert event["reportingController"] == "sigward.dev/sigward"
-        assert "policy corp, signed: expected a signature by release" in event["note"]
+        assert '- it has no signature by "release" (policy corp, signed)' in event["note"]
         await webhook.validate(review(refused, namespace="shop"))
         await until(lambda: counted(webhook, "repeated"))
         assert len(api.all("events")) == 1

@@ -34,7 +34,7 @@ async def test_an_exception_admits_until_the_second_it_expires(
         clock.pass_(1)
         answer = await webhook.validate(review(pod(str(image.reference))))
         assert not answer.allowed
-        assert "expected a signature by release" in answer.message
+        assert 'no signature by "release"' in answer.message
         used = (await webhook.get("/metrics")).text
         assert 'sigward_exceptions_used_total{exception="outage",policy="corp"} 3.0' in used
         assert [line["images"][0]["policies"][0].get("exceptions", [{}])[0].get("name") for line in webhook.audit_lines] == [
@@ -54,7 +54,7 @@ async def test_an_exception_admits_only_its_images_while_the_registry_is_unavail
         assert "admitted by exception outage" in answer.warnings[0]
         refused = await webhook.validate(review(pod(str(image.reference), str(other.reference))))
         assert not refused.allowed
-        assert "/spec/containers/1/image" in refused.message
+        assert "(container c1)" in refused.message
 
 
 async def test_at_the_limit_only_a_further_unexpired_exception_is_refused(tmp_path: Path) -> None:

@@ -117,5 +117,5 @@ async def test_nothing_else_counts_as_a_mirror_pod(webhook: Webhook, images: Ima
         "an ephemeral container": review(mirror("other.invalid/app", ephemeralContainers=debug), userInfo=NODE),
     }
     for case, request in requests.items():
-        assert "expected a signature" in (await webhook.validate(request)).message, case
+        assert "no signature by" in (await webhook.validate(request)).message, case
         assert (await webhook.mutate(request)).patch or case == "a template", case

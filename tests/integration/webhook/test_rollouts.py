@@ -52,7 +52,7 @@ async def test_only_a_new_replicaset_of_a_workload_is_admitted(tmp_path: Path, r
         assert (await webhook.validate(review(owned("ReplicaSet", bad, [OWNER])))).allowed
         assert not registry.requests
         for request in refused:
-            assert "expected a signature" in (await webhook.validate(request)).message
+            assert "no signature by" in (await webhook.validate(request)).message
 
 
 async def test_a_forged_owner_does_not_escape_a_policy_that_exempts_controllers(
@@ -61,7 +61,7 @@ async def test_a_forged_owner_does_not_escape_a_policy_that_exempts_controllers(
     people = {"name": "people", "expression": "!request.userInfo.username.startsWith('system:')"}
     corp = policy(match={"images": ["*/**"], "matchConditions": [people]}, authorities=TRUSTED)
     async with Webhook(tmp_path, {"corp": corp}, local(registry.host)) as webhook:
-        assert "expected a signature" in (await webhook.validate(review(owned("ReplicaSet", bad, [OWNER])))).message
+        assert "no signature by" in (await webhook.validate(review(owned("ReplicaSet", bad, [OWNER])))).message
 
 
 async def test_a_forged_owner_does_not_escape_a_webhook_that_exempts_controllers(
@@ -71,7 +71,7 @@ async def test_a_forged_owner_does_not_escape_a_webhook_that_exempts_controllers
     rendered = chart.one("ConfigMap", values={"webhook": {"matchConditions": [people]}})["data"]["config.yaml"]
     settings = local(registry.host, evaluate_owned_replica_sets=yaml.safe_load(rendered)["evaluateOwnedReplicaSets"])
     async with Webhook(tmp_path, CORP, settings) as webhook:
-        assert "expected a signature" in (await webhook.validate(review(owned("ReplicaSet", bad, [OWNER])))).message
+        assert "no signature by" in (await webhook.validate(review(owned("ReplicaSet", bad, [OWNER])))).message
 
 
 async def test_a_restart_warns_only_of_pods_that_will_be_refused(

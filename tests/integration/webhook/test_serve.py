@@ -72,7 +72,7 @@ async def test_the_process_serves_until_a_signal_stops_it(arguments: list[str], 
             async with session.post(url, data=body(review(pod("127.0.0.1:1/web:1")))) as answer:
                 response = (await answer.json())["response"]
             assert (response["uid"], response["allowed"]) == (UID, False)
-            assert "127.0.0.1:1/web:1 (container c0, /spec/containers/0/image)" in response["status"]["message"]
+            assert "127.0.0.1:1/web:1 (container c0)" in response["status"]["message"]
             async with session.get(f"http://127.0.0.1:{line['metricsPort']}/readyz") as ready:
                 assert ready.status == 200
         process.send_signal(number)

@@ -67,7 +67,7 @@ async def test_an_openpgp_signature_is_required_and_admitted(
     assert not missing.allowed
     assert "policy vendor" in missing.message
     assert "OpenPGP key" in missing.message
-    assert "under this name, with an OpenPGP key" in missing.message
+    assert "skopeo copy --sign-by KEY" in missing.message
     lookaside.add(image, signed_message(claim(image.digest, str(image.reference)), openpgp_key()))
     assert (await validated(webhook, image.reference)).allowed
 

@@ -33,13 +33,12 @@ def test_the_longest_refusal_ends_with_the_help_and_the_whole_command() -> None:
     denied = []
     for number, name in enumerate(names):
         failed = reports.failed(Reason(Code.WRONG_KEY, f"{number} " * 2000))
-        denied.append(
-            reports.image_report(Verdict.DENY, replace(failed, help=Help(f"{number:0200}", "u" * 200)), image=name)
-        )
+        failed = replace(failed, help=Help(f"{number:0200}", "u" * 200))
+        denied.append(replace(reports.image_report(Verdict.DENY, failed, image=name), labels=(("tier", "db"),)))
     text = message(denied, Help("m" * 200, "g" * 200))
     assert len(text) <= MAX_MESSAGE
-    assert ". Next: sign" in text
-    assert text.endswith(f"<{'g' * 200}>; details: sigward explain {names[0]} {names[1]}")
+    assert "\nNext: sign" in text
+    assert text.endswith(f"<{'g' * 200}>\nFor the platform team: sigward explain {names[0]} {names[1]} --label tier=db")
 
 
 def test_an_image_in_two_containers_under_two_policies_is_explained_once() -> None:
@@ -51,9 +50,9 @@ def test_an_image_in_two_containers_under_two_policies_is_explained_once() -> No
     )
     denied = [reports.image_report(Verdict.DENY, *(replace(each, help=ask) for each in policies), number=n) for n in (0, 1)]
     text = message(denied, ask)
-    assert [text.count(part) for part in (reports.RELEASE, "Next: ", "#platform", "policy shop/own")] == [1, 1, 1, 1]
-    assert "/spec/containers/1/image): the same reason" in text
-    assert text.endswith(f"; details: sigward explain {reports.IMAGE}")
+    assert [text.count(part) for part in ("SHA256:9c41", "Next: ", "#platform", "policy shop/own")] == [1, 1, 1, 1]
+    assert "(container web-1) for the same reasons." in text
+    assert text.endswith("\nHelp: ask #platform")
 
 
 def test_the_chart_passes_the_help_to_the_settings() -> None:

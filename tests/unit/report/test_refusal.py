@@ -34,14 +34,17 @@ def step_for(code: Code, kind: str = "", *signers: SignerKind, clue: Clue | None
 
 
 def test_a_refusal_names_image_field_policy_expected_found_and_next_step() -> None:
-    assert answer([reports.refused()]).message == (
-        f"registry.example.com/shop/web:1.4@{reports.DIGEST.short}… (container web, /spec/containers/0/image): "
-        "policy corp, signed: expected a signature by release (key SHA256:ab12cd34ef56…); "
-        "found 1, by key SHA256:9c41aa00bb11…. "
-        "Next: sign this digest with a key the policy trusts: cosign sign --key KEY IMAGE; "
-        "or, if this signer is correct, add its key to the policy; the platform team can grant an exception; "
-        "details: sigward explain registry.example.com/shop/web:1.4"
-    )
+    assert answer([reports.refused()]).message.splitlines() == [
+        f"Sigward refused registry.example.com/shop/web:1.4@{reports.DIGEST} (container web):",
+        (
+            "- it lacks a signature by release (key SHA256:ab12cd34ef56…); "
+            "found 1, by key SHA256:9c41aa00bb11… (policy corp, signed)"
+        ),
+        "Next: sign this digest with a key the policy trusts:",
+        "  cosign sign --key KEY IMAGE",
+        "  (or, if this signer is correct, add its key to the policy)",
+        "The platform team can grant an exception.",
+    ]
 
 
 def test_a_long_expected_text_does_not_displace_the_found_text() -> None:
@@ -58,12 +61,11 @@ def test_a_long_expected_text_does_not_displace_the_found_text() -> None:
 
 
 def test_a_failed_request_names_the_registry_and_its_operators() -> None:
-    assert answer([reports.undecided()]).message == (
-        "registry.example.com/shop/web:1.4 (container web, /spec/containers/0/image): policy corp: "
-        "image: registry.example.com did not answer (the connection broke: refused). "
-        "Next: check the registry's name; try again; if it fails again, contact the operators of the registry; "
-        "details: sigward explain registry.example.com/shop/web:1.4"
-    )
+    assert answer([reports.undecided()]).message.splitlines() == [
+        "Sigward refused registry.example.com/shop/web:1.4 (container web):",
+        "- image: registry.example.com did not answer (the connection broke: refused) (policy corp)",
+        "Next: check the registry's name; try again; if it fails again, contact the operators of the registry",
+    ]
 
 
 def test_policies_with_the_same_reason_are_named_together() -> None:
@@ -72,15 +74,15 @@ def test_policies_with_the_same_reason_are_named_together() -> None:
         reports.undecided(),
         policies=tuple(reports.failed(reports.UNREACHABLE, Outcome.UNDECIDED, name) for name in (reports.CORP, base)),
     )
-    assert "policies corp, base: image: registry.example.com did not answer" in answer([both]).message
+    assert "refused) (policies corp, base)" in answer([both]).message
 
 
 def test_a_failed_requirement_comes_before_an_unknown_one() -> None:
     other = reports.failed(reports.UNREACHABLE, Outcome.UNDECIDED, PolicyId("ClusterTrustPolicy", "", "base"))
     both = reports.image_report(Verdict.DENY, other, reports.policy_result(reports.WRONGLY_SIGNED))
     text = answer([both]).message
-    assert "policy corp, signed: expected a signature" in text
-    assert text.index("policy corp") < text.index("policy base") if "policy base" in text else "(+1 more)" in text
+    assert text.index("(policy corp, signed)") < text.index("(policy base)")
+    assert text.index("Next: sign") < text.index("Also: check the registry's name")
 
 
 def test_an_invalid_image_reference_is_refused_without_naming_a_policy() -> None:
@@ -88,18 +90,19 @@ def test_an_invalid_image_reference_is_refused_without_naming_a_policy() -> None
     text = answer(
         [Report(ContainerImage("UPPER/x", "/spec/containers/0/image", "web"), Verdict.DENY, reason=reason)]
     ).message
-    assert text == (
-        "UPPER/x (container web, /spec/containers/0/image): image reference 'UPPER/x': the registry is not a host name. "
-        "Next: correct the image's name: registry/repository:tag or @sha256:…"
-    )
+    assert text.splitlines() == [
+        "Sigward refused UPPER/x (container web):",
+        "- image reference 'UPPER/x': the registry is not a host name",
+        "Next: correct the image's name: registry/repository:tag or @sha256:…",
+    ]
 
 
-def test_every_image_is_named_with_its_pointer_and_two_are_described() -> None:
+def test_every_image_is_named_with_its_container_and_two_are_described() -> None:
     refused = [reports.refused(number, f"registry.example.com/shop/part-{number}:1") for number in range(20)]
     text = answer(refused).message
-    assert text.count("Next: ") == text.count(": the same reason") == 1
-    assert "+18 more: registry.example.com/shop/part-2:1 (container web-2, /spec/containers/2/image), " in text
-    assert all(f"/shop/part-{n}:1" in text and f"/spec/containers/{n}/image" in text for n in range(20))
+    assert text.count("Next: ") == text.count(" for the same reasons.") == 1
+    assert "\nIt also refused 18 more: registry.example.com/shop/part-2:1 (container web-2), " in text
+    assert all(f"/shop/part-{n}:1" in text and f"(container web-{n})" in text for n in range(1, 20))
     assert len(text) <= MAX_MESSAGE
 
 
@@ -117,7 +120,7 @@ def test_more_images_than_a_message_holds_are_in_the_audit_annotations() -> None
 def test_only_denied_images_are_in_the_message() -> None:
     response = answer([reports.allowed(), reports.refused(1, "registry.example.com/shop/db:2")])
     assert not response.allowed
-    assert response.message.startswith("registry.example.com/shop/db:2")
+    assert response.message.startswith("Sigward refused registry.example.com/shop/db:2")
     assert "more:" not in response.message
 
 
@@ -216,7 +219,8 @@ def test_text_from_outside_is_one_bounded_line_without_control_characters() -> N
     name = ContainerImage(HOSTILE, f"/spec/{HOSTILE}", HOSTILE)
     denied = Report(name, Verdict.DENY, policies=(reports.failed(reason), reports.policy_result(requirement)))
     response = answer([denied])
-    for text in (response.message, *response.warnings, *response.audit.values()):
+    assert [line[:2] for line in response.message.split("\n")] == ["Si", "- ", "Ne"]
+    for text in (*response.message.split("\n"), *response.warnings, *response.audit.values()):
         assert text.isprintable()
     assert len(response.message) <= MAX_MESSAGE // 2
     assert "line one admission allowed" in response.message
@@ -231,9 +235,9 @@ def test_one_image_takes_at_most_half_a_message_and_always_has_a_next_step(lengt
     denied = reports.image_report(Verdict.DENY, reports.policy_result(failed, failed, reports.NO_SBOM), image=image)
     text = answer([replace(denied, reference=Reference.parse(image))]).message
     assert len(text) <= MAX_MESSAGE // 2
-    assert "/spec/containers/0/image" in text
-    assert "policy corp, signed: w w w" in text
-    assert ". Next: sign this digest with a key the policy trusts" in text
+    assert "(container web):\n- w w w" in text
+    assert " (policy corp, signed)\n" in text
+    assert "\nNext: sign this digest with a key the policy trusts" in text
 
 
 def test_causes_are_listed_as_far_as_they_fit_and_the_others_are_counted() -> None:
@@ -244,12 +248,12 @@ def test_causes_are_listed_as_far_as_they_fit_and_the_others_are_counted() -> No
     text = answer([reports.image_report(Verdict.DENY, reports.policy_result(*causes))]).message
     assert len(text) <= MAX_MESSAGE // 2
     assert "rule-0" in text
-    assert " more). Next: deploy a digest that the policy lists" in text
+    assert " more\nNext: deploy a digest that the policy lists" in text
 
 
 def test_a_denial_without_a_cause_is_reported_as_an_internal_fault() -> None:
     broken = reports.image_report(Verdict.DENY, reports.policy_result(reports.SIGNED))
-    assert "denied without a reason. Next: report this" in answer([broken]).message
+    assert "denied without a reason\nNext: report this" in answer([broken]).message
 
 
 @pytest.mark.parametrize("code", list(Code))
@@ -372,7 +376,7 @@ def test_evidence_for_another_image_must_be_created_for_this_image() -> None:
 def test_digests_are_shortened_in_a_refusal() -> None:
     other = Reason(Code.WRONG_DIGEST, "the statement is about another image", str(reports.DIGEST), f"sha256:{'0' * 64}")
     denied = reports.image_report(Verdict.DENY, reports.policy_result(replace(reports.WRONGLY_SIGNED, reason=other)))
-    assert f"expected {reports.DIGEST.short}…; found sha256:{'0' * 12}…. Next: " in answer([denied]).message
+    assert f"expected {reports.DIGEST.short}…; found sha256:{'0' * 12}… (policy" in answer([denied]).message
 
 
 def test_audit_mode_sends_no_message_to_the_user() -> None:

@@ -58,8 +58,21 @@ def test_an_answer_is_bounded_printable_and_denies_exactly_when_an_image_is_deni
     assert len(response.message) <= MAX_MESSAGE
     assert all(len(warning) <= MAX_WARNING for warning in response.warnings)
     assert all(len(value) <= MAX_AUDIT_VALUE for value in response.audit.values())
-    for text in (response.message, *response.warnings, *response.audit.values()):
+    for text in (*response.message.split("\n"), *response.warnings, *response.audit.values()):
         assert text.isprintable()
+    own_words = (
+        "Sigward refused ",
+        "- ",
+        "  ",
+        "Next: ",
+        "Also",
+        "Build ",
+        "It also ",
+        "The platform team ",
+        "Help: ",
+        "For the ",
+    )
+    assert all(line.startswith((*own_words, "Further steps ")) for line in response.message.splitlines())
 
 
 @pytest.mark.slow

@@ -53,7 +53,9 @@ def _scenario_text(number: int, outcome: ScenarioOutcome, style: TerminalStyle, 
     mark = Mark.BAD
     if outcome.allowed:
         mark = Mark.WARN if outcome.warnings else Mark.GOOD
-    answer = _wrap("webhook: " + ("allowed" if outcome.allowed else f"denied: {clean(outcome.message)}"))
+    answer = _wrap("webhook: allowed" if outcome.allowed else "webhook: denied")
+    for line in outcome.message.splitlines():
+        answer += _wrap(clean(line), _INDENT * 2)
     for warning in outcome.warnings:
         answer += _wrap(f"warning: {clean(warning)}")
     lines += [style.paint(line, mark) for line in answer]
@@ -69,9 +71,9 @@ def _scenario_text(number: int, outcome: ScenarioOutcome, style: TerminalStyle, 
     return "\n".join(lines)
 
 
-def _wrap(text: str) -> list[str]:
+def _wrap(text: str, indent: str = _INDENT) -> list[str]:
     return textwrap.wrap(
-        text, WIDTH, initial_indent=_INDENT, subsequent_indent=_INDENT, break_long_words=False, break_on_hyphens=False
+        text, WIDTH, initial_indent=indent, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
     )
 
 

@@ -227,6 +227,8 @@ class _Evaluation:
                 while need not in self._known.contents or need in self._known.overdue:
                     await fetcher.fetch([need])
                 report = self._explain_absence(report, need)
+            if self._may_be_converted(report):
+                report = replace(report, registry_digest=await fetcher.digest_in_registry())
         finally:
             fetcher.close()
         self._suppliers.observe("verification", self._verification_seconds)
@@ -410,6 +412,17 @@ class _Evaluation:
         if not was_asked or any(policy.reason for policy in report.policies):
             return None
         return ExplanationNeed(image.reference.digest)
+
+    def _may_be_converted(self, report: Report) -> bool:
+        """Whether a denied image has no evidence at all, and a mirror may have given its tag another digest."""
+        if report.verdict is not Verdict.DENY or report.undecided or report.stale:
+            return False
+        reference = self._image.reference
+        registry = self._evaluator.settings.registries.get(reference.repository.registry)
+        if registry is None or not registry.mirrors or registry.mirrors_complete or (reference.digest and not reference.tag):
+            return False
+        evidence = [each for case in self._cases for each in case.view.evidence.values()]
+        return bool(evidence) and not any(each.pieces for each in evidence)
 
     def _explain_absence(self, report: Report, need: ExplanationNeed) -> Report:
         """If the registry lacks or blocks the image, give this as the reason. The verdict stays the same."""

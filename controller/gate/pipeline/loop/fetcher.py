@@ -14,11 +14,12 @@ from typing import Any, Final, NamedTuple
 from msgspec import Struct
 
 from controller.base.concurrency.cache import wait_for_all
+from controller.base.concurrency.lookup import begin_lookup
 from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.errors import UNANSWERED, Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.locations import REFERRERS, Location
-from controller.base.model.reference import Reference
+from controller.base.model.reference import Digest, Reference
 from controller.base.model.source import Source
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.structs import replace
@@ -42,8 +43,9 @@ from controller.gate.pipeline.memory.answers import Answer, AskedBy
 from controller.gate.pipeline.sources.configs import ImageConfigs
 from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.gate.pipeline.sources.evidence_lookups import EvidenceLookups, FirstRound, Locations, Round
+from controller.registry import mirrors
 from controller.registry.ping import RegistryPings, all_fail
-from controller.registry.replay.shared_answers import ReadContent, ReplayedSource
+from controller.registry.replay.shared_answers import ObservedSource, ReadContent, ReplayedSource
 
 _OVERDUE_TIME_SHARE: Final = 1 / 10
 """A need is overdue after this share of the evaluation's time."""
@@ -388,6 +390,14 @@ class Fetcher:
         """Return a manifest or configuration that was fetched at `not_before` or later. `known` does not change."""
         return await self._content(need, self._suppliers.registry, self._caller._replace(not_before=not_before))
 
+    async def digest_in_registry(self) -> Digest | None:
+        """Return `mirrors.digest_in_registry` for the image. It only improves a refusal, so it gets half of the time."""
+        caller, known = self._caller.with_time_share(1 / 2), self._known
+        # These answers are not those of all hosts together, so they must not replace what the process has seen or stored.
+        source = caller.source.source if isinstance(caller.source, ObservedSource) else caller.source
+        with begin_lookup(min(caller.deadline - self._loop.time(), known.settings.limits.connect_timeout)):
+            return await mirrors.digest_in_registry(source, replace(known.reference, digest=known.resolved.digest))
+
     async def _content(self, need: ContentNeed, readers: Readers, caller: Caller) -> Content:
         reference = self._known.reference
         try:
@@ -399,8 +409,12 @@ class Fetcher:
                 case ConfigNeed(manifest):
                     return await readers.configs.get(caller, reference.repository, manifest)
                 case ExplanationNeed(digest):
-                    name = reference if digest == reference.digest else Reference(reference.repository, digest=digest)
-                    return await readers.digests.manifest(caller.with_time_share(1 / 2), name)
+                    caller = caller.with_time_share(1 / 2)
+                    if digest != reference.digest:
+                        return await readers.digests.manifest(caller, Reference(reference.repository, digest=digest))
+                    # Memory keeps a manifest for ever, but a registry may drop an image together with its evidence.
+                    recently = self._known.now - self._known.settings.cache.refusal_ttl
+                    return await readers.digests.manifest(caller._replace(not_before=recently), reference)
         except (Refused, Undecided) as error:
             return error
 

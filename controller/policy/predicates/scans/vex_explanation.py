@@ -24,21 +24,24 @@ _MAX_FINDINGS: Final = 3
 """The refusal lists only this many findings, so only these are explained."""
 _ADVICE: Final = (
     "update the named packages, build and scan again; only if this image is not affected, ask the signer of the OpenVEX "
-    "document for a newer statement that names the image by its digest, or the package with its version"
+    "document for a newer statement {}"
 )
+_WITH_STATUS: Final = "with the status fixed, or not_affected and a justification"
+_WITH_PRODUCT: Final = "that names the image by its digest, or the package with its version"
 
 
 def add_explanation(reason: Reason, remaining: Sequence[ScanFinding], vex: TrustedVex) -> Reason:
     """If a statement about a scan's worst findings does not apply, add the cause to the reason against the scan."""
     for finding in remaining[:_MAX_FINDINGS]:
-        if why := _explanation(finding, vex):
+        if explanation := _explanation(finding, vex):
+            why, needed = explanation
             message = f"{reason.message} (the OpenVEX statement about {finding.id[:MAX_VALUE_LENGTH]} {why})"
-            return replace(reason, message=message, advice=_ADVICE)
+            return replace(reason, message=message, advice=_ADVICE.format(needed))
     return reason
 
 
-def _explanation(finding: ScanFinding, vex: TrustedVex) -> str:
-    """Return the end of the sentence "the OpenVEX statement about CVE-… "; empty if no statement explains the finding.
+def _explanation(finding: ScanFinding, vex: TrustedVex) -> tuple[str, str] | None:
+    """Return the end of the sentence "the OpenVEX statement about CVE-… ", and what a newer statement needs, or None.
 
     Several statements may name the vulnerability. The first of these cases that fits is explained:
 
@@ -56,22 +59,23 @@ def _explanation(finding: ScanFinding, vex: TrustedVex) -> str:
 
     # Case 1. The `flaw` of an opposing statement describes its status: "has the status affected".
     if opposing and matching:
-        return f"for {opposing.product} {opposing.flaw}, and withdraws another one"
+        return f"for {opposing.product} {opposing.flaw}, and withdraws another one", _WITH_STATUS
     if opposing and not suppressing:
-        return f"for {opposing.product} {opposing.flaw}"
+        return f"for {opposing.product} {opposing.flaw}", _WITH_STATUS
     # Case 2.
     if matching:
-        return f"for {matching.product} does not apply: {_why_not_in_force(matching, vex)}"
+        return f"for {matching.product} does not apply: {_why_not_in_force(matching, vex)}", _WITH_STATUS
     if not suppressing:
-        return ""
+        return None
     # Case 3. Blame the missing digest only if the statement would match with it.
     for statement in suppressing:
         if vex.match(_as_if_by_digest(statement), occurrence) is ProductMatch.YES:
-            return f"for {statement.product} does not apply: {statement.flaw}"
+            return f"for {statement.product} does not apply: {statement.flaw}", _WITH_PRODUCT
     # A statement that has at least the right package name was most likely meant for this finding.
     with_package_name = [statement for statement in suppressing if _names_package(statement, occurrence)]
     closest = with_package_name[0] if with_package_name else suppressing[0]
-    return f"for {closest.product} does not apply: {_describe_mismatch(_as_if_by_digest(closest), occurrence, vex)}"
+    mismatch = _describe_mismatch(_as_if_by_digest(closest), occurrence, vex)
+    return f"for {closest.product} does not apply: {mismatch}", _WITH_PRODUCT
 
 
 def _as_if_by_digest(statement: VexStatement) -> VexStatement:

@@ -9,7 +9,7 @@ from controller.policy.api.predicate_types import ALIASES
 from controller.tools.demo import payloads, predicates
 from controller.tools.demo.media_types import CYCLONEDX
 from controller.tools.demo.predicates import DemoComponent
-from controller.tools.demo.signer import Style, cosign_tag
+from controller.tools.demo.signer import Style
 from tests.support.advisories import feed_bytes, osv_record
 from tests.support.builders import provenances, scans
 from tests.support.builders.evidence import statement
@@ -61,7 +61,7 @@ def only_the_index_is_attested(scenario: Scenario) -> Iterator[None]:
         scenario.signer.attest(platform, RELEASE, predicate_type=REVIEW, predicate={"approved": True})
 
 
-@TABLE.row(Code.VALIDATION_FAILED, "NEW_IMAGE; or ask the signer to correct the statement")
+@TABLE.row(Code.VALIDATION_FAILED, "NEW_IMAGE (or ask the signer to correct the statement")
 def not_approved(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     scenario.attest(REVIEW, {"approved": False})
@@ -69,13 +69,14 @@ def not_approved(scenario: Scenario) -> Iterator[None]:
     scenario.attest(REVIEW, {"approved": True})
 
 
-@TABLE.row(Code.VALIDATION_FAILED, "also delete the failing attestation")
+@TABLE.row(Code.VALIDATION_FAILED, "only a new image helps")
 def all_must_pass(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation={**APPROVED, "select": "All"})
     scenario.attest(REVIEW, {"approved": False})
     scenario.signer.attest(scenario.image, RELEASE, predicate_type=REVIEW, predicate={"approved": True}, style=Style.BUNDLE)
     yield
-    scenario.registry.delete_tag(scenario.image.path, cosign_tag(scenario.image.digest, "att"))
+    scenario.rebuild()
+    scenario.attest(REVIEW, {"approved": True})
 
 
 @TABLE.row(Code.EXPRESSION_FAILED, "with the fields that the rule reads")

@@ -49,7 +49,7 @@ def bundle_without_name(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.NO_EVIDENCE, WITH_NAME, "ask for the setting remap")
+@TABLE.row(Code.NO_EVIDENCE, WITH_NAME)
 def unsigned_and_name_required(scenario: Scenario) -> Iterator[None]:
     scenario.require(signature={"signedName": "Repository"})
     yield
@@ -100,7 +100,7 @@ def _build_with_age_limit(scenario: Scenario, created: float) -> None:
     scenario.image = scenario.images.image("shop/web", "1", created=format_time(created))
 
 
-@TABLE.row(Code.WRONG_CONFIG, "again with a creation time that the rule requires; the platform team")
+@TABLE.row(Code.WRONG_CONFIG, "again with a creation time that the rule requires The platform team")
 def old_image(scenario: Scenario) -> Iterator[None]:
     _build_with_age_limit(scenario, scenario.now - 11 * DAY)
     yield

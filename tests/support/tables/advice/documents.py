@@ -21,7 +21,7 @@ def signed_referrer_of_an_unknown_type(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(documents.attach(scenario.image, SBOM), RELEASE)
 
 
-@TABLE.row(Code.NO_EVIDENCE, "of type sbom/example, which is not the type of an attestation", "attest an SBOM")
+@TABLE.row(Code.NO_EVIDENCE, "of type sbom/example, which is not the type of an attestation", "cosign attest")
 def referrer_in_place_of_an_attestation(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={}, onMissing="Deny")
     DocumentBuilder(scenario.registry).attach(scenario.image, SBOM, "sbom/example")

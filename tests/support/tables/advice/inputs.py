@@ -53,7 +53,7 @@ def no_pem(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"] = [authority("release", RELEASE)]
 
 
-@TABLE.row(Code.KEY_UNAVAILABLE, "decided: ConfigMap sec/keys not found. ", "create this ConfigMap with the key pub")
+@TABLE.row(Code.KEY_UNAVAILABLE, "decided: ConfigMap sec/keys not found (policy", "create this ConfigMap with the key pub")
 def missing_config_map(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.spec["authorities"][0]["keys"] = [{"configMapKeyRef": {"namespace": "sec", "name": "keys", "key": "pub"}}]

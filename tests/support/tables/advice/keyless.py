@@ -121,7 +121,7 @@ def second_opinion_only_reports(scenario: Scenario) -> Iterator[None]:
     scenario.settings["secondOpinion"] = "Report"
 
 
-@TABLE.row(Code.NO_EVIDENCE, AS_IDENTITY, SIGN)
+@TABLE.row(Code.NO_EVIDENCE, "Build it with the pipeline that signs as", SUBJECT, SIGN)
 def unsigned_under_a_private_root(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     yield

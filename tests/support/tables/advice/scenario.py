@@ -121,6 +121,16 @@ class Scenario:
             await until(lambda: has_its_feeds(webhook))
             return result_of(webhook, await webhook.validate(self.review(), timeout=timeout))
 
+    def use_explain(self) -> None:
+        """Run `explain`, which also has the hints to which nothing points."""
+
+        async def ask() -> Result:
+            self.use_command("explain", self.name, *self.flags())
+            ask_command, self.ask = self.ask, ask
+            return await ask_command()
+
+        self.ask = ask
+
     def use_command(self, *arguments: object) -> None:
         """Run a command instead of asking the webhook."""
 
@@ -139,10 +149,9 @@ def has_its_feeds(webhook: Webhook) -> bool:
 
 
 def result_of(webhook: Webhook, answer: Response) -> Result:
-    """Read an answer, with the reason codes of its audit line and audit annotations."""
-    return Result(
-        answer.allowed, answer.message or " ".join(answer.warnings), _codes(webhook.audit.getvalue() + answer.text)
-    )
+    """Read an answer as a single line, with the reason codes of its audit line and audit annotations."""
+    text = " ".join(line.strip() for line in answer.message.splitlines() or answer.warnings)
+    return Result(answer.allowed, text, _codes(webhook.audit.getvalue() + answer.text))
 
 
 def _codes(document: str) -> frozenset[str]:

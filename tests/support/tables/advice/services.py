@@ -96,12 +96,12 @@ def no_login(scenario: Scenario) -> Iterator[None]:
     scenario.settings["dockerConfig"] = str(config)
 
 
-@TABLE.row(Code.ADDRESS_NOT_ALLOWED, "set privateAddress: true")
-def private_address(scenario: Scenario) -> Iterator[None]:
+@TABLE.row(Code.ADDRESS_NOT_ALLOWED, '{"127.0.0.1:1": {mirrors: [THE_REGISTRY_SERVICE], mirrorsComplete: true}}')
+def address_of_the_node(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
-    scenario.reach["privateAddress"] = False
+    scenario.name = "127.0.0.1:1/shop/web:1"
     yield
-    scenario.reach["privateAddress"] = True
+    scenario.settings["registries"]["127.0.0.1:1"] = {"mirrors": [scenario.registry.host], "mirrorsComplete": True}
 
 
 @TABLE.row(Code.UNREACHABLE, "insecure: true", "to add this registry to the settings")

@@ -18,7 +18,7 @@ TABLE: Final = Table()
 SIGN: Final = "cosign sign --key KEY IMAGE"
 
 
-@TABLE.row(Code.NO_EVIDENCE, "found none", SIGN)
+@TABLE.row(Code.NO_EVIDENCE, 'it has no signature by "release"', SIGN)
 def unsigned(scenario: Scenario) -> Iterator[None]:
     yield
     scenario.sign()
@@ -26,6 +26,7 @@ def unsigned(scenario: Scenario) -> Iterator[None]:
 
 @TABLE.row(Code.NO_EVIDENCE, "for an index with signed platforms, ask for platforms: IndexOrEach")
 def only_the_platforms_are_signed(scenario: Scenario) -> Iterator[None]:
+    scenario.use_explain()
     scenario.image = scenario.images.index("shop/web", "1")
     for platform in scenario.image.platforms:
         scenario.signer.sign(platform, RELEASE)
@@ -35,6 +36,7 @@ def only_the_platforms_are_signed(scenario: Scenario) -> Iterator[None]:
 
 @TABLE.row(Code.NO_EVIDENCE, "copy its signatures too (referrers: oras cp -r")
 def mirrored_and_copied(scenario: Scenario) -> Iterator[None]:
+    scenario.use_explain()
     scenario.sign()
     mirror = scenario.mirror()
     yield
@@ -43,13 +45,14 @@ def mirrored_and_copied(scenario: Scenario) -> Iterator[None]:
 
 @TABLE.row(Code.NO_EVIDENCE, "the setting remap")
 def mirrored_and_remapped(scenario: Scenario) -> Iterator[None]:
+    scenario.use_explain()
     scenario.sign()
     mirror = scenario.mirror()
     yield
     scenario.settings["remap"] = {str(mirror.repository): str(scenario.image.repository)}
 
 
-@TABLE.row(Code.NO_EVIDENCE, "on linux/amd64, linux/arm64/v8: ", "cosign sign --recursive --key KEY IMAGE")
+@TABLE.row(Code.NO_EVIDENCE, "on linux/amd64, linux/arm64/v8)", "cosign sign --recursive --key KEY IMAGE")
 def only_the_index_is_signed(scenario: Scenario) -> Iterator[None]:
     scenario.spec["platforms"] = "Each"
     scenario.image = scenario.images.index("shop/web", "1")
@@ -59,7 +62,7 @@ def only_the_index_is_signed(scenario: Scenario) -> Iterator[None]:
         scenario.signer.sign(platform, RELEASE)
 
 
-@TABLE.row(Code.WRONG_KEY, "found 1 signature by an untrusted key. ", "add its key to the policy")
+@TABLE.row(Code.WRONG_KEY, "found 1 signature by an untrusted key (policy", "add its key to the policy")
 def untrusted_key(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(scenario.image, OTHER)
     yield
@@ -162,7 +165,7 @@ def new_signer(scenario: Scenario) -> Iterator[None]:
     scenario.spec["knownSigners"] = [{"signer": f"key:sha256:{hashlib.sha256(RELEASE.public_der).hexdigest()}"}]
 
 
-@TABLE.row(Code.DIGEST_NOT_LISTED, "to list this digest")
+@TABLE.row(Code.DIGEST_NOT_LISTED, "to list yours")
 def unlisted_digest(scenario: Scenario) -> Iterator[None]:
     scenario.require(digests=[f"sha256:{'0' * 64}"])
     yield
