@@ -26,7 +26,7 @@ from tests.simulation.history import (
 def admissions(*steps: Step) -> list[Admission]:
     trace = cluster.run(History(steps, Setup(mirror="cache")))
     assert not list(laws.check(trace))
-    return trace.admissions
+    return list(trace.admissions)
 
 
 def seconds(admission: Admission) -> float:
