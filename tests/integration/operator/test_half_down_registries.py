@@ -44,31 +44,45 @@ STATES: Final = [
 
 
 def run_images(api: ApiServer, registry: ZooRegistry) -> None:
-    put(api, named("shop"), POLICY, pull_secret("robot", registry.host, ROBOT))
+    put(api, POLICY)
+    for namespace in map(namespace_of, (*KNOWN, UNSIGNED)):
+        put(api, named(namespace), pull_secret("robot", registry.host, ROBOT, namespace))
     ImageBuilder(registry).image(UNSIGNED, "1")
     for path, style in KNOWN.items():
         image = ImageBuilder(registry).image(path, "1", content=path.encode())
         Signer(registry).sign(image, RELEASE, style=style)
         Signer(registry).attest(image, RELEASE, predicate_type=TYPE, predicate={"good": True}, style=style)
-        name, pinned = path.replace("/", "-"), f"{image.reference}@{image.digest}"
-        api.put("pods", running_pod(name, owner=name) | {"spec": spec_of(pinned)})
+        spec = spec_of(f"{image.reference}@{image.digest}")
+        api.put("pods", running_pod("web", namespace=namespace_of(path)) | {"spec": spec})
+
+
+def namespace_of(path: str) -> str:
+    """Each image has its own. In a shared one, hanging requests would fill its share, and the others would be `Busy`."""
+    return path.replace("/", "-")
 
 
 def spec_of(image: str) -> dict[str, Any]:
     return pod_spec(image, imagePullSecrets=of("robot")) if "/private/" in image else pod_spec(image)
 
 
-async def create_pod(replica: Webhook, image: str) -> Response:
+async def create_pod(replica: Webhook, host: str, path: str) -> Response:
     """Call both webhooks, with the timeout of the chart."""
-    patch = (await replica.mutate(review(workload("Pod", spec_of(image))), timeout="10s")).patch
-    return await replica.validate(review(workload("Pod", spec_of(patch[-1]["value"] if patch else image))), timeout="10s")
+    tag, namespace = f"{host}/{path}:1", namespace_of(path)
+
+    def request(image: str) -> dict[str, Any]:
+        return review(workload("Pod", spec_of(image), namespace=namespace), namespace=namespace)
+
+    patch = (await replica.mutate(request(tag), timeout="10s")).patch
+    return await replica.validate(request(patch[-1]["value"] if patch else tag), timeout="10s")
 
 
 async def warnings_at_start(replica: Webhook, registry: ZooRegistry, clock: FakeClock) -> list[str]:
     """Assert that the known images are admitted, and an unsigned one is not. Return the warnings about the known ones."""
     with clock.skipping():
-        answers = await asyncio.gather(*(create_pod(replica, f"{registry.host}/{path}:1") for path in (*KNOWN, UNSIGNED)))
-    assert [answer.allowed for answer in answers] == [True] * len(KNOWN) + [False], [each.message for each in answers]
+        answers = await asyncio.gather(*(create_pod(replica, registry.host, path) for path in (*KNOWN, UNSIGNED)))
+    assert [answer.allowed for answer in answers] == [True] * len(KNOWN) + [False], "\n".join(
+        each.message for each in answers
+    )
     return [warning for answer in answers[:-1] for warning in answer.warnings]
 
 
