@@ -257,13 +257,16 @@ class _Judge:
         entries = self._ledger.get((self._admission.login, location), ())
         return [served for served in entries if served.delivered <= self._admission.ended]
 
-    def _has_seen(self, served: Served) -> bool:
+    def _has_seen(self, served: Served) -> bool:  # noqa: PLR0911 - a list of exceptions
         """Whether the process had an answer before the request, or has asked for it on behalf of this request."""
         admission = self._admission
         if served.process != admission.process:
             return False
         # Exception: a mirror's listing of the referrers shows no removal. That of the registry is read together with it.
         if served.is_from_mirror and served.location.part in _LISTINGS:
+            return False
+        # Exception: behind a mirror, the registry's tag is read for the text of a refusal. The mirror's tag still decides.
+        if served.location == THE_TAG and self._is_read_for_a_refusal(served):
             return False
         faults = self._faults_of_the_other_listing(served)
         # Exception: the fallback tag is read only after the referrers API has answered or has had an outage.
@@ -278,6 +281,16 @@ class _Judge:
         ended = min(admission.ended, admission.pinned) if served.location == THE_TAG else admission.ended
         is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < ended
         return served.delivered < admission.started or is_for_this_request
+
+    def _is_read_for_a_refusal(self, tag: Served) -> bool:
+        """Whether the registry has sent a tag while the process denied another image than the one that the tag names."""
+        if self._trace.setup.mirror == "none" or tag.is_from_mirror:
+            return False
+        return any(
+            each.report.verdict is Verdict.DENY and each.image and tag.view != (Piece(each.image),)
+            for each in self._trace.admissions
+            if each.process == tag.process and each.started <= tag.read <= each.ended
+        )
 
     def _is_in_the_secrets(self, served: Served) -> bool:
         """Whether the operator has got an answer from a healthy registry, and has had the time to replace its older ones."""
@@ -701,7 +714,7 @@ class _Judge:
             return False
         return all(len({served.view for served in self._served(at) if served.read >= oldest}) <= 1 for at in locations)
 
-    def _check_independence(self) -> Iterator[_Finding]:
+    def _check_independence(self) -> Iterator[_Finding]:  # noqa: C901 - a list of exceptions
         """Law 1: with the same faults, a new gate gives each policy the same result with and without the others."""
         admission, state = self._admission, self._states(0)[0]
         if len(admission.policies) < 2 or not state.faults or admission.image is None:
@@ -722,6 +735,12 @@ class _Judge:
             for name, result in results.items():
                 # Exception: hanging requests fill the namespace's share. That may deny, but must never help.
                 if hangs and Code.BUSY in result.codes and result.effect >= alone[name].effect:
+                    continue
+                # Exception: signatures alone leave attestations to a later round, whose failure is `Busy` and no outage.
+                has_later_round = name in _SIGNATURES and any(
+                    piece.kind != "signature" for at, view in state.views.items() for piece in view if at.part in _LISTINGS
+                )
+                if has_later_round and Code.BUSY in alone[name].codes and result.is_undecided:
                     continue
                 # Exception: another policy's lookup may supply a login that works.
                 is_search_hit = bool(admission.login) and any(map(_hits_a_search_for_a_login, state.faults))

@@ -1019,3 +1019,17 @@ def test_a_hanging_round_beside_an_answered_ping_is_busy_until_its_listing_expir
 
     assert codes(answer(*history, Ask(), setup=SHORT_ROUNDS)) == {Code.BUSY}
     assert answer(*history, EXPIRY, Ask(), setup=SHORT_ROUNDS).verdict is Verdict.ALLOW
+
+
+def test_a_tag_that_is_read_for_a_refusal_does_not_replace_that_of_the_mirror() -> None:
+    history = (Apply(Policy("corp")), Ask(("tag",)), MoveTag(None), Ask(("tag",), kind="Deployment"))
+
+    assert codes(answer(*history, setup=Setup(mirror="everything"))) == {Code.NO_EVIDENCE}
+
+
+def test_a_postponed_attestation_that_cannot_be_read_is_no_outage() -> None:
+    signed, scanned = Apply(Policy("corp", on_unavailable="Warn")), Apply(Policy("scanned", ("all-scans",), mode="Audit"))
+    history = (Push(Piece("app", "scan", "fallback")), Fail(path=Path("content")), Ask())
+
+    assert codes(answer(signed, *history)) == {Code.BUSY}
+    assert answer(signed, scanned, *history).verdict is Verdict.WARN
