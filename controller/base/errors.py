@@ -201,6 +201,8 @@ class Clue(Enum):
     CERTIFICATE_STATUS = auto()
     """The server that did not answer has the revocation status of a certificate."""
     API_SERVER_FAILED = auto()
+    FORBIDDEN = auto()
+    """The API server has accepted the credentials, but they lack a permission."""
     NEEDS_CHART_VALUE = auto()
     """Sigward may not read an object. The value is the chart value that gives the right."""
     NEEDS_PERMITTED_USER = auto()

@@ -59,7 +59,7 @@ def _next_step(error: SigwardError) -> str:
     if reason.advice:
         return reason.advice
     if isinstance(error, Undecided) and error.source == API_SERVER:
-        return str(cluster_step(reason.code))
+        return str(cluster_step(reason))
     step = command_line_step(reason)
     # An error does not say which Sigstore instance is trusted, and cosign would use the public one.
     return step.text if step.command.startswith("cosign sign ") else str(step)

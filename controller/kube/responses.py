@@ -13,7 +13,7 @@ import msgspec
 from aiohttp import ClientHttpProxyError, ClientResponse, SocketTimeoutError
 from msgspec import Struct
 
-from controller.base.errors import API_SERVER, Code, Refused, Undecided
+from controller.base.errors import API_SERVER, Clue, Code, Refused, Undecided
 from controller.base.parsing.strict_json import MAX_DEPTH, check_depth
 
 OK: Final = 200
@@ -152,7 +152,8 @@ def retry_after(response: ClientResponse, *, is_first: bool) -> float | None:
 def status_error(what: str, status: int, message: str = "") -> Undecided:
     """Return the error for a response with an error status."""
     found = f"{status} {message}".rstrip()
-    return Undecided(_CODES.get(status, Code.CLUSTER_ERROR), f"{what} failed", source=API_SERVER, found=found)
+    error = Undecided(_CODES.get(status, Code.CLUSTER_ERROR), f"{what} failed", source=API_SERVER, found=found)
+    return error.noting(Clue.FORBIDDEN) if status == FORBIDDEN else error
 
 
 def unreachable(what: str, found: str) -> Undecided:

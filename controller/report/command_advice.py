@@ -69,10 +69,13 @@ def _unmatched_step(reason: Reason) -> Step:
     return Step("correct match.images or the other match fields of the policy, or write a policy that matches this image")
 
 
-def cluster_step(code: Code) -> Step:
+def cluster_step(reason: Reason) -> Step:
     """Return the next step if the Kubernetes API server did not answer a command, or rejected it."""
+    code = reason.code
+    if reason.has(Clue.FORBIDDEN):
+        return Step("ask an administrator of the cluster for the missing permission ('Access' in the manual)")
     if code is Code.UNAUTHORIZED:
-        return Step("log in to the cluster, or ask for the missing permission", "kubectl auth whoami")
+        return Step("log in to the cluster", "kubectl auth whoami")
     if code is Code.NOT_FOUND:
         return Step("check --context and --namespace, and whether Sigward is installed", "kubectl sigward status")
     if code is Code.UNREACHABLE:

@@ -55,7 +55,8 @@ def test_the_admin_of_a_namespace_explains_a_refusal(
     until(lambda: all(empty.may("jane", *each) for each in needed), "the aggregated role")
     forbidden = run("explain", shop.signed().reference, "--kubeconfig", acting_as(release, "jane"))
     assert forbidden.code == 3
-    assert "rbac.explainers" in forbidden.err
+    error, step = forbidden.err.splitlines()
+    assert ("rbac.explainers" in error, "platform team" in step, "log in" in step) == (True, True, False)
     for image, code in ((shop.signed(), 0), (shop.unsigned(), 1)):  # only the settings allow this registry
         ran = run("explain", image.reference, "--kubeconfig", acting_as(release, "jane", "developers", "others"))
         assert ran.code == code, ran.err

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import API_SERVER, Code, Invalid, Undecided
+from controller.base.errors import API_SERVER, Clue, Code, Invalid, Undecided
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits
 from controller.cli.cluster import connection as live_cluster
@@ -37,10 +37,6 @@ _VERDICTS: Final = "(result: kubectl sigward status --failing)"
 _CHECK_OPERATOR: Final = (
     "run `kubectl sigward status`: the operator must run, in this version and with reverification.enabled"
 )
-_ADVICE_AFTER_PATCH: Final = {
-    Code.UNAUTHORIZED: "log in to the cluster, or ask for the permission to patch the operator's Lease",
-    Code.NOT_FOUND: _CHECK_OPERATOR,
-}
 _DEFAULT_WAIT: Final = 300.0
 POLL: Final = 0.5
 """Seconds between two looks at the request."""
@@ -128,7 +124,9 @@ async def _annotate(client: "ClusterClient", lease_path: str, annotations: Mappi
         reason = error.reason
         expected = "a running operator, and the right to patch its Lease"
         failure = Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
-        raise failure.advising(_ADVICE_AFTER_PATCH.get(reason.code, "")) from None
+        if reason.has(Clue.FORBIDDEN):
+            raise failure.advising("ask for the permission to patch the operator's Lease") from None
+        raise failure.advising(_CHECK_OPERATOR if reason.code is Code.NOT_FOUND else "") from None
 
 
 async def _wait_until_removed(client: "ClusterClient", lease_path: str, name: str, seconds: float) -> Mapping[str, str]:

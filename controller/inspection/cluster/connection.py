@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct, field
 
 from controller.base import file_status
-from controller.base.errors import API_SERVER, Code, Invalid, SigwardError, Undecided
+from controller.base.errors import API_SERVER, Code, Invalid, Reason, SigwardError, Undecided
 from controller.base.extras import install_command
 from controller.base.settings import Limits, Settings
 from controller.base.settings.registries import ProxySettings
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from controller.kube.client import ClusterClient
 
 _FLAGS_WITHOUT_CLUSTER: Final = f"--policy DIR, --key FILE, {IDENTITY} … with {ISSUER} …"
+_NO_INSTALLATION: Final = Reason(Code.NOT_FOUND, "no installation was found")
 _SNAPSHOT_NUMBER: Final = 1
 """Compiled policies are numbered so that a cache can tell their versions apart. A command reads only one version."""
 
@@ -195,27 +196,45 @@ async def open_configured(environment: Environment) -> AsyncIterator[LiveCluster
         with waiting_notice(client.server):
             # The file of `--config` replaces the settings of the installation, so these are not read then.
             installed = None if environment.has_settings_file else await _installed_settings(client)
-        if isinstance(installed, LeftOut):
-            yield LiveCluster(client, environment.settings(None), has_settings=False, left_out=[installed])
-        else:
+        if not isinstance(installed, Reason):
             yield LiveCluster(client, environment.settings(installed), has_settings=installed is not None)
+            return
+        unknown = left_out.settings(str(installed), may_exist=installed is not _NO_INSTALLATION)
+        with _noting_default_settings(installed):
+            yield LiveCluster(client, environment.settings(None), has_settings=False, left_out=[unknown])
 
 
-async def _installed_settings(client: "ClusterClient") -> Settings | LeftOut:
-    """Return the settings of the installation. If they are not known, print a note and return why."""
+async def _installed_settings(client: "ClusterClient") -> Settings | Reason:
+    """Return the settings of the installation, or why they are not known."""
     from controller.inspection.cluster.policies import read_settings  # noqa: PLC0415 - an extra
 
     try:
         text = await read_settings(client, Limits())
-        if text:
-            return _for_this_machine(settings_file.read(text.encode(), "the installation's settings"))
-        reason, may_exist = "no installation was found", False
+        return (
+            _for_this_machine(settings_file.read(text.encode(), "the installation's settings")) if text else _NO_INSTALLATION
+        )
     except SigwardError as error:
         if error.reason.code is Code.UNREACHABLE:  # default settings are no help if the cluster does not answer at all
             raise
-        reason, may_exist = str(error.reason), True
-    note(f"the settings of the installation are not known ({reason}); default settings apply. To use others, add --config")
-    return left_out.settings(reason, may_exist=may_exist)
+        return error.reason
+
+
+@contextmanager
+def _noting_default_settings(why: Reason) -> Iterator[None]:
+    """Print at the end of the block that the default settings apply.
+
+    If the API server also rejects what the command reads next, that error is the only message, because both have one cause.
+    """
+    is_rejected = False
+    try:
+        yield
+    except Undecided as error:
+        is_rejected = error.source == API_SERVER and error.reason.code is why.code is Code.UNAUTHORIZED
+        raise
+    finally:
+        if not is_rejected:
+            effect = "default settings apply. To use others, add --config"
+            note(f"the settings of the installation are not known ({why}); {effect}")
 
 
 def _for_this_machine(settings: Settings) -> Settings:
@@ -255,7 +274,8 @@ def _suggesting_flags() -> Iterator[None]:
         if reason.expected:
             expected = f"{reason.expected}, or without the cluster {_FLAGS_WITHOUT_CLUSTER}"
         if isinstance(error, Undecided):
-            raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found) from None
+            extended = Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
+            raise extended.advising(reason.advice).keeping(reason.clues) from None
         raise Invalid(reason.code, reason.message, expected=expected, found=reason.found) from None
 
 

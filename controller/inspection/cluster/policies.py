@@ -211,8 +211,9 @@ async def _list(client: ClusterClient, resource: ApiResource, namespace: str, li
             raise Invalid(Code.INVALID_POLICY, problem, found=f"no resource {resource.plural}")
         if answer.status == FORBIDDEN and resource in {resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS}:
             reason = status_error(answer.what, answer.status, answer.message()).reason
-            expected = "the role sigward-explain (an administrator adds you to the chart value rbac.explainers)"
-            raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
+            expected = "the role sigward-explain (chart value rbac.explainers)"
+            error = Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
+            raise error.advising("ask the platform team to run this command, or to give you this role")
         value = answer.shallow_json()
         if not isinstance(value.get("metadata"), dict):
             raise unexpected_response(answer.what, "no listing")

@@ -118,12 +118,24 @@ async def test_unreadable_exceptions_are_reported(world: QuickstartCluster) -> N
     assert "this could not be read: exceptions" in ran.err
 
 
-async def test_unreadable_policies_are_undecided(world: QuickstartCluster) -> None:
-    world.api.faults["clustertrustpolicies"] = 403
-    ran = await world.ask("explain", world.name("shop/web:1"))
+@pytest.mark.parametrize("command", ["explain", "verify"])
+async def test_a_developer_without_rights_gets_one_error_and_is_not_told_to_log_in(
+    world: QuickstartCluster, command: str
+) -> None:
+    for plural in ("clustertrustpolicies", "deployments", "validatingwebhookconfigurations"):
+        world.api.faults[plural] = 403
+    ran = await world.ask(command, world.name("shop/web:1"))
     assert (ran.code, ran.out) == (3, "")
-    assert "--policy DIR, --key FILE" in ran.err
-    assert "kubectl auth whoami" in ran.err
+    error, step = ran.err.splitlines()
+    assert "rbac.explainers), or without the cluster --policy DIR, --key FILE" in error
+    assert step.endswith("ask the platform team to run this command, or to give you this role")
+
+
+@pytest.mark.parametrize(("status", "step"), [(401, "log in to the cluster"), (403, "ask an administrator")])
+async def test_only_rejected_credentials_need_a_login(world: QuickstartCluster, status: int, step: str) -> None:
+    world.api.faults["trustpolicies"] = status
+    ran = await world.ask("explain", world.name("shop/web:1"))
+    assert (ran.code, f"next: {step}" in ran.err, "log in" in ran.err) == (3, True, status == 401)
 
 
 async def test_every_page_of_policies_is_read(world: QuickstartCluster) -> None:
