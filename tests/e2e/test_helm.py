@@ -113,7 +113,7 @@ def test_signed_images_are_admitted_during_an_uninstall(release: Installation, s
 
 
 def test_replicas_answer_until_the_configurations_are_gone(cluster: Cluster, release: Installation, shop: Shop) -> None:
-    """Helm 3 deletes Services first and webhook configurations last, and Argo CD deletes everything at once."""
+    """Helm 3 deletes Services first and webhook configurations last. So may Argo CD, if they have no sync wave."""
     good, bad = shop.signed(), shop.unsigned()
     with release.replica():
         release.configure()

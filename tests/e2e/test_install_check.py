@@ -20,7 +20,8 @@ from tests.e2e.processes import until
 from tests.e2e.replicas import CHART, VALIDATING, Installation, Replica
 from tests.e2e.scenes.helm3 import Helm3, Helm3Installation
 from tests.e2e.shop import Shop
-from tests.support.drivers import chart
+from tests.interop import tools
+from tests.support.drivers import argo_cd, chart
 from tests.support.drivers.commandline import run
 from tests.support.servers.registry import FaultyRegistry
 
@@ -92,12 +93,30 @@ def roll_back_to_the_installation(release: Installation) -> None:
     assert "installation-is-checked" in str(release.cluster.get(VALIDATING, release.name)["webhooks"])
 
 
-def sync(release: Installation, *waves: str) -> None:
-    """Apply these waves as Argo CD does: rendered as an installation, and without a cluster."""
-    documents = [each for each in chart._parsed(chart.texts(release.values, namespace=release.name)) if not chart.hook(each)]
-    key = "argocd.argoproj.io/sync-wave"
-    release.cluster.apply(*(each for each in documents if each["metadata"].get("annotations", {}).get(key, "0") in waves))
-    release.cluster.catch_up()
+def rendered(release: Installation) -> list[chart.Document]:
+    """The chart as Argo CD renders it: as an installation, and without a cluster."""
+    return list(chart._parsed(chart.texts(release.values, namespace=release.name)))
+
+
+def sync(release: Installation, *steps: str) -> None:
+    """Apply these steps of a sync as Argo CD does, and wait until Sigward's resources are healthy and Jobs are complete.
+
+    No kubelet makes the Deployments healthy, so the caller starts their processes between the steps.
+    """
+    cluster, objects = release.cluster, argo_cd.sync_steps(rendered(release))
+
+    def is_healthy(document: chart.Document) -> bool:
+        if document["kind"] != "Job" and not document["apiVersion"].startswith("sigward.dev/"):
+            return True
+        stored = cluster.get("-n", release.name, document["kind"], document["metadata"]["name"])
+        if document["kind"] == "Job":
+            return bool(stored["status"].get("succeeded"))
+        return argo_cd.health(tools.find(argo_cd.LUA), stored)[0] == "Healthy"
+
+    for step in steps:
+        cluster.apply(*objects[step])
+        until(lambda step=step: all(map(is_healthy, objects[step])), f"step {step}")  # type: ignore[misc]  # a default argument
+    cluster.catch_up()
 
 
 def status(release: Installation) -> Any:
@@ -199,6 +218,26 @@ def test_a_first_sync_starts_open_and_no_sync_or_loss_of_all_nodes_opens_again(r
     group = f"--group=system:serviceaccounts:{release.name}"
     cluster.kubectl("-n", release.name, "create", "rolebinding", "all", "--clusterrole=cluster-admin", group)
     assert_closed(shop)
+
+
+def test_a_first_sync_with_a_policy_and_the_health_check_ends_and_enforces(release: Fresh, shop: Shop) -> None:
+    require(argo_cd.LUA)
+    release.values |= {"extraObjects": [shop.corp()], "installCheck": {"timeoutSeconds": 60}}
+    assert list(argo_cd.sync_steps(rendered(release))) == ["0", "1", "2", argo_cd.POST_SYNC]
+    sync(release, "0")
+    locate(release)
+    with release.operator() as operator, release.replica(), running_checks(release):
+        until(lambda: not operator.ready(), "a ready operator", operator.log)
+        sync(release, "1")
+        # Argo CD would retry the sync until the webhook can validate the policy.
+        until(lambda: "enforcement is on" in operator.log.read_text(), "the check", operator.log)
+        sync(release, "2", argo_cd.POST_SYNC)
+        shop.settles(shop.unsigned(), admitted=False, saying="corp")
+        shop.settles(shop.signed(), admitted=True)
+        for objects in argo_cd.deletion_steps(rendered(release)):
+            release.cluster.kubectl("delete", "--wait=false", "-f", "-", stdin=yaml.safe_dump_all(objects))
+            release.cluster.catch_up()
+            shop.settles(shop.signed(), admitted=True, at_once=True)
 
 
 def test_a_binding_with_another_name_is_reported_while_it_opens(release: Fresh, shop: Shop) -> None:

@@ -4,8 +4,13 @@ the next upgrade adopts them. Policies and trust roots among them are kept: a ro
 
 Without server-side apply, Helm does not change a custom resource while it adopts it, and a policy would silently keep its old spec. So that upgrade
 fails if the spec differs. A ConfigMap records which revision adopted each object.
+
+Argo CD renders without a cluster, and gets Sigward's resources in the wave after the webhook configurations. A policy is not ready until those
+exist, so with a health check an earlier wave would never end (ADR 0097).
 */}}
 {{- $adopted := dict }}
+{{- $wave := "argocd.argoproj.io/sync-wave" }}
+{{- $afterWebhooks := get (.Values.webhook.annotations | default dict) $wave | int | max 1 | add1 | toString }}
 {{- range include "sigward.extraDocuments" . | fromJsonArray }}
 {{- $object := fromYaml . }}
 {{- $added := dict }}
@@ -18,6 +23,8 @@ fails if the spec differs. A ConfigMap records which revision adopted each objec
 {{- if and $.Values.crds.install (not ($.Capabilities.APIVersions.Has $object.apiVersion)) (include "sigward.installing" $) }}
 {{- $hook := dict "helm.sh/hook" "post-install" "meta.helm.sh/release-name" $.Release.Name "meta.helm.sh/release-namespace" $.Release.Namespace }}
 {{- $added = dict "annotations" (merge $hook $annotations) "labels" (dict "app.kubernetes.io/managed-by" $.Release.Service) }}
+{{- else if not (include "sigward.seesCluster" $) }}
+{{- $added = dict "annotations" (dict $wave $afterWebhooks) }}
 {{- else if $before }}
 {{- $added = dict "annotations" $annotations }}
 {{- $revision := include "sigward.adoptingRevision" (list $ $stored.uid) }}

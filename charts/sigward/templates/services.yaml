@@ -1,7 +1,7 @@
 {{/*
-Helm keeps the webhook's Service at an uninstall. Helm 3 deletes Services first and webhook configurations last, and Argo CD deletes all objects at
-the same time. Until the configurations are deleted, replicas that are shutting down still answer, and the API server reaches them only through
-the Service.
+Helm keeps the webhook's Service at an uninstall. Helm 3 deletes Services first and webhook configurations last. Argo CD deletes the configurations
+first only if they have their own sync wave. Until they are deleted, replicas that are shutting down still answer, and the API server reaches them
+only through the Service.
 */}}
 apiVersion: v1
 kind: Service

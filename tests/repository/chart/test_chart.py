@@ -141,7 +141,7 @@ class TestWebhooks:
         assert "matchConditions" not in webhooks(plain)["validate.sigward.dev"]
 
     def test_uninstalling_needs_no_hook_and_keeps_the_service(self) -> None:
-        """Helm 3 and Argo CD may delete the Service before the configurations, which then could reach no replica."""
+        """Helm 3 deletes the Service before the configurations, which then could reach no replica."""
         made = chart.documents()
         assert {chart.hook(each) for each in made} == {"", "test", "post-install,post-upgrade"}
         kept = [each for each in made if each["metadata"].get("annotations", {}).get("helm.sh/resource-policy") == "keep"]
@@ -198,10 +198,24 @@ def test_the_install_notes_warn_of_timeouts_that_the_api_server_cuts(seconds: in
     assert (f"only {34 - seconds} seconds remain" in chart.texts(values)["NOTES.txt"]) is warns
 
 
+@pytest.mark.parametrize("has_link", [False, True])
+@pytest.mark.parametrize("has_explainers", [False, True])
+def test_the_install_notes_name_the_help_for_developers_that_is_missing(*, has_link: bool, has_explainers: bool) -> None:
+    values = {
+        "settings": {"refusals": {"helpUrl": "https://wiki.example.com/images"}} if has_link else {},
+        "rbac": {"explainers": [{"kind": "Group", "name": "developers"}] if has_explainers else []},
+    }
+    notes = chart.texts(values)["NOTES.txt"]
+    assert ("settings.refusals.helpUrl" in notes, "rbac.explainers" in notes) == (not has_link, not has_explainers)
+    assert ("prepare for developers" in notes) is not (has_link and has_explainers)
+    assert ("sigward-explain" in chart.names_of("ClusterRoleBinding", values)) is has_explainers
+
+
 def test_without_a_cluster_a_policy_in_extra_objects_is_an_ordinary_object() -> None:
     """Argo CD would delete a hook and create it again at every sync, and images could start in between."""
     policy = {"apiVersion": "sigward.dev/v1alpha1", "kind": "ClusterTrustPolicy", "metadata": {"name": "corp"}, "spec": {}}
-    assert chart.one("ClusterTrustPolicy", "corp", {"extraObjects": [policy]}) == policy
+    metadata = {"name": "corp", "annotations": {"argocd.argoproj.io/sync-wave": "2"}}
+    assert chart.one("ClusterTrustPolicy", "corp", {"extraObjects": [policy]}) == policy | {"metadata": metadata}
     assert "matchConditions" not in webhooks({"extraObjects": [policy]})["policies.sigward.dev"]
 
 

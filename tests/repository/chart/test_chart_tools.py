@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.support.drivers import chart
+from tests.support.drivers import argo_cd, chart
 from tests.support.scenes.chart import SETS
 
 Documents = Sequence[chart.Document]
@@ -46,12 +46,13 @@ def by_helm(documents: Documents) -> Documents:
 
 
 def by_argo_cd(documents: Documents) -> Documents:
-    """Argo CD keeps the last document per identity, hooks included, and then syncs all except hooks.
+    """Argo CD keeps the last document per identity, hooks included, and syncs the waves and then the hooks.
 
     `NormalizeTargetObjects` in https://github.com/argoproj/argo-cd/blob/master/controller/state.go; older versions call it
     `DeduplicateTargetObjects`.
     """
-    return by_helm(list({identity(each): each for each in documents}.values()))
+    steps = argo_cd.sync_steps({identity(each): each for each in documents}.values())
+    return [each for step in steps.values() for each in step]
 
 
 def by_kustomize(documents: Documents) -> Documents:
@@ -107,3 +108,43 @@ def test_a_hook_with_the_name_of_a_configuration_is_detected() -> None:
     for tool in (by_flux, by_kustomize):
         with pytest.raises(AssertionError, match="already registered id"):
             tool(documents)
+
+
+def resource(kind: str, **metadata: Any) -> chart.Document:
+    return {"apiVersion": "sigward.dev/v1alpha1", "kind": kind, "metadata": {"name": "corp", **metadata}, "spec": {}}
+
+
+def test_argo_cd_syncs_replicas_then_configurations_then_policies_and_deletes_in_reverse() -> None:
+    extra = [
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "keys"}},
+        resource("ClusterTrustPolicy"),
+        resource("TrustRoot", annotations={"team": "platform"}),
+        "apiVersion: sigward.dev/v1alpha1\nkind: AdvisoryFeed\nmetadata:\n  name: daily\n  annotations:\nspec: {}",
+        resource("TrustException", annotations={argo_cd.WAVE: "5"}),
+    ]
+    documents = chart.documents({"extraObjects": extra})
+    steps = argo_cd.sync_steps(documents)
+    assert extra[0] in steps["0"]
+    assert [(step, {each["kind"] for each in objects}) for step, objects in steps.items()][1:] == [
+        ("1", {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"}),
+        ("2", {"ClusterTrustPolicy", "TrustRoot", "AdvisoryFeed"}),
+        ("5", {"TrustException"}),
+        (argo_cd.POST_SYNC, {"Job"}),
+    ]
+    assert resource("TrustRoot", annotations={"team": "platform", argo_cd.WAVE: "2"}) in steps["2"]
+    *_, configurations, rest = argo_cd.deletion_steps(documents)
+    assert configurations == steps["1"]
+    assert "Deployment" in {each["kind"] for each in rest}
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"installCheck": {"enabled": False}},
+        {"webhook": {"annotations": {argo_cd.WAVE: "7"}}},
+        {"webhook": {"annotations": {argo_cd.WAVE: "-3"}}},
+    ],
+)
+def test_policies_follow_the_replicas_and_the_configurations_in_whichever_wave_those_are(values: dict[str, Any]) -> None:
+    steps = argo_cd.sync_steps(chart.release(values | {"extraObjects": [resource("ClusterTrustPolicy")]}))
+    assert [each["kind"] for each in list(steps.values())[-1]] == ["ClusterTrustPolicy"]

@@ -8,6 +8,11 @@ An image that no policy matches starts without a check. Next steps:
   kubectl get clustertrustpolicies
   kubectl sigward status              # a plugin; in a checkout of this version, run: pipx install '.[cluster]' (docs/guides/operations/access.md)
 
+Before you enforce a policy, prepare for developers whose images are refused:
+
+  Set settings.refusals.helpUrl to a page that says whom to ask. Refusals link it. You can copy docs/guides/my-pod-was-refused.md.
+  List their groups in rbac.explainers, if they may run sigward explain. They can then read all cluster policies and settings.
+
 NO POD STARTS outside the excluded namespaces UNTIL THE ROLLOUT IS COMPLETE. This takes seconds. If the rollout does not complete, for example
 because the image cannot be pulled, turn Sigward off with the command below, or run helm uninstall.
 
