@@ -90,9 +90,13 @@ conformance: dev ## Run the tests with data of other projects
 conformance-data: dev ## Clone that data into .build/conformance (needs the internet)
 	$(BIN)/python -m tests.conformance.fetch
 
+# `inspection` and `output` are tested through the commands. Without a folder, pytest would start every suite.
+TESTED_AS = $(if $(filter inspection output,$(P)),cli,$(P))
+PACKAGE_TESTS = $(if $(wildcard controller/$(P)/__init__.py),$(if $(P),$(wildcard tests/unit/$(TESTED_AS) tests/integration/$(TESTED_AS))))
+
 test-package: dev ## Run the quick tests of one package, failed ones first (P=verify)
-	$(if $(wildcard controller/$(P)/__init__.py),,$(error name a package, as in `make test-package P=verify`))
-	SIGWARD_PATIENCE=$${SIGWARD_PATIENCE:-10} $(PYTEST) $(PARALLEL) -x --ff -m 'not slow' $(wildcard tests/unit/$(P) tests/integration/$(P))
+	$(if $(PACKAGE_TESTS),,$(error found no folder of tests for "$(P)": name a package, as in `make test-package P=verify`))
+	SIGWARD_PATIENCE=$${SIGWARD_PATIENCE:-10} $(PYTEST) $(PARALLEL) -x --ff -m 'not slow' $(PACKAGE_TESTS)
 
 fuzz: dev ## Fuzz each parser for ten minutes (needs Linux on x86-64; options: ARGS=--help)
 	$(BIN)/python -m tests.fuzz $(ARGS)
