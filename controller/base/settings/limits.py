@@ -1,6 +1,6 @@
 """The setting `limits`: a bound for every count, size and time that an image, a registry or a tenant controls.
 
-Times are in seconds and sizes in bytes, unless the description gives another unit. The descriptions become the table in
+Times are in seconds and sizes in bytes, unless the description gives another unit. The descriptions become the tables in
 docs/reference/limits.md, and a part of the chart's schema. They name the bounded quantity. Input above a limit is
 rejected, unless the description states another effect.
 """

@@ -3,6 +3,8 @@
 They are generated from the models by `make docs`. A test compares the pages with them.
 """
 
+import inspect
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from enum import Enum
@@ -15,7 +17,7 @@ from pydantic import BaseModel, BeforeValidator
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
-from controller.base.settings import Settings
+from controller.base.settings import Limits, Settings
 from controller.base.structs import replace
 from controller.base.units import KIB, MIB, is_size
 from controller.policy.api.base import Part, with_limit
@@ -59,9 +61,22 @@ def settings_table() -> str:
 
 
 def limits_table() -> str:
-    """Return the Markdown table of the keys below `limits`."""
-    body = [(f"`{row.path}`", row.default, row.description) for row in rows(Settings) if row.path.startswith("limits.")]
-    return f"{LIMITS_HEADING}\n\n{table(('key', 'default', 'description'), body)}"
+    """Return a Markdown table for each group of the keys below `limits`."""
+    row_by_name = dict(zip(Limits.model_fields, rows(Limits, "limits"), strict=True))
+    sections = [f"{LIMITS_HEADING}\n"]
+    for heading, names in _limit_groups():
+        body = [(f"`{row.path}`", row.default, row.description) for row in map(row_by_name.pop, names)]
+        sections.append(f"### {heading}\n\n{table(('key', 'default', 'description'), body)}")
+    if row_by_name:
+        raise ValueError(f"limits in no group: {', '.join(row_by_name)}")
+    return "\n".join(sections)
+
+
+def _limit_groups() -> Iterator[tuple[str, list[str]]]:
+    """Yield the heading and the field names of each group. In the source, a comment after an empty line starts a group."""
+    for part in reversed(Limits.__bases__):
+        for group in inspect.getsource(part).split("\n\n    # ")[1:]:
+            yield group.partition("\n")[0], re.findall(r"^    (\w+): ", group, re.MULTILINE)
 
 
 def table(head: Sequence[str], body: Iterable[Sequence[str]]) -> str:
