@@ -68,9 +68,8 @@ def base(path: str) -> dict[str, Any]:
     """A valid spec in which the field can be set."""
     parts = path.replace("[]", "").split(".")
     kind = parts[1] if parts[0] == "authorities" and parts[1] in KINDS else "keys"
-    rule = (
-        parts[1] if parts[0] == "require" and parts[1] in RULES else "attestation" if "on" in parts[-1][:2] else "signature"
-    )
+    other_rule = "attestation" if parts[-1].startswith("on") else "signature"  # onMissing, onFailure
+    rule = parts[1] if parts[0] == "require" and parts[1] in RULES else other_rule
     spec: dict[str, Any] = {
         "match": {"images": ["registry.example.com/**"]},
         "authorities": [
