@@ -19,6 +19,7 @@ from controller.policy.compile.effect import Effect
 from controller.report.advice import Step
 from controller.report.denial import message
 from controller.report.findings import Finding, findings, leading_finding, short_digests
+from controller.report.lifted import lifted_reasons
 from controller.report.sanitize import clean, clip, clip_middle
 
 _ENCODER: Final = msgspec.json.Encoder()
@@ -88,6 +89,7 @@ def _image_warnings(report: Report) -> Iterator[str]:
     if report.verdict not in _WITHOUT_WARNING:
         yield from _revocation_warnings(report, name)
         yield from _reason_warnings(report, name)
+        yield from _lifted_warnings(report, name)
     yield from _help_warnings(report)
     if report.stale:
         yield clip(f"{name}: evaluated with earlier evidence, because its registry is unavailable", MAX_WARNING)
@@ -106,6 +108,17 @@ def _revocation_warnings(report: Report, name: str) -> Iterator[str]:
     for result in report.policies:
         if result.exceptions and (revocation := result.revoked_evidence):
             yield clip(clean(f"{name}: an exception applies although {Finding(revocation).why}"), MAX_WARNING)
+
+
+def _lifted_warnings(report: Report, name: str) -> Iterator[str]:
+    """Say why the image would be refused without its exceptions. An exception's own warning is too long to include that."""
+    for result in report.policies:
+        reasons = [Finding(result.reason).why] if result.exception and result.reason else []
+        reasons += [
+            why for requirement in result.requirements if requirement.exception for why in lifted_reasons(requirement)
+        ]
+        for why in reasons:
+            yield clip(clean(f"{name}: the exception lifts this refusal: {why}"), MAX_WARNING)
 
 
 def _reason_warnings(report: Report, name: str) -> Iterator[str]:

@@ -32,6 +32,7 @@ from controller.policy.compile.effect import Effect
 from controller.policy.compile.exceptions import compile_exception
 from controller.report.enforcement import describe, enforced_refusal
 from controller.report.findings import Finding, refusals
+from controller.report.lifted import lifted_reasons
 
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8
@@ -94,6 +95,7 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
     for result in before.policies:
         if not _denies(result, before):
             continue
+        yield from _lifted(result, before)
         if revocation := result.revoked_evidence:
             yield f"the exception admits it although {Finding(revocation).why}"
         if result.is_undecided:
@@ -107,6 +109,16 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
         yield "it is admitted at present, and needs the exception in mode Enforce"
     elif after.enforced is Verdict.DENY:
         yield "it would still be refused if every mode were Enforce; to prepare for that, apply this and repeat the command"
+
+
+def _lifted(result: PolicyResult, report: Report) -> Iterator[str]:
+    """Yield each reason for which the policy refuses the image without the exception."""
+    if result.reason:
+        yield f"the exception lifts policy {result.policy}: {Finding(result.reason).why}"
+    for requirement in result.requirements:
+        if _denies(requirement, report):
+            for why in lifted_reasons(requirement):
+                yield f"the exception lifts policy {result.policy}, {requirement.name}: {why}"
 
 
 def _denies(result: PolicyResult | RequirementResult, report: Report) -> bool:

@@ -10,10 +10,12 @@ import yaml
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
+from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import at
 from tests.support.builders.reviews import pod_spec, workload
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
+from tests.support.scenes.feeds import advisory_feed, naming, push_feed
 from tests.support.servers import faults
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
@@ -169,3 +171,33 @@ async def test_the_report_does_not_advise_to_enforce_a_revoked_key(tmp_path: Pat
         await sigward("report", "-f", manifests, "--policy", file, "--insecure-registry", registry.host, "-o", "markdown")
     ).out
     assert ("leaked" in text, "Enforce policy" in text, "ready to enforce" in text) == (True, False, False)
+
+
+@pytest.mark.parametrize(
+    ("sboms", "named"),
+    [
+        ([], ["signed: ", "sbom: "]),
+        ([["denied@1.0.0"]], ["denied@1.0.0"]),
+        ([["denied@1.0.0", "worm@1.0.0"]], ["worm@1.0.0 (MAL-2026-1 in feed daily)"]),
+        ([["denied@1.0.0"], ["worm@1.0.0"]], ["denied@1.0.0", "MAL-2026-1"]),
+        ([["worm@1.0.0"], ["denied@1.0.0"]], ["denied@1.0.0", "MAL-2026-1"]),
+    ],
+)
+async def test_the_notes_say_what_an_exception_lifts(
+    tmp_path: Path, registry: EmbeddedRegistry, sboms: list[list[str]], named: list[str]
+) -> None:
+    image = ImageBuilder(registry).image("shop/web", "1")
+    for packages in sboms:
+        Signer(registry).attest(
+            image, RELEASE, predicate_type="https://cyclonedx.org/bom", predicate=syft_cyclonedx(*packages)
+        )
+    push_feed(registry, naming("worm"))
+    sbom = {"advisories": ["daily"], "packages": {"deny": ["pkg:npm/denied"]}}
+    require = [{"name": "signed", "signature": {}}, {"name": "sbom", "onMissing": "Deny", "sbom": sbom}]
+    file = write(tmp_path / "corp.yaml", corp(registry.host, require=require), advisory_feed(registry))
+    printed = await sigward(
+        "verify", image.pinned, "-n", "shop", "--policy", file, "--insecure-registry", registry.host, *PRINT
+    )
+    assert printed.code == 0, printed.err
+    lifted = "\n".join(line for line in printed.err.splitlines() if "the exception lifts policy corp, " in line)
+    assert [text for text in named if text not in lifted] == [], printed.err
