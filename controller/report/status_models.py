@@ -46,6 +46,32 @@ class Resource(Shape, frozen=True):
     only_revokes: bool
 
 
+class ListingAuthority(Shape, frozen=True):
+    """An authority of a policy, or a feed. `namespace` is empty except for a TrustPolicy, and `authority` for a feed."""
+
+    kind: str
+    namespace: str
+    name: str
+    authority: str
+
+
+class RevokedKey(Shape, frozen=True):
+    """An entry of `revoked.keys`, and the authorities with public keys that list it.
+
+    - `fingerprint`: `sha256:HEX` or `openpgp:HEX`.
+    - `revokedBy`: the policies with this entry, as `name` or `namespace/name`.
+    - `listedBy`: empty if the key was removed everywhere, or if the fingerprint is wrong.
+    - `notCompared`: the authorities that may list the key, because some of their keys are unknown.
+
+    Certificates, trusted roots, Signers and the kinds in `missing` are not compared.
+    """
+
+    fingerprint: str
+    revoked_by: list[str]
+    listed_by: list[ListingAuthority]
+    not_compared: list[ListingAuthority]
+
+
 class Running(Shape, frozen=True):
     """A Pod of Sigward.
 
@@ -297,6 +323,7 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     - `outages`: null before the operator's first round, or if it stores no evidence.
     - `account`: null without the operator's list, or if an operator up to version 0.4.0 wrote it.
     - `leftOut`: missing inputs, and what the numbers of workloads do not include.
+    - `revokedKeys`: the keys that the policies in `resources` revoke.
     """
 
     version: Version
@@ -318,6 +345,7 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     outages: OutageCoverage | None
     account: WorkloadAccount | None
     left_out: list[LeftOut]
+    revoked_keys: list[RevokedKey]
 
 
 class HistoryEntry(Shape, frozen=True):

@@ -20,10 +20,11 @@ from controller.policy.api.files import Document
 from controller.report.enforcement import count_refused
 
 if TYPE_CHECKING:
-    from controller.cli.evaluation import printed_exceptions
+    from controller.cli.evaluation import printed_exceptions, printed_revocations
     from controller.output import yaml as yaml_output
 else:
     printed_exceptions = on_demand.module("controller.cli.evaluation.printed_exceptions")
+    printed_revocations = on_demand.module("controller.cli.evaluation.printed_revocations")
     yaml_output = on_demand.module("controller.output.yaml")
 
 
@@ -37,6 +38,7 @@ _EXAMPLES: Final = """\
     --certificate-oidc-issuer https://token.actions.githubusercontent.com
   sigward verify registry.example.com/shop/web:1.4 --key cosign.pub --print-policy > my-policies/web.yaml
   sigward verify registry.example.com/shop/legacy:1 -n shop --print-exception --reason unsigned --owner alice --duration 3d
+  sigward verify --key leaked.pub --print-revocation > revocation.yaml
   sigward verify --running --policy my-policies/                   what Enforce would refuse in your cluster
   helm template shop charts/shop | sigward verify -f - --policy my-policies/ --namespace shop
   sigward verify -f manifests/ --policy my-policies/ --output json
@@ -77,6 +79,9 @@ def configure(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--print-exception", action="store_true", help="print the narrowest TrustExceptions that admit the refused images"
     )
+    parser.add_argument(
+        "--print-revocation", action="store_true", help="print a ClusterTrustPolicy that revokes the public key in --key"
+    )
     parser.add_argument("--reason", metavar="TEXT", help="with --print-exception: why the exception is needed")
     parser.add_argument("--owner", metavar="NAME", help="with --print-exception: the responsible person or team")
     parser.add_argument(
@@ -91,6 +96,8 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: The images could not be checked.
     """
     _check_flags(arguments)
+    if getattr(arguments, "print_revocation", False):
+        return printed_revocations.run(arguments)
     if getattr(arguments, "print_exception", False):
         return printed_exceptions.run(arguments)
     if arguments.running:

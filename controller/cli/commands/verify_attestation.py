@@ -39,5 +39,7 @@ def run(arguments: argparse.Namespace) -> int:
     for name in ("policy", "threshold", "annotation"):
         if getattr(arguments, name) is not None:
             raise Invalid(Code.INVALID_USAGE, "works only with `sigward verify`", field=f"--{name}")
+    if arguments.print_revocation:
+        raise Invalid(Code.INVALID_USAGE, "works only with `sigward verify`", field="--print-revocation")
     arguments.attestation_type = arguments.attestation_type or ["custom"]
     return verify.run(arguments)

@@ -27,6 +27,7 @@ from controller.inspection.cluster.installation import (
     Installation,
     find_installation,
 )
+from controller.inspection.cluster.revoked_keys import read_revoked_keys
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_all
@@ -39,7 +40,7 @@ from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, Difference, fin
 from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
 from controller.operator.webhooks.repairs import with_repairs
 from controller.policy.api.status import READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
-from controller.report.status_models import SigningService
+from controller.report.status_models import RevokedKey, SigningService
 
 _POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
 _METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)
@@ -134,6 +135,7 @@ class Overview:
         reverifies: False if the settings of the installation turn re-verification off.
         excluded_namespaces: The namespaces that these settings exclude from re-verification.
         resources: Policies, exceptions, trusted roots and feeds.
+        revoked_keys: The keys that these policies revoke, with the authorities that list them.
         pods: The Pods of the replicas and of the operator.
         replica_count: The replicas that the Deployment asks for and has; None if that is unknown.
         leader: The Pod that holds the operator's Lease.
@@ -156,6 +158,7 @@ class Overview:
     reverifies: bool = True
     excluded_namespaces: tuple[str, ...] = ()
     resources: list[ResourceState] = field(default_factory=list)
+    revoked_keys: list[RevokedKey] = field(default_factory=list)
     pods: list[PodState] = field(default_factory=list)
     replica_count: ReplicaCount | None = None
     leader: str = ""
@@ -213,12 +216,14 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         Undecided: `Unreachable`: the API server does not answer.
     """
     overview = Overview()
+    objects: dict[str, list[dict[str, Any]]] = {}
     for resource in SIGWARD_RESOURCES:
         with overview.part(resource.plural):
-            items = await _list_own(client, resource, limits)
+            items = objects[resource.kind] = await _list_own(client, resource, limits)
             overview.resources += [_resource_state(resource, item) for item in items]
             versions = failing_workloads.resource_versions((resource.kind, item["metadata"]) for item in items)
             overview.versions[resource.kind] = versions.get(resource.kind, {})
+    overview.revoked_keys = await read_revoked_keys(client, objects, limits)
 
     # If the user names a namespace but no Deployment is found there, continue with the chart's default names.
     installation = Installation(namespace) if namespace else None

@@ -24,6 +24,7 @@ from controller.policy.lint import (
     copies,
     expressions,
     feeds,
+    fingerprints,
     image_conditions,
     matching,
     modes,
@@ -100,6 +101,7 @@ def _check_documents(
         yield from copies.check(policy, policies, remap)
         yield from authorities.check(policy, now, soon)
         yield from revoked_keys.check(policy)
+        yield from fingerprints.check(policy, policies, roots.data)
         yield from requirements.check(policy, now)
         yield from feeds.unknown_names(policy, feed_documents)
         yield from expressions.check(policy, limits)

@@ -27,6 +27,7 @@ from controller.policy.lint import (
     copies,
     expressions,
     feeds,
+    fingerprints,
     image_conditions,
     matching,
     modes,
@@ -156,6 +157,7 @@ class ClusterLint:
         for namespace in sorted({_CLUSTER_SCOPE, checked_id.namespace}):
             other_policies += [other for other in self._policies_in(namespace) if other.compiled.id != checked_id]
         yield from self._revoked_keys.check(policy)
+        yield from fingerprints.check(policy, [policy, *other_policies], self._roots.data)
         yield from authorities.unavailable_keys(policy)
         yield from self._unavailable_roots(policy)
         yield from feeds.unknown_names(policy, self._snapshot.feeds)

@@ -407,6 +407,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "a key or certificate of this authority is revoked, so its signatures do not count",
             "remove it from the authority",
         ),
+        "revokes-nothing": LintRule(
+            _WARNING,
+            "no key or certificate has this fingerprint, so the entry revokes nothing",
+            "use the output of sigward verify --key FILE --print-revocation",
+        ),
         "revoked-key-still-counts": LintRule(
             _WARNING,
             "the revocation misses images of this resource, so the key still counts",

@@ -222,6 +222,8 @@ CASES: list[tuple[str, Documents, Documents]] = [
      [corp(), policy("leaked", revoked={"keys": [_mark("release")]})]),
     ("matches-every-registry", policy(revoked={"digests": [DIGEST], "keys": [_mark("release")]}),
      policy(revoked={"keys": [_mark("release")]})),
+    ("revokes-nothing", policy(revoked={"keys": ["e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"]}),
+     policy(revoked={"keys": [_mark("release")]})),
     ("key-revoked", corp(revoked={"keys": [_mark("release")]}),
      corp(revoked={"keys": [_mark("second")]})),
     ("contradictory-digests", require({"name": "a", "digests": [DIGEST]}, {"name": "b", "digests": [OTHER]}),

@@ -35,6 +35,7 @@ The first lines say whether anything is wrong, and what to do. Then the output h
   - all workloads by state, and what was left out
   - each policy with its mode, and how many running images pass and fail
   - trusted roots, exceptions, and feeds of advisories with their build times
+  - each revoked key, with the authorities that list it
   - the replicas, and why any is missing or not ready; the leading operator; when the webhook's certificate expires
   - whether the API server reaches the webhook and trusts it, by a dry run
   - differences from the chart that let the webhook check less, each with a kubectl command that restores the chart's

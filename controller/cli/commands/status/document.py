@@ -68,6 +68,7 @@ def build_status(
         left_out=[
             each for each in (workloads.left_out if workloads else ()) if each.what not in {"Exceptions", "Enforcement"}
         ],
+        revoked_keys=overview.revoked_keys,
     )
 
 

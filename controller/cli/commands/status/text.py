@@ -7,7 +7,7 @@ lists the drift: changes of a webhook configuration by which some requests are n
 from collections.abc import Iterator
 from typing import Final
 
-from controller.cli.commands.status import account_text, headline
+from controller.cli.commands.status import account_text, headline, revoked_keys_text
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
 from controller.output.tree import Branch, Field, Mark, draw
@@ -53,6 +53,8 @@ def _branches(document: status_models.Status) -> Iterator[Branch]:
             yield Branch(f"{title}: {len(resources)}", children=tuple(map(_resource_branch, resources)))
         elif kind == "ClusterTrustPolicy":
             yield Branch(f"{title}: none", Mark.WARN)
+    if document.revoked_keys:
+        yield revoked_keys_text.branch(document)
     if document.signing:
         yield signing_overview.branch(document.signing)
     for gap in document.missing:

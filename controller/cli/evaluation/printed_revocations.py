@@ -1,0 +1,72 @@
+"""`sigward verify --key FILE --print-revocation`: the policies that revoke public keys.
+
+A fingerprint that is computed by hand can be that of another text, and then revokes nothing. This command parses the key
+as an authority does, and reads neither a cluster nor a registry.
+"""
+
+import argparse
+from pathlib import Path
+from typing import Any, Final
+
+from controller.base.errors import Code, Invalid
+from controller.base.model.kms import KMS_PREFIXES
+from controller.inspection.inputs.flag_policy import read_key
+from controller.output import exit_codes
+from controller.output.yaml import as_yaml
+from controller.policy.api.field_types import API_VERSION
+from controller.verify.keys import parse
+
+_FLAG: Final = "--print-revocation"
+_DIGITS_IN_NAME: Final = 12
+"""As many as messages show of a fingerprint."""
+_CONFLICTING_FLAGS: Final = {
+    "image": "IMAGE",
+    "filename": "-f",
+    "running": "--running",
+    "print_policy": "--print-policy",
+    "print_exception": "--print-exception",
+    "junit": "--junit",
+    "threshold": "--threshold",
+    "annotation": "--annotation",
+    "attestation_type": "--attestation-type",
+}
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Print a ClusterTrustPolicy for each `--key`.
+
+    Raises:
+        Invalid: The flags are wrong, or a file does not hold exactly one public key.
+    """
+    _check_flags(arguments)
+    # A file with several keys is refused, because usually only one of them has leaked.
+    keys = [read_key(Path(file)) for file in arguments.key]
+    fingerprints = dict.fromkeys(parse(key.pem.encode()).spki_sha256 for key in keys)
+    print(as_yaml(*map(_revocation, fingerprints)), end="")
+    return exit_codes.PASS
+
+
+def _check_flags(arguments: argparse.Namespace) -> None:
+    if not arguments.key:
+        raise Invalid(Code.INVALID_USAGE, "needs --key", field=_FLAG, expected="the file of the public key to revoke")
+    for name, flag in _CONFLICTING_FLAGS.items():
+        if getattr(arguments, name):
+            raise Invalid(Code.INVALID_USAGE, f"does not work with {_FLAG}", field=flag, expected="only --key")
+    if arguments.output != "text":
+        raise Invalid(Code.INVALID_USAGE, f"does not work with {_FLAG}", field="--output", expected="only --key")
+    if any(value.startswith(KMS_PREFIXES) for value in arguments.key):
+        expected = "a file: export the key with `cosign public-key --key REFERENCE > cosign.pub`"
+        raise Invalid(Code.INVALID_USAGE, "reads no key from a KMS", field=_FLAG, expected=expected)
+
+
+def _revocation(fingerprint: str) -> dict[str, Any]:
+    """Return a policy that is named after the key, so that applying it never replaces the revocation of another key.
+
+    A cluster policy revokes in every mode. In mode Audit, it causes no image to be pinned or looked up.
+    """
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "ClusterTrustPolicy",
+        "metadata": {"name": f"revoked-{fingerprint[:_DIGITS_IN_NAME]}"},
+        "spec": {"mode": "Audit", "match": {"images": ["*/**"]}, "revoked": {"keys": [f"sha256:{fingerprint}"]}},
+    }
