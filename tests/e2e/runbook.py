@@ -9,11 +9,13 @@
 The form of a page:
 
 - A step is a section with a heading such as `## 2. Publish the feed`. Its fenced blocks are followed in their order.
-- A block `yaml` or `json` is a file. Its name is the last one in backticks, such as `feed.yaml`, in the text before it.
+- A block `yaml`, `json` or `sh` is a file. Its name is the last one in backticks before it, such as `feed.yaml`.
 - A block `console` has commands after `$ `. Lines that begin with `> `, or follow a backslash, continue a command.
-- A command without output runs once, and must succeed. Its variables stay set.
+- A command without output runs once, and must succeed. Its variables stay set. It is repeated only after a conflict.
 - A command with output is a check. It is repeated until it prints this output (standard error first), with any exit status.
   `…` stands for any text, and all white space is equal.
+
+A page shows the simplest installation. The tests follow it on a harder one (`scenes/runbooks.py`), and change only names.
 """
 
 import os
@@ -33,17 +35,18 @@ from tests.e2e.background import Loop
 from tests.e2e.cluster import PROGRAMS, running_cluster
 from tests.e2e.conftest import require, settings
 from tests.e2e.load import Load
-from tests.e2e.objects import CUSTOM, definition, named, pod, workload_object
+from tests.e2e.objects import CUSTOM, SENT, definition, named, pod, workload_object
 from tests.e2e.operators import Operated, Operator
 from tests.e2e.processes import PATIENCE, until
 from tests.e2e.replicas import CHART, REPOSITORY, Replica
 from tests.e2e.shop import DENIED, SCOPE, Shop
 from tests.interop import tools
 from tests.interop.refusing_proxy import refusing_proxy
-from tests.support.builders.reviews import pod_spec
 from tests.support.servers.registry import FaultyRegistry
 
 INSTALLATION: Final = "sigward-system"
+EXCLUDED: Final = ("kube-system", "batch")
+_CONFLICT: Final = "the object has been modified"
 _STEP: Final = re.compile(r"^#{2,3} (\d+)\. [^\n]*\n((?:^```.*?^```\n|(?!#)[^\n]*\n)*)", re.MULTILINE | re.DOTALL)
 _BLOCK: Final = re.compile(r"(.*?)^```(\w*)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 _COMMAND: Final = re.compile(r"^\$ ((?:.*\\\n|.*\n(?=> ))*.*)\n((?:(?!\$ ).*\n)*)", re.MULTILINE)
@@ -77,7 +80,7 @@ class _Arrivals:
 
 @dataclass
 class Day:
-    """A terminal with `sigward`, `kubectl`, `cosign`, `oras` and `jq`, and a cluster with the namespace `shop`.
+    """A terminal with `sigward`, `kubectl`, `helm`, `cosign`, `oras` and `jq`, and a cluster with the namespace `shop`.
 
     Attributes:
         folder: The working directory.
@@ -113,7 +116,7 @@ class Day:
                 for lines, output in _COMMAND.findall(block):
                     command = lines.replace("\n> ", "\n")
                     outputs.append(self.check(command, output) if output.strip() else self.must(command))
-            elif language in {"yaml", "json"}:
+            elif language in {"yaml", "json", "sh"}:
                 names = re.findall(rf"`([\w/.-]+\.{language})`", prose)
                 assert names, f"the page names no file for:\n{block}"
                 path = self.folder / names[-1]
@@ -162,6 +165,9 @@ class Day:
     def must(self, command: str) -> str:
         """Run a command line that must succeed. Return its standard output."""
         done = self.run(command)
+        for _ in range(3):  # the operator may write a status between `kubectl get` and `kubectl replace`
+            if _CONFLICT in done.stderr:
+                done = self.run(command)
         assert done.returncode == 0, f"{command}\n{done.stderr}{done.stdout}"
         return done.stdout
 
@@ -188,9 +194,11 @@ class Day:
         self.must(f"cosign sign --key {key}.key {image.repository}@{image.digest}")
         return image
 
-    def deploy(self, name: str, image: Image | str, replicas: int = 1) -> None:
-        """Create a Deployment in `shop`, and report its Pods as running."""
-        document = workload_object("Deployment", self.shop.namespace, pod_spec(named(image)), name)
+    def deploy(self, name: str, image: Image | str, replicas: int = 1, sidecar: Image | None = None) -> None:
+        """Create a Deployment in `shop` with the container `app`, and report its Pods as running."""
+        images = {"sidecar": sidecar, "app": image}
+        spec = {"containers": [{"name": container, "image": named(each)} for container, each in images.items() if each]}
+        document = workload_object("Deployment", self.shop.namespace, spec, name)
         document["spec"] |= {"replicas": replicas, "selector": {"matchLabels": {"app": name}}}
         document["spec"]["template"]["metadata"]["labels"] = {"app": name}
         self.shop.cluster.apply(document)
@@ -211,6 +219,11 @@ class Day:
         return text
 
 
+def steps_of(page: str) -> dict[int, str]:
+    """Return the text of each step of a page below `docs`."""
+    return {int(number): text for number, text in _STEP.findall((REPOSITORY / "docs" / page).read_text(encoding="utf-8"))}
+
+
 @contextmanager
 def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iterator[Day]:
     """Yield the day of a page below `docs`. The block must follow all its steps.
@@ -219,8 +232,8 @@ def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iter
     """
     if os.environ.get("KUBECONFIG"):
         pytest.skip("a runbook changes the whole cluster")
-    require(*PROGRAMS, "cosign3", "oras", "jq")
-    steps = {int(number): text for number, text in _STEP.findall((REPOSITORY / "docs" / page).read_text(encoding="utf-8"))}
+    require(*PROGRAMS, "cosign3", "oras", "jq", "helm")
+    steps = steps_of(page)
     assert steps, f"{page} has no numbered steps"
     for name in ("cluster", "home", "work"):
         (folder / name).mkdir()
@@ -237,7 +250,11 @@ def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iter
 
         release = Operated(cluster, folder, INSTALLATION, settings(registry.host, **_QUICK | more_settings))
         # `find` also searches Sigward's own Pods. The chart's default name of their image would lead to Docker Hub.
-        release.install(image={"repository": f"localhost:{registry.host.rpartition(':')[2]}/sigward"})
+        image = {"repository": f"localhost:{registry.host.rpartition(':')[2]}/sigward"}
+        scope = {"matchLabels": {SCOPE: INSTALLATION}}
+        release.install(
+            image=image, webhook={"namespaceSelector": scope, "customKinds": SENT, "excludedNamespaces": [*EXCLUDED]}
+        )
         operator = stack.enter_context(release.operator())
         replica = stack.enter_context(release.replica())
         release.configure()

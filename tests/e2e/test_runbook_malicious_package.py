@@ -37,14 +37,21 @@ def test_a_package_turns_out_to_be_malicious(tmp_path: Path, loop: Loop) -> None
         rebuilt = day.shop.unsigned("shop/web", "2")
         day.expect(refused=[rebuilt])
         day.expect(starting=[web, honest, billing, infected])
-        day.deploy("web", web)
+        day.deploy("web", web, replicas=2, sidecar=honest)
         day.deploy("api", honest)
 
         day.step(1)
         day.step(2, refused=[web, billing, infected])
         day.step(3)
+        printing = f"sigward verify {infected.reference} -n shop --print-exception --reason r --owner o --duration 1h"
+        day.check(f"{printing} > exception.yaml", "…the exception lifts policy corp, no-malware: …MAL-2026-1235…")
+        day.must("kubectl apply -f exception.yaml")
+        day.expect(starting=[infected])
+        day.shop.settles(infected, admitted=True, saying="MAL-2026-1235 in feed daily", at_once=True)
         day.step(4)
         write_sbom(day, "@acme/widget@4.1.3")
         day.step(5, starting=[rebuilt])
-        day.check("kubectl -n shop get pods -l app=web -o jsonpath={..image}", f"…@{rebuilt.digest}")
+        images = "kubectl -n shop get pods -l app=web -o jsonpath={..image}"
+        day.check(images, f"…@{honest.digest} …@{rebuilt.digest} " * 2)
         day.step(6, starting=[billing])
+        day.check("kubectl get advisoryfeed daily -o jsonpath={.spec.ignore[*].id}", "MAL-2026-9 MAL-2026-1234")

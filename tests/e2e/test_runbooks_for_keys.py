@@ -2,24 +2,32 @@
 
 import json
 from pathlib import Path
-from typing import Any
 
 import yaml
 
 from controller.policy.advisories.file_format import ARTIFACT_TYPE
 from controller.tools.demo.images import Image
 from tests.e2e.background import Loop
-from tests.e2e.replicas import REPOSITORY
-from tests.e2e.runbook import Day, following
+from tests.e2e.replicas import CHART, REPOSITORY, VALIDATING
+from tests.e2e.runbook import EXCLUDED, INSTALLATION, Day, following, steps_of
+from tests.e2e.scenes.runbooks import inline, require_signatures
 from tests.support.advisories import osv_record
 from tests.support.builders.policies import at, exception
 from tests.support.drivers.gates import policy
 from tests.support.scenes.feeds import FEED_PATH, advisory_feed
 
+ROTATION = "guides/operations/key-rotation.md"
 
-def trusting(day: Day, pem: str, name: str = "corp", path: str = "shop", **spec: Any) -> dict[str, Any]:
-    match = {"images": [f"{day.shop.registry.host}/{path}/**"]}
-    return policy(name, match=match, authorities=[{"name": "release", "keys": [{"pem": pem}]}], **spec)
+
+def assert_only_the_key_was_replaced(day: Day) -> None:
+    """Both policies must end up with the vendor's key in one authority, and the spare and the new key in the other."""
+    vendor, spare, new = (fingerprint(day, name) for name in ("vendor", "spare", "next"))
+    listing = "kubectl get ctp corp storefront -o json | jq -c '[.items[].status.authorities[] | [.keys[].sha256] | sort]'"
+    day.check(listing, json.dumps([[vendor], sorted([spare, new])] * 2, separators=(",", ":")))
+
+
+def fingerprint(day: Day, key: str) -> str:
+    return day.must(f"openssl pkey -pubin -in {key}.pub -outform DER | sha256sum")[:64]
 
 
 def of_vendor(day: Day, package: str) -> Image:
@@ -34,7 +42,10 @@ def of_vendor(day: Day, package: str) -> Image:
 
 def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
     with following("guides/operations/leaked-key.md", tmp_path, loop) as day:
-        shop, release, vendor = day.shop, day.key("release"), day.key("vendor")
+        shop = day.shop
+        require_signatures(day)
+        script = steps_of(ROTATION)[1].partition("```sh\n")[2].partition("```")[0]
+        (day.folder / "change-key.sh").write_text(script, encoding="utf-8")
 
         def thief_publishes_feed() -> None:
             feed = f"registry.example.com/{FEED_PATH}:latest"
@@ -45,18 +56,21 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         for file, package in (("advisories/own.json", "malware"), ("harmless.json", "other")):
             (day.folder / file).write_text(json.dumps(osv_record("MAL-2026-1", "npm", package)), encoding="utf-8")
         thief_publishes_feed()
-        web, legacy, forged = (day.signed(f"shop/{name}", "release") for name in ("web", "legacy", "forged"))
+        web, legacy, forged = (day.signed(f"shop/{name}", "release") for name in ("web", "legacy", "retired"))
+        bought = day.signed("shop/web", "vendor", tag="bought")
         clean, malware, unmatched = of_vendor(day, "clean"), of_vendor(day, "malware"), shop.unsigned("other/tool")
         require = [{"name": "sbom", "onMissing": "Deny", "sbom": {"advisories": ["daily"]}}]
+        match = {"images": [f"{shop.registry.host}/vendor/**"]}
         shop.cluster.apply(
-            advisory_feed(shop.registry, authority={"keys": [{"pem": release}]}, onStale="Deny"),
-            trusting(day, vendor, "vendor", "vendor", require=require),
+            advisory_feed(shop.registry, authority={"keys": inline(day, "spare", "release")}, onStale="Deny"),
+            policy("vendor", match=match, authorities=[{"name": "vendor", "keys": inline(day, "vendor")}], require=require),
+            policy("earlier", mode="Audit", match={"images": ["*/**"]}, revoked={"keys": ["ab" * 32]}),
         )
-        shop.enforce(trusting(day, release))
         day.deploy("web", web)
-        day.values["5f" * 32] = day.must("openssl pkey -pubin -in release.pub -outform DER | sha256sum")[:64]
+        leaked = fingerprint(day, "release")
+        day.values |= {"5f" * 32: leaked, "5f" * 6: leaked[:12]}
         day.values["sha256:WEB_DIGEST"] = str(web.digest)
-        day.expect(starting=[web, legacy, forged, clean, malware, unmatched], refused=[shop.unsigned()])
+        day.expect(starting=[web, legacy, forged, bought, clean, malware, unmatched], refused=[shop.unsigned()])
 
         day.step(1)
         day.step(2, refused=[web, legacy, forged, malware])
@@ -69,33 +83,47 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         day.step(4, starting=[web])
         day.step(5, starting=[legacy])
         day.step(6)
+        assert_only_the_key_was_replaced(day)
 
 
 def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
-    with following("guides/operations/key-rotation.md", tmp_path, loop) as day:
-        release, unsigned = day.key("release"), day.shop.unsigned()
-        web, night, retired = (day.signed(f"shop/{name}", "release") for name in ("web", "night", "retired"))
+    with following(ROTATION, tmp_path, loop) as day:
+        unsigned = day.shop.unsigned()
         day.deploy("unsigned", str(unsigned.pinned))
-        day.shop.enforce(trusting(day, release))
+        require_signatures(day)
+        web, night, retired = (day.signed(f"shop/{name}", "release") for name in ("web", "night", "retired"))
+        bought = day.signed("shop/web", "vendor", tag="bought")
+        day.deploy("bought", bought)
         day.deploy("web", web)
         day.deploy("night", night, replicas=0)
-        day.expect(starting=[web, night, retired], refused=[unsigned])
+        day.expect(starting=[web, night, retired, bought], refused=[unsigned])
+        build = day.shop.unsigned("shop/web", "2")
+        day.values["sha256:NEW_BUILD_DIGEST"] = str(build.digest)
 
-        day.step(1)
-        day.expect(starting=[day.signed("shop/web", "next", tag="2")])
+        day.step(1, starting=[build])
+        for wrong in ("remove release.pub vendor.pub", "remove release.key next.pub", "remove next.pub next.pub"):
+            done = day.run(f"sh change-key.sh {wrong}")
+            assert (done.returncode != 0, done.stdout) == (True, ""), wrong
         day.step(2)
         day.step(3)
         day.values["sleep 20"] = "sleep 1"  # `cache.refusalTtl` of this installation
         day.step(4, refused=[retired])
+        assert_only_the_key_was_replaced(day)
+
+
+def excluded_namespaces(day: Day) -> set[str]:
+    hooks = day.shop.cluster.get(VALIDATING, INSTALLATION)["webhooks"]
+    (selector,) = (hook["namespaceSelector"] for hook in hooks if hook["name"] == "validate.sigward.dev")
+    return {name for each in selector["matchExpressions"] if each["operator"] == "NotIn" for name in each["values"]}
 
 
 def test_break_glass(tmp_path: Path, loop: Loop) -> None:
     page = "guides/operations/break-glass.md"
-    with following(page, tmp_path, loop, limits={"exceptions": 1}) as day:
-        shop, corp = day.shop, trusting(day, day.key("release"))
-        hotfix, other = shop.unsigned("shop/web", "hotfix"), shop.unsigned("shop/web", "other")
+    with following(page, tmp_path, loop, limits={"exceptions": 2}) as day:
+        shop = day.shop
+        require_signatures(day)
+        hotfix, other = shop.unsigned("shop/web", "hotfix"), shop.unsigned("shop/api")
         day.values["sha256:HOTFIX_DIGEST"] = str(hotfix.digest)
-        shop.enforce(corp)
         day.expect(starting=[day.signed("shop/web", "release")], refused=[hotfix, other])
 
         def apply_from_git(name: str, ends: float) -> tuple[int, str]:
@@ -111,7 +139,7 @@ def test_break_glass(tmp_path: Path, loop: Loop) -> None:
         day.step(1)
         day.step(2, starting=[hotfix])
         reasons = """kubectl get trustexceptions -o jsonpath='{.items[*].status.conditions[?(@.type=="Ready")].reason}'"""
-        day.check(reasons, "Expired Expired Active")
+        day.check(reasons, "Expired Expired Active Active")
         status, message = apply_from_git("further", 86400)
         assert (status, "limits.exceptions" in message) == (1, True), message
         day.step(3)
@@ -123,6 +151,19 @@ def test_break_glass(tmp_path: Path, loop: Loop) -> None:
         day.expect(starting=[other])
         shop.cluster.kubectl("patch", "clustertrustpolicy", "corp", "--type=merge", "-p", '{"spec": {"mode": "Enforce"}}')
         day.expect(refused=[other])
-        day.values["configuration sigward"] = "configuration --all"  # the release of the test has another name
+
+        # The release of the test has another name.
+        day.values |= {f"{verb} sigward ": f"{verb} {INSTALLATION} " for verb in ("values", "upgrade")}
+        day.values |= {"configuration sigward": f"configuration {INSTALLATION}", "charts/sigward": str(CHART)}
+        day.values["--no-hooks"] = (
+            "--no-hooks --force-conflicts"  # Helm's library has installed it, as another field manager
+        )
+        day.follow(measures["Exclude a namespace"])
+        day.expect(starting=[other])
+        assert excluded_namespaces(day) == {INSTALLATION, *EXCLUDED, "shop"}
+        day.values |= {'+ ["shop"]': '- ["shop"]', ',…"shop"]': ",…]"}
+        day.follow(measures["Exclude a namespace"].partition("$ kubectl -n shop run")[0] + "```\n")
+        assert excluded_namespaces(day) == {INSTALLATION, *EXCLUDED}
+        day.expect(refused=[other])
         day.follow(measures["Turn Sigward off"])
         day.expect(starting=[other])

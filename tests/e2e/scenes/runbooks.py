@@ -1,26 +1,77 @@
-"""A cluster whose policy requires a signature, and an SBOM without the packages of a feed."""
+"""Installations that are harder than the examples of the runbooks.
+
+The key `release` is never the first of anything: a vendor's authority comes before its authority, and a spare key before it
+in the list. One policy reads it from a ConfigMap, and a second one has it inline.
+"""
 
 import json
 from typing import Any
 
 from controller.tools.demo.images import Image
-from tests.e2e.runbook import Day
+from tests.e2e.runbook import INSTALLATION, Day
 from tests.support.builders.node_sboms import syft_cyclonedx
+from tests.support.builders.policies import at
+from tests.support.drivers.gates import policy
 from tests.support.scenes.feeds import advisory_feed, naming, push_feed
 
 
+def trusted_keys(day: Day) -> list[dict[str, Any]]:
+    """Create the keys `vendor`, `spare` and `release`, and their ConfigMap. Return authorities that refer to it."""
+    data = {f"{name}.pub": day.key(name) for name in ("vendor", "spare", "release")}
+    metadata = {"namespace": INSTALLATION, "name": "trusted-keys"}
+    day.shop.cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
+    vendor, *ours = ({"configMapKeyRef": {**metadata, "key": file}} for file in data)
+    return [{"name": "vendor", "keys": [vendor]}, {"name": "release", "keys": ours}]
+
+
+def inline(day: Day, *names: str) -> list[dict[str, str]]:
+    """Return entries of `keys` with the text of these keys, without the last line break of their files."""
+    return [{"pem": (day.folder / f"{name}.pub").read_text(encoding="utf-8").strip()} for name in names]
+
+
+def _signed_by(*authorities: str) -> list[dict[str, Any]]:
+    return [{"name": "signed", "signature": {"of": list(authorities), "threshold": 1}}]
+
+
+def storefront(day: Day, images: str = "shop/web") -> dict[str, Any]:
+    """Return a second policy that lists the key `release`."""
+    authorities = [
+        {"name": "vendor", "keys": inline(day, "vendor")},
+        {"name": "ci", "keys": inline(day, "spare", "release")},
+    ]
+    return policy(
+        "storefront",
+        match={"images": [f"{day.shop.registry.host}/{images}"]},
+        authorities=authorities,
+        require=_signed_by("vendor", "ci"),
+    )
+
+
+def require_signatures(day: Day) -> None:
+    """Enforce `corp` for the images below `shop`, and `storefront` for `shop/web`. One authority's signature is enough."""
+    corp = day.shop.corp(
+        match={"images": [f"{day.shop.registry.host}/shop/**"]},
+        authorities=trusted_keys(day),
+        require=_signed_by("vendor", "release"),
+    )
+    day.shop.cluster.apply(storefront(day))
+    day.shop.enforce(corp)
+
+
 def require_sboms(day: Day, **fields: Any) -> None:
-    """Create the keys `release` and `security`, the feed `daily` and the policy `corp`."""
-    registry = day.shop.registry
-    release, security = ({"keys": [{"pem": day.key(name)}]} for name in ("release", "security"))
+    """Create the key `security`, its feed `daily`, and the policy `corp`, which checks SBOMs against the feed."""
+    registry, authorities = day.shop.registry, trusted_keys(day)
+    security = {"keys": [{"pem": day.key("security")}]}
     feed = push_feed(registry, naming("unrelated", hours_old=5), key=None)
     day.must(f"cosign sign --key security.key {feed.pinned}")
     require = [
-        {"name": "signed", "signature": {}},
-        {"name": "no-malware", "onMissing": "Deny", "sbom": {"advisories": ["daily"]}},
+        {"name": "signed", "signature": {"of": ["release"]}},
+        {"name": "no-malware", "onMissing": "Deny", "sbom": {"of": ["release"], "advisories": ["daily"]}},
     ]
-    policy = day.shop.corp(authorities=[{"name": "release", **release}], require=require, **fields)
-    day.shop.cluster.apply(advisory_feed(registry, authority=security, onStale="Deny"), policy)
+    corp = day.shop.corp(authorities=authorities, require=require, **fields)
+    ignore = [{"id": "MAL-2026-9", "until": at(86400), "reason": "an earlier entry"}]
+    second = storefront(day, "shop/mail")
+    day.shop.cluster.apply(advisory_feed(registry, authority=security, onStale="Deny", ignore=ignore), corp, second)
 
 
 def write_sbom(day: Day, *packages: str) -> None:
