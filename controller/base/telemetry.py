@@ -4,7 +4,7 @@ Nothing is global: a process creates a `Telemetry` and passes it on, and every t
 """
 
 import contextlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Info
@@ -205,6 +205,12 @@ class Telemetry:
             ("root",),
             registry=registry,
         )
+        self.root_expiry = Gauge(
+            "sigward_trusted_root_expiry_timestamp_seconds",
+            "When a built-in trusted root that policies use, and that is not refreshed, stops verifying new signatures.",
+            ("root",),
+            registry=registry,
+        )
         self.root_refreshes = Counter(
             "sigward_trusted_root_refreshes",
             "Refreshes of trusted roots, by outcome (changed, unchanged, failed).",
@@ -327,6 +333,9 @@ class Telemetry:
             ("reason",),
             registry=registry,
         )
+        self.unavailable_registries = Gauge(
+            "sigward_unavailable_registries", "Registries of running images that do not answer.", registry=registry
+        )
         self.rounds = Counter(
             "sigward_reverification_rounds",
             "Rounds of re-verification, by outcome (done, failed).",
@@ -382,6 +391,7 @@ class Telemetry:
             self.renamed_workloads,
             self.blocked_workloads,
             self.denied_workloads,
+            self.unavailable_registries,
         ):
             gauge_without_labels.set(0)
         # The leader gave these gauges a function. `set` would have no effect on them, so the function is replaced.
@@ -455,6 +465,12 @@ class Telemetry:
     def set_root_age(self, root: str, age: Callable[[], float]) -> None:
         """Export the age of `root` in seconds. `age` is called whenever the metrics are read."""
         self.root_age.labels(root).set_function(age)
+
+    def set_root_expiries(self, expiries: Mapping[str, float]) -> None:
+        """Export the expiry of exactly these roots, in POSIX seconds."""
+        self.root_expiry.clear()
+        for root, expiry in expiries.items():
+            self.root_expiry.labels(root).set(expiry)
 
     def count_root_refresh(self, root: str, outcome: str) -> None:
         """Count a refresh of `root`: `changed`, `unchanged` or `failed`."""

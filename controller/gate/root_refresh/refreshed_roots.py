@@ -126,11 +126,17 @@ class RefreshedRoots:
         """Refresh exactly these roots from now on, in the background.
 
         `built_in` are the names of built-in roots, and `mirrored` the roots with a TUF repository in a TrustRoot.
+        If refreshes are turned off, export when the built-in roots expire instead.
         """
         wanted: set[RootSource] = set()
         if self._settings.refresh:
             wanted.update(RootSource(name) for name in built_in)
             wanted.update(mirrored)
+        else:
+            roots = {name: self.find(name) for name in built_in}
+            self._telemetry.set_root_expiries(
+                {name: root.expires for name, root in roots.items() if isinstance(root, TrustedRoot)}
+            )
         for source in self._running.keys() - wanted:
             self._running.pop(source).cancel()
             self._telemetry.remove_root(source.name)

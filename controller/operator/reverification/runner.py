@@ -468,6 +468,7 @@ class Reverification:
         )
         export_doubts(self._telemetry, running)
         outages = self._probes.unavailable()
+        self._telemetry.unavailable_registries.set(len({host for hosts in outages.values() for host in hosts}))
         if ended or (running, outages) != (self.running, self.outages):
             self.running, self.outages = replace(running, at=self._clock()), outages
             self._results_changed()

@@ -29,6 +29,8 @@ _CERTIFICATE_CHECK: Final = 30.0
 """Seconds between two checks of `caBundle`: the serving certificate may change while the configuration does not."""
 _LONGEST_NOTE: Final = 900
 """Bytes for our text in an Event. Its note holds 1,024, and the `warn` callback puts a few words in front."""
+_LONGEST_LABEL: Final = 1023
+"""Bytes in the value of a metric's label. Azure Monitor sets this limit, and a longer value fails the whole scrape."""
 _SKIPS_ALL: Final = frozenset({"missing", "startOpen", "clientConfig"})
 """Values of `Difference.setting` with which no Pod reaches the webhook."""
 _SKIPS_SOME: Final = frozenset({"rules", "namespaceSelector", "objectSelector", "matchConditions"})
@@ -170,7 +172,9 @@ class WebhookWatch:
     def _export(self, differences: Iterable[Difference]) -> None:
         for difference in differences:
             self._telemetry.webhook_gaps.labels(difference.webhook, difference.setting).set(1)
-            self._telemetry.webhook_repairs.labels(difference.webhook, difference.setting, difference.repair).set(1)
+            fits = len(difference.repair.encode()) <= _LONGEST_LABEL
+            repair = difference.repair if fits else "kubectl sigward status prints the command"
+            self._telemetry.webhook_repairs.labels(difference.webhook, difference.setting, repair).set(1)
 
     def _store_drift(self, resource: ApiResource, differences: tuple[Difference, ...], now: float, *, exists: bool) -> None:
         """Store and log the differences of a configuration if they have changed."""

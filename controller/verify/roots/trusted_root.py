@@ -1,5 +1,6 @@
 """The contents of a trusted root as frozen values (sigstore_trustroot.proto, `TrustedRoot`)."""
 
+import math
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
@@ -40,6 +41,12 @@ class RootAuthority(Struct, frozen=True):
         """The trust anchor."""
         return self.chain[-1]
 
+    @property
+    def expires(self) -> float:
+        """When its period or a certificate of its chain ends, in POSIX seconds."""
+        windows = (self.window, *(certificate.window for certificate in self.chain))
+        return min((window.end for window in windows if window.end is not None), default=math.inf)
+
 
 class TrustedRoot(Struct, frozen=True):
     """The trusted logs and authorities of a Sigstore instance.
@@ -71,6 +78,12 @@ class TrustedRoot(Struct, frozen=True):
     def title(self) -> str:
         """The name for messages."""
         return f"trusted root {self.name}" if self.name else "the policy's stores"
+
+    @property
+    def expires(self) -> float:
+        """When the last of its CAs, or the last of its timestamp authorities, expires, in POSIX seconds."""
+        kinds = (self.authorities, self.timestamp_authorities)
+        return min(max((authority.expires for authority in kind), default=math.inf) for kind in kinds)
 
     def find_log(self, key_id: bytes) -> tuple[Log, ...]:
         """Return the transparency logs with the identifier `key_id`."""

@@ -289,6 +289,8 @@ class TestWebhooks:
             api.put(VALIDATING, weak)
             cut = "kubectl sigward status prints the commands that undo this"
             await until(lambda: any(cut in event["note"] for event in api.all("events")))
+            gap = {**gap, "what": "matchConditions", "repair": "kubectl sigward status prints the command"}
+            assert shown(operator, "sigward_webhook_repair_info", **gap) == 1
 
     async def test_drift_that_keeps_moving_between_fields_is_reported(self, api: ApiServer, tmp_path: Path) -> None:
         """Otherwise an attacker could keep a drift open by moving it before the grace period ends."""

@@ -141,7 +141,7 @@ def _without_problems(document: Status) -> Line:
     if document.missing:
         text += " in the parts that could be read"
     warnings = len(document.warnings) + sum(bool(resource.warning) for resource in document.resources)
-    warnings += bool(document.outages and document.outages.no_room)
+    warnings += bool(document.outages and (document.outages.no_room or document.outages.incomplete))
     if warnings or with_mistakes:
         return Line(Mark.WARN, f"warnings ({warnings}), {text}" if warnings else text)
     return Line(Mark.GOOD if document.workloads and not document.missing else Mark.NOTE, text)
