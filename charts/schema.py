@@ -145,6 +145,7 @@ _TYPES: Final[Mapping[str, Schema]] = {
     "serviceMonitor.scrapeTimeout": _GO_DURATION,
     "prometheusRule.labels": _TEXTS,
     "prometheusRule.alertLabels": _TEXTS,
+    "prometheusRule.manualUrl": {"type": "string", "pattern": "^(https?://[^\\s{}#?]+)?$"},
     "prometheusRule.disabled": _STRINGS,
     "grafana.dashboard.labels": _TEXTS,
     "grafana.dashboard.annotations": _TEXTS,

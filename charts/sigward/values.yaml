@@ -356,12 +356,15 @@ serviceMonitor:
   scrapeTimeout: 10s
 
 prometheusRule:
-  # Create a PrometheusRule with the alerts of docs/guides/operations/troubleshooting.md.
+  # Create a PrometheusRule with the alerts of docs/guides/operations/alerts.md.
   enabled: false
   # Labels of the PrometheusRule, by which your Prometheus selects it.
   labels: {}
-  # Labels that are added to each alert, for example for the routes of your Alertmanager.
+  # Labels that are added to each alert, for example for the routes of your Alertmanager. Unless you set `namespace`
+  # here, it is the namespace of the release.
   alertLabels: {}
+  # Address of the folder `docs` of Sigward's repository, or of your copy. With it, each alert has a `runbook_url`.
+  manualUrl: ""
   # Names of alerts to leave out.
   disabled: []
 

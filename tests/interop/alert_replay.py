@@ -35,6 +35,8 @@ class Replay:
     alert: str
     processes: dict[str, Telemetry] = field(default_factory=dict)
     healthy: dict[str, float] = field(default_factory=dict)
+    later: float = 0.0
+    """Seconds by which the replay lies in the future."""
 
     async def is_quiet(self) -> None:
         """Wait until the alert does not fire, and keep this scrape as the healthy one."""
@@ -69,8 +71,9 @@ class Replay:
                         continue
                     labels = {**sample.labels, "instance": name, "pod": name}
                     series = sample.name + "{" + ",".join(f"{key}={value!r}" for key, value in labels.items()) + "}"
-                    is_time = sample.name.endswith("_timestamp_seconds") and sample.value
-                    values[series] = sample.value - time.time() if is_time else sample.value  # promtool starts in 1970
+                    is_time = sample.name.endswith(("_timestamp_seconds", "_time_seconds")) and sample.value
+                    now = time.time() + self.later  # promtool starts in 1970
+                    values[series] = sample.value - now if is_time else sample.value
         return values
 
     def _evaluate(self, inputs: list[dict[str, str]], *, fires: bool) -> "subprocess.CompletedProcess[str]":

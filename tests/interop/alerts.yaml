@@ -24,6 +24,7 @@ tests:
       - {series: 'sigward_certificate_not_after_timestamp_seconds{instance="o", certificate="serving"}', values: '2000000x240'}
       - {series: 'sigward_cluster_write_errors_total{instance="o", resource="secrets", code="Conflict"}', values: '1x240'}
       - {series: 'sigward_failing_workloads{instance="o"}', values: '0x240'}
+      - {series: 'sigward_workloads_unknown{instance="o", reason="change"}', values: '1x240'}
       - {series: 'sigward_notifications_total{instance="o", outcome="sent"}', values: '0+5x240'}
       - {series: 'sigward_notifications_total{instance="o", outcome="failed"}', values: '2x240'}
       - {series: 'sigward_trusted_root_age_seconds{instance="a", root="public-good"}', values: '90000x240'}
@@ -69,6 +70,7 @@ tests:
       - {eval_time: 100m, alertname: SigwardFeedStale}
       - {eval_time: 100m, alertname: SigwardOperatorAbsent}
       - {eval_time: 100m, alertname: SigwardWebhookWeakened}
+      - {eval_time: 100m, alertname: SigwardWorkloadsUnknown}
 
   - name: no replica is ready, although the operator is
     interval: 30s
@@ -83,7 +85,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              runbook: docs/guides/operations/break-glass.md
+              runbook: docs/guides/operations/alerts.md#sigwarddown
               summary: No replica of Sigward is ready.
               description: With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces until a replica is ready.
       - eval_time: 15m
@@ -91,6 +93,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, pod: a}
             exp_annotations:
+              runbook: docs/guides/operations/alerts.md#sigwardreplicanotready
               summary: Replica a is not ready.
               description: GET /readyz on its metrics port returns the reason.
 
@@ -127,6 +130,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, webhook: validate.sigward.dev}
             exp_annotations:
+              runbook: docs/guides/operations/alerts.md#sigwardwebhookweakened
               summary: The API server does not send all requests to validate.sigward.dev.
               description: |-
                 Images may start unchecked. Unless this is an emergency measure, undo each difference from the chart:
@@ -155,7 +159,7 @@ tests:
 
   - name: a single request fails with an internal error
     interval: 30s
-    input_series: [{series: 'sigward_admission_errors_total{code="Internal"}', values: '_x10 1x50'}]
+    input_series: [{series: 'sigward_admission_errors_total{code="Internal"}', values: '_x10 1x50'}, {series: sigward_ready, values: '1x60'}]
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardInternalError", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{}', value: 1}]}
 
@@ -267,6 +271,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, pod: a}
             exp_annotations:
+              runbook: docs/guides/operations/alerts.md#sigwardpoliciesold
               summary: The API server last confirmed the policies and keys of a 10m 0s ago.
               description: The Pod continues with the policies and keys that it has, and does not receive changes. Either the API server is unavailable, or the Pod may not read a Secret that a policy names.
 
@@ -340,7 +345,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, feed: daily, code: TooOld}
             exp_annotations:
-              runbook: docs/guides/operations/leaked-key.md
+              runbook: docs/guides/operations/alerts.md#sigwardfeedrefreshfailing
               summary: Feed daily is not refreshed (TooOld).
               description: The last good feed stays in use. kubectl describe advisoryfeed daily and the logs show the cause.
     promql_expr_test:
@@ -359,6 +364,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'sigward_changes_total{instance="o", reason="SignerChanged"}', values: '_x20 1x100'}
+      - {series: 'sigward_ready{instance="o"}', values: '1x120'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardUnusualChange", alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{}', value: 1}]}
 
@@ -391,7 +397,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              runbook: docs/guides/operations/break-glass.md
+              runbook: docs/guides/operations/alerts.md#sigwardwebhookunreachable
               summary: The API server gets no answer from Sigward's webhook.
               description: >-
                 With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
@@ -421,5 +427,74 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
+              runbook: docs/guides/operations/alerts.md#sigwardreplicasmissing
               summary: 2 replicas of Sigward are missing (FailedCreate).
               description: If the last replica is lost, no Pod starts. kubectl sigward status prints the whole reason.
+
+  - name: calls of the mutating webhook fail open since long, and later a single call of the validating one
+    interval: 30s
+    input_series:
+      - {series: 'process_start_time_seconds{instance="api"}', values: '-1000000x120'}
+      - {series: 'apiserver_admission_webhook_fail_open_count{instance="api", name="mutate.sigward.dev", type="admit"}', values: '0+1x120'}
+      - {series: 'apiserver_admission_webhook_fail_open_count{instance="api", name="validate.sigward.dev", type="validating"}', values: '_x40 1x80'}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: SigwardWebhookFailsOpen}
+      - {eval_time: 40m, alertname: SigwardWebhookFailsOpen}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardWebhookFailsOpen", alertstate="firing"})', eval_time: 22m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: calls failed open before Prometheus started, and later one more does
+    interval: 30s
+    input_series:
+      - {series: 'process_start_time_seconds{instance="api"}', values: '-1000000x120'}
+      - {series: 'apiserver_admission_webhook_fail_open_count{instance="api", name="validate.sigward.dev", type="validating"}', values: '7x39 8x80'}
+    alert_rule_test: [{eval_time: 10m, alertname: SigwardWebhookFailsOpen}]
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardWebhookFailsOpen", alertstate="firing"})', eval_time: 22m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: the shared cache fails once, and later at each check of an idle operator
+    interval: 1m
+    input_series:
+      - {series: 'sigward_shared_cache_errors_total{instance="o", kind="connection"}', values: '1x4 2x34 3x4 4x4 5x4 6x4 7x4'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: SigwardSharedCacheFailing}
+      - {eval_time: 21m, alertname: SigwardSharedCacheFailing}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardSharedCacheFailing", alertstate="firing"})', eval_time: 58m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: evidence is missing for ten minutes, and later stays missing
+    interval: 1m
+    input_series:
+      - {series: 'sigward_outage_images{instance="o", state="unknown"}', values: '3x90'}
+      - {series: 'sigward_outage_images{instance="o", state="incomplete"}', values: '5x9 0x29 5x50'}
+    alert_rule_test: [{eval_time: 35m, alertname: SigwardOutageEvidenceMissing}]
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardOutageEvidenceMissing", alertstate="firing"})', eval_time: 75m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: one built-in root expires in 59 days, and the other in 61
+    interval: 30s
+    input_series:
+      - {series: 'sigward_trusted_root_expiry_timestamp_seconds{instance="a", root="github"}', values: '5097600x60'}
+      - {series: 'sigward_trusted_root_expiry_timestamp_seconds{instance="a", root="public-good"}', values: '5270400x60'}
+    promql_expr_test:
+      - {expr: 'count by (root) (ALERTS{alertname="SigwardRootExpires", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{root="github"}', value: 1}]}
+
+  - name: Pods are left out, and of three failing workloads one is denied today
+    interval: 30s
+    input_series:
+      - {series: 'sigward_workloads_unknown{instance="o", reason="left_out"}', values: '1x60'}
+      - {series: 'sigward_failing_workloads{instance="o"}', values: '3x60'}
+      - {series: 'sigward_denied_workloads{instance="o"}', values: '1x60'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardWorkloadsUnknown", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: SigwardWorkloadsFailing
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              runbook: docs/guides/operations/alerts.md#sigwardworkloadsfailing
+              summary: 3 workloads have an image that Enforce refuses or would refuse.
+              description: >-
+                1 of them cannot start or restart today. kubectl sigward status --failing lists them. A key was revoked, a policy changed, or the image
+                started while the webhook was not active.

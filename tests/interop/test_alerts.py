@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 import yaml
@@ -13,6 +14,7 @@ from tests.support.drivers import chart
 pytestmark = pytest.mark.interop
 
 ALERTS = chart.CHART / "files" / "alerts.yaml"
+COUNTER = re.compile(r"sigward_\w+_(?:total|bucket)(?=[\[{])")
 SCENES = Path(__file__).with_name("alerts.yaml")
 
 
@@ -50,6 +52,7 @@ FAILURES = {
     'sigward_admission_errors_total{code="Internal"}': ["SigwardInternalError"],
     'sigward_cluster_write_errors_total{resource="secrets", code="Conflict"}': [],
     'sigward_admission_errors_total{code="Busy"}': [],
+    'sigward_shared_cache_errors_total{kind="timeout"}': [],
     'sigward_images_undecided_total{code="Unreachable"}': [],
     'sigward_admissions_total{path="validate", verdict="Deny"}': [],
     'sigward_admission_duration_seconds_bucket{path="validate", le="+Inf", instance="slow"}': [],
@@ -60,22 +63,40 @@ TRAFFIC = (
     'sigward_admissions_total{path="validate", verdict="Allow"}',
     *(f'sigward_admission_duration_seconds_bucket{{path="validate", le="{bound}"}}' for bound in ("1", "10", "+Inf")),
 )
+
+
+class History(NamedTuple):
+    """The values of a counter and of its process, one per minute, and whether its alerts fire at some minutes."""
+
+    values: str
+    fires_at: dict[int, bool]
+    ready: str = "0x200"
+    started: str = "-1000000x200"
+
+
+NEVER = dict.fromkeys(range(10, 200, 15), False)
 HISTORIES = {
-    "first failure creates the series": ("_x100 1x100", {99: False, 110: True, 180: False}),
-    "first failure after zero": ("0x99 1x100", {99: False, 110: True, 180: False}),
-    "a failure per hour": ("0x9 1x59 2x59 3x59 4x10", dict.fromkeys(range(20, 200, 7), True)),
-    "reset without a failure": ("7x99 0x100", {99: False, 110: False}),
-    "failure after a reset": ("7x99 1x100", {99: False, 110: True, 180: False}),
-    "failed scrape": ("7x99 stale 7x100", dict.fromkeys((110, 170, 171, 176), False)),
-    "absent series": ("_x200", {110: False}),
+    "first failure creates the series": History("_x100 1x100", {99: False, 110: True, 180: False}),
+    "first failure after zero": History("0x99 1x100", {99: False, 110: True, 180: False}),
+    "a failure per hour": History("0x9 1x59 2x59 3x59 4x10", dict.fromkeys(range(20, 200, 7), True)),
+    "reset without a failure": History("7x99 0x100", {99: False, 110: False}),
+    "failure after a reset": History("7x99 1x100", {99: False, 110: True, 180: False}),
+    "same value after a restart": History("1x200", {99: False, 110: True, 180: False}, started="-1000000x99 5990x100"),
+    "failure before the first scrape": History("_x100 1x100", {110: True, 180: False}, "_x100 0x100", "_x100 5990x100"),
+    "failed scrape": History("7x99 stale 7x100", NEVER, "0x99 stale 0x100"),
+    "gap in the scrapes": History("7x79 _x15 7x105", NEVER, "0x79 _x15 0x105"),
+    "old failure in an empty Prometheus": History("7x200", NEVER),
+    "first failure in a young Prometheus": History("_x10 1x190", {9: False, 20: True, 90: False}),
+    "absent series": History("_x200", {110: False}),
 }
-"""Values of a counter, one per minute, and whether its alerts fire at some minutes."""
 
 
 @pytest.mark.parametrize("history", HISTORIES)
 def test_single_failures_and_resets_fire_only_their_alerts(promtool: str, tmp_path: Path, history: str) -> None:
-    """No gauge has a series here, and only the two alerts for absent processes may fire because of that."""
-    values, fires_at = HISTORIES[history]
+    groups = yaml.safe_load(ALERTS.read_text(encoding="utf-8"))["groups"]
+    rules = [rule for group in groups for rule in group["rules"] if COUNTER.search(rule["expr"])]
+    values, fires_at, ready, started = HISTORIES[history]
+    process = [{"series": "sigward_ready", "values": ready}, {"series": "process_start_time_seconds", "values": started}]
     scenes = []
     for series, alerts in FAILURES.items():
         inputs = [{"series": series, "values": values}, *({"series": each, "values": "0+60x200"} for each in TRAFFIC)]
@@ -83,21 +104,18 @@ def test_single_failures_and_resets_fire_only_their_alerts(promtool: str, tmp_pa
             {
                 "expr": 'count by (alertname) (ALERTS{alertstate="firing"})',
                 "eval_time": f"{minute}m",
-                "exp_samples": [
-                    {"labels": f'{{alertname="{name}"}}', "value": 1}
-                    for name in ("SigwardDown", "SigwardOperatorAbsent", *(alerts if fires else ()))
-                ],
+                "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in (alerts if fires else ())],
             }
             for minute, fires in fires_at.items()
         ]
-        scenes.append({"name": series, "interval": "1m", "input_series": inputs, "promql_expr_test": checks})
-    done = run_promtool(promtool, tmp_path, ALERTS.read_text(encoding="utf-8"), yaml.safe_dump({"tests": scenes}))
+        scenes.append({"name": series, "interval": "1m", "input_series": inputs + process, "promql_expr_test": checks})
+    written = yaml.safe_dump({"groups": [{"name": "counters", "rules": rules}]})
+    done = run_promtool(promtool, tmp_path, written, yaml.safe_dump({"tests": scenes}))
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_every_counter_of_an_alert_has_histories() -> None:
-    counter = re.compile(r"sigward_\w+_(?:total|bucket)(?=[\[{])")
-    assert set(counter.findall(ALERTS.read_text(encoding="utf-8"))) == set(counter.findall(" ".join((*FAILURES, *TRAFFIC))))
+    assert set(COUNTER.findall(ALERTS.read_text(encoding="utf-8"))) == set(COUNTER.findall(" ".join((*FAILURES, *TRAFFIC))))
 
 
 def test_the_rendered_rules_are_valid(promtool: str, tmp_path: Path) -> None:

@@ -1,6 +1,9 @@
-# docs/guides/operations/troubleshooting.md describes what to do about each alert, and tests/interop/alerts.yaml tests when it fires. Only the operator has the metric sigward_leader.
-# A counter appears with its first failure, which increase() does not count: `x unless x offset 70m` finds it. With 70 minutes, an alert stays on if an
-# hourly task fails each time.
+# docs/guides/operations/alerts.md describes what to do about each alert, and tests/interop/alerts.yaml tests when it fires. The template adds the label
+# `namespace` and the annotation `runbook_url`. Only the operator has the metric sigward_leader.
+#
+# A counter appears with its first failure, which increase() does not count. So an alert about single failures has three parts: the counter has grown, or an
+# earlier scrape of its process lacked it, or its process has just started. A counter that is only new to Prometheus meets none of them (ADR 0095).
+# With 70 minutes, an alert stays on if an hourly task fails each time.
 groups:
   - name: sigward.admission
     rules:
@@ -9,7 +12,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook: docs/guides/operations/break-glass.md
+          runbook: docs/guides/operations/alerts.md#sigwarddown
           summary: No replica of Sigward is ready.
           description: >-
             With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces until a replica is ready.
@@ -18,6 +21,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardreplicanotready
           summary: Replica {{ $labels.pod }} is not ready.
           description: GET /readyz on its metrics port returns the reason.
       - alert: SigwardReplicasMissing
@@ -25,6 +29,7 @@ groups:
         for: 3m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardreplicasmissing
           summary: >-
             {{ $value }} replicas of Sigward are missing{{ range query "sigward_replicas_missing" }} ({{ .Labels.reason }}){{ end }}.
           description: If the last replica is lost, no Pod starts. kubectl sigward status prints the whole reason.
@@ -33,7 +38,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook: docs/guides/operations/break-glass.md
+          runbook: docs/guides/operations/alerts.md#sigwardwebhookunreachable
           summary: The API server gets no answer from Sigward's webhook.
           description: >-
             With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
@@ -45,24 +50,44 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardwebhookcallsfail
           summary: The API server refuses requests, because its calls of Sigward's webhook fail.
           description: kubectl sigward status names the likely cause. If it finds none, only some API servers or replicas are affected.
+      - alert: SigwardWebhookFailsOpen
+        # A metric of the API server. A single failed call counts, because it can start an image. The mutating webhook always fails open, and checks nothing.
+        expr: >-
+          sum(increase(apiserver_admission_webhook_fail_open_count{name="validate.sigward.dev"}[15m]) > 0
+          or apiserver_admission_webhook_fail_open_count{name="validate.sigward.dev"} > 0 and
+          count_over_time(apiserver_admission_webhook_fail_open_count{name="validate.sigward.dev"}[15m]) < ignoring (name, type) group_left count_over_time(process_start_time_seconds[15m])
+          or apiserver_admission_webhook_fail_open_count{name="validate.sigward.dev"} > 0 and ignoring (name, type) process_start_time_seconds > time() - 15 * 60)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardwebhookfailsopen
+          summary: The API server has admitted requests unchecked, because its calls of Sigward's webhook failed.
+          description: >-
+            The webhook has failurePolicy Ignore. kubectl sigward status names the likely cause, and kubectl sigward status --failing lists
+            the workloads that should have been refused.
       - alert: SigwardNotJudging
         expr: sum by (code) (rate(sigward_admission_errors_total{code=~"Deadline|Busy|Internal|PoliciesUnknown"}[5m])) > 0.01
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardnotjudging
           summary: Requests are denied without an evaluation ({{ $labels.code }}).
           description: >-
             Deadline: registries are too slow. Busy: there are more requests than the replicas can process. Internal: an error in Sigward,
             see its log. PoliciesUnknown: a replica has not loaded its policies yet.
       - alert: SigwardInternalError
         expr: >-
-          sum(increase(sigward_admission_errors_total{code="Internal"}[70m]) > 0 or
-          (sigward_admission_errors_total{code="Internal"} > 0 unless sigward_admission_errors_total offset 70m))
+          sum(increase(sigward_admission_errors_total{code="Internal"}[70m]) > 0
+          or sigward_admission_errors_total{code="Internal"} > 0 and
+          count_over_time(sigward_admission_errors_total{code="Internal"}[70m]) < ignoring (code) group_left count_over_time(sigward_ready[70m])
+          or sigward_admission_errors_total{code="Internal"} > 0 and ignoring (code) process_start_time_seconds > time() - 70 * 60)
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardinternalerror
           summary: A request was denied because of an error in Sigward.
           description: The log of the replica contains the error. Please report it.
       - alert: SigwardUndecided
@@ -71,6 +96,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardundecided
           summary: The result is unknown for more than 5 % of the images.
           description: >-
             A registry, a trusted root or a Secret is unavailable. sigward_images_undecided_total contains the reason code, and the audit log
@@ -83,7 +109,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook: docs/guides/operations/break-glass.md
+          runbook: docs/guides/operations/alerts.md#sigwardrefusals
           summary: More than 20 % of all requests are denied.
           description: Possible causes are an unsigned release, a policy that is too strict, or an attack. The audit log contains the images.
       - alert: SigwardSlow
@@ -91,6 +117,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardslow
           summary: 1 % of the requests take longer than 5 s.
           description: After webhook.timeoutSeconds, a request is denied. Registries are slow, or there are too few replicas.
       - alert: SigwardShortOfProcessor
@@ -98,6 +125,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardshortofprocessor
           summary: Replica {{ $labels.pod }} lacks processor time.
           description: >-
             New images wait, or are denied with the reason Busy. Raise the chart value resources.requests.cpu, or replicaCount if
@@ -109,6 +137,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardnopolicies
           summary: No policy is in force.
           description: No policy matches any image. This is normal only right after the installation.
       - alert: SigwardPolicyBroken
@@ -116,6 +145,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardpolicybroken
           summary: A ClusterTrustPolicy is invalid, or one of its keys or trusted roots cannot be used.
           description: kubectl get clustertrustpolicies shows the policy that is not Ready. Its conditions contain the reason.
       - alert: SigwardTrustPolicyBroken
@@ -123,6 +153,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardtrustpolicybroken
           summary: The TrustPolicy of a namespace is invalid, or one of its keys or trusted roots cannot be used.
           description: kubectl get trustpolicies -A shows the policy that is not Ready. Its conditions contain the reason.
       - alert: SigwardReplicasDisagree
@@ -134,6 +165,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardreplicasdisagree
           summary: Replicas use different policies.
           description: >-
             A replica does not receive changes. sigward_policy_age_seconds and sigward_watch_disconnections_total show which one; delete its
@@ -143,6 +175,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardpoliciesold
           summary: The API server last confirmed the policies and keys of {{ $labels.pod }} {{ $value | humanizeDuration }} ago.
           description: >-
             The Pod continues with the policies and keys that it has, and does not receive changes. Either the API server is
@@ -152,6 +185,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardlistinglong
           summary: The cluster's {{ $labels.resource }} use {{ $value | humanizePercentage }} of the size that a replica may list.
           description: >-
             At 100 %, new replicas do not become ready, and running ones receive no changes after their next full list. Their log names the
@@ -161,6 +195,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardreloadfailing
           summary: Replica {{ $labels.pod }} cannot load its {{ $labels.what }}.
           description: It continues with the previous version. Its log contains the error.
   - name: sigward.trust
@@ -170,6 +205,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardcertificateexpires
           summary: The serving certificate of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}.
           description: It was not renewed. After its expiry, the API server cannot connect to the replicas.
       - alert: SigwardAuthorityExpires
@@ -177,6 +213,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardauthorityexpires
           summary: The CA of the serving certificate expires within a month.
           description: The operator has not created the next CA, or may not write it into caBundle.
       - alert: SigwardKeyExpires
@@ -184,7 +221,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook: docs/guides/operations/key-rotation.md
+          runbook: docs/guides/operations/alerts.md#sigwardkeyexpires
           summary: A key or certificate of authority {{ $labels.authority }} in policy {{ $labels.policy }} expires within two weeks.
           description: After its expiry, its signatures do not count. Add the next key, and sign the running images again.
       - alert: SigwardRootsStale
@@ -193,13 +230,23 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardrootsstale
           summary: Trusted root {{ $labels.root }} has not been refreshed for {{ $value | humanizeDuration }}.
           description: The last valid version stays in use, for at most settings.roots.maxStale if that is set.
+      - alert: SigwardRootExpires
+        expr: min by (root) (sigward_trusted_root_expiry_timestamp_seconds) - time() < 60 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardrootexpires
+          summary: The built-in trusted root {{ $labels.root }} is never refreshed, and expires within 60 days or has expired.
+          description: After its expiry, new signatures cannot be verified. Upgrade Sigward, or set settings.roots.mirrors and settings.roots.refresh.
       - alert: SigwardKmsKeyStale
         expr: sigward_trusted_root_refresh_failing{root=~".+://.+"} == 1
         for: 30m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardkmskeystale
           summary: Key {{ $labels.root }} cannot be fetched.
           description: The last key counts for settings.kms.maxStale, even if it is disabled. A new replica has none.
       - alert: SigwardFeedRefreshFailing
@@ -207,7 +254,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook: docs/guides/operations/leaked-key.md
+          runbook: docs/guides/operations/alerts.md#sigwardfeedrefreshfailing
           summary: Feed {{ $labels.feed }} is not refreshed ({{ $labels.code }}).
           description: The last good feed stays in use. kubectl describe advisoryfeed {{ $labels.feed }} and the logs show the cause.
       - alert: SigwardFeedStale
@@ -215,6 +262,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardfeedstale
           summary: Feed {{ $labels.feed }} is older than its maxAge, or a Pod of Sigward has none.
           description: New advisories are missed. With onStale Deny, the requirements that name the feed deny all images.
   - name: sigward.operator
@@ -224,14 +272,33 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook: docs/guides/operations/outages.md
+          runbook: docs/guides/operations/alerts.md#sigwardoutagestorefull
           summary: The evidence of {{ $value }} running images does not fit, so they cannot start while their registry is down.
           description: Set sharedCache.outages with a Valkey or Redis server, or give that server more memory. kubectl sigward status has the numbers.
+      - alert: SigwardOutageEvidenceMissing
+        expr: max(sigward_outage_images{state="incomplete"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardoutageevidencemissing
+          summary: The evidence of {{ $value }} running images is not stored, so they cannot start while their registry is down.
+          description: The shared cache cannot be used or has lost it, or the operator could not read or write it. The operator's log has the reason.
+      - alert: SigwardSharedCacheFailing
+        # An idle operator asks the server every five minutes. A single failure leaves the range before `for` ends.
+        expr: sum(increase(sigward_shared_cache_errors_total[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardsharedcachefailing
+          summary: The shared cache (Valkey or Redis) keeps failing.
+          description: >-
+            Replicas ask the registries instead. With sharedCache.outages, running images may not start while their registry is down. Search
+            the logs for "shared cache".
       - alert: SigwardVerifiersDisagree
         expr: max(sigward_second_opinions{result="Disagreed"}) > 0
         labels: {severity: critical}
         annotations:
-          runbook: docs/guides/operations/audit.md
+          runbook: docs/guides/operations/alerts.md#sigwardverifiersdisagree
           summary: sigstore-python refuses {{ $value }} signatures or attestations of running images that Sigward accepts.
           description: One of them may be forged. The Events with the reason VerifiersDisagree name the workloads.
       - alert: SigwardOperatorAbsent
@@ -239,6 +306,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardoperatorabsent
           summary: No operator is active.
           description: >-
             Admission continues. The certificate is not renewed, policies get no status, and running images are not verified again.
@@ -247,6 +315,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardwebhookweakened
           summary: The API server does not send all requests to {{ $labels.webhook }}.
           description: |-
             Images may start unchecked. Unless this is an emergency measure, undo each difference from the chart:
@@ -257,12 +326,15 @@ groups:
       - alert: SigwardOperatorCannotWrite
         # Single conflicts, and objects that were just deleted, are normal.
         expr: >-
-          sum by (resource, code) (increase(sigward_cluster_write_errors_total{code!~"Conflict|NotFound"}[70m]) > 0 or
-          (sigward_cluster_write_errors_total{code!~"Conflict|NotFound"} > 0 unless sigward_cluster_write_errors_total offset 70m) or
-          increase(sigward_cluster_write_errors_total[15m]) > 10)
+          sum by (resource, code) (increase(sigward_cluster_write_errors_total{code!~"Conflict|NotFound"}[70m]) > 0
+          or sigward_cluster_write_errors_total{code!~"Conflict|NotFound"} > 0 and
+          count_over_time(sigward_cluster_write_errors_total{code!~"Conflict|NotFound"}[70m]) < ignoring (resource, code) group_left count_over_time(sigward_ready[70m])
+          or sigward_cluster_write_errors_total{code!~"Conflict|NotFound"} > 0 and ignoring (resource, code) process_start_time_seconds > time() - 70 * 60
+          or increase(sigward_cluster_write_errors_total[15m]) > 10)
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardoperatorcannotwrite
           summary: The operator cannot write {{ $labels.resource }} to the API server ({{ $labels.code }}).
           description: Its log contains the missing permission, or the API server's answer.
       - alert: SigwardWorkloadsFailing
@@ -270,36 +342,52 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook: docs/guides/operations/malicious-package.md
+          runbook: docs/guides/operations/alerts.md#sigwardworkloadsfailing
           summary: "{{ $value }} workloads have an image that Enforce refuses or would refuse."
           description: >-
-            Under Enforce they cannot start again. kubectl sigward status --failing lists them. A key was revoked, a policy changed, or the image
+            {{ range query "max(sigward_denied_workloads)" }}{{ .Value }} of them cannot start or restart today. {{ end -}}
+            kubectl sigward status --failing lists them. A key was revoked, a policy changed, or the image
             started while the webhook was not active.
+      - alert: SigwardWorkloadsUnknown
+        # The two other reasons pass by themselves.
+        expr: max by (reason) (sigward_workloads_unknown{reason!~"first_round|change"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardworkloadsunknown
+          summary: The operator cannot tell whether all workloads pass ({{ $labels.reason }}).
+          description: Workloads may fail without an alert. kubectl sigward status names what is missing or left out.
       - alert: SigwardImagesRenamed
         expr: max(sigward_renamed_workloads) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardimagesrenamed
           summary: No policy checks the Pods of {{ $value }} workloads, although one matches their templates.
           description: >-
             A webhook probably rewrites images to a mirror, so unsigned and revoked images can start. kubectl sigward status prints the
             values for the settings remap and matchOriginalNames.
       - alert: SigwardUnusualChange
         expr: >-
-          sum by (reason) (increase(sigward_changes_total[70m]) > 0 or
-          (sigward_changes_total > 0 unless sigward_changes_total offset 70m))
+          sum by (reason) (increase(sigward_changes_total[70m]) > 0
+          or sigward_changes_total > 0 and
+          count_over_time(sigward_changes_total[70m]) < ignoring (reason) group_left count_over_time(sigward_ready[70m])
+          or sigward_changes_total > 0 and ignoring (reason) process_start_time_seconds > time() - 70 * 60)
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook: docs/guides/operations/leaked-key.md
+          runbook: docs/guides/operations/alerts.md#sigwardunusualchange
           summary: Sigward has reported an unusual change ({{ $labels.reason }}).
           description: kubectl get events -A --field-selector reason={{ $labels.reason }} shows it. Check that it was intended.
       - alert: SigwardNotificationsFail
         expr: >-
-          sum(increase(sigward_notifications_total{outcome=~"failed|dropped"}[70m]) > 0 or
-          (sigward_notifications_total{outcome=~"failed|dropped"} > 0 unless sigward_notifications_total offset 70m))
+          sum(increase(sigward_notifications_total{outcome=~"failed|dropped"}[70m]) > 0
+          or sigward_notifications_total{outcome=~"failed|dropped"} > 0 and
+          count_over_time(sigward_notifications_total{outcome=~"failed|dropped"}[70m]) < ignoring (outcome) group_left count_over_time(sigward_ready[70m])
+          or sigward_notifications_total{outcome=~"failed|dropped"} > 0 and ignoring (outcome) process_start_time_seconds > time() - 70 * 60)
         for: 5m
         labels: {severity: warning}
         annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardnotificationsfail
           summary: Notifications do not reach their receiver.
           description: Admission does not depend on it. The receiver's address or certificate is wrong, or there are too many notifications.

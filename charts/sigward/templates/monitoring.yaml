@@ -42,7 +42,11 @@ spec:
         {{- range .rules }}
         {{- $intended := and (eq .alert "SigwardOperatorAbsent") (not $.Values.operator.enabled) }}
         {{- if not (or $intended (has .alert $.Values.prometheusRule.disabled)) }}
-        {{- $_ := set . "labels" (merge .labels $.Values.prometheusRule.alertLabels) }}
+        {{- $_ := set . "labels" (merge .labels ($.Values.prometheusRule.alertLabels | default dict) (dict "namespace" $.Release.Namespace)) }}
+        {{- if $.Values.prometheusRule.manualUrl }}
+        {{- $page := trimPrefix "docs" .annotations.runbook }}
+        {{- $_ := set .annotations "runbook_url" (print (trimSuffix "/" $.Values.prometheusRule.manualUrl) $page) }}
+        {{- end }}
         - {{- toYaml . | nindent 10 }}
         {{- end }}
         {{- end }}

@@ -1,17 +1,21 @@
-"""Alerts and the dashboard use metrics that exist, and troubleshooting.md lists exactly the alerts that exist."""
+"""Alerts and the dashboard use metrics that exist, and each alert links to its own entry in the manual."""
 
 import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
+import pytest
 import yaml
+from helm_python import HelmValuesError
 
 from controller.base.telemetry import Telemetry
 from controller.operator.webhooks import reachability
 from tests.support.drivers import chart
 
 ROOT = Path(__file__).parents[3]
+PAGE = "docs/guides/operations/alerts.md"
 METRIC = re.compile(r"\b(?:sigward|process)_[a-z_]+")
 
 
@@ -23,7 +27,7 @@ def exposed() -> set[str]:
     return {f"{family.name}{end}" for family in telemetry.registry.collect() for end in ends[family.type]}
 
 
-def alerts() -> Iterator[dict[str, str]]:
+def alerts() -> Iterator[dict[str, Any]]:
     for group in yaml.safe_load((chart.CHART / "files" / "alerts.yaml").read_text(encoding="utf-8"))["groups"]:
         yield from group["rules"]
 
@@ -51,9 +55,51 @@ def test_dashboard_panels_do_not_overlap() -> None:
     assert all(0 <= place["x"] <= 24 - place["w"] for place in places)
 
 
-def test_the_troubleshooting_page_lists_each_alert() -> None:
-    guide = (ROOT / "docs/guides/operations/troubleshooting.md").read_text(encoding="utf-8")
-    assert {rule["alert"] for rule in alerts()} == set(re.findall(r"\bSigward[A-Z][A-Za-z]+", guide))
+def test_the_dashboard_has_no_default_colour_and_no_unexplained_empty_panel() -> None:
+    for panel in json.loads((chart.CHART / "files" / "dashboard.json").read_text(encoding="utf-8"))["panels"]:
+        defaults = panel["fieldConfig"]["defaults"]
+        assert (bool(defaults["noValue"]), bool(defaults["thresholds"]["steps"])) == (True, True), panel["title"]
+        for target in panel["targets"]:
+            assert "{{instance}}" not in target["legendFormat"], panel["title"]
+            # With a range, a tile would show the last value of a process that has stopped.
+            assert target["instant"] is (panel["type"] == "stat"), panel["title"]
+
+
+def entries() -> dict[str, str]:
+    """Return the text of each alert's entry in the manual."""
+    _, *parts = re.split(r"^### (\w+)\n", (ROOT / PAGE).read_text(encoding="utf-8"), flags=re.MULTILINE)
+    return dict(zip(parts[::2], parts[1::2], strict=True))
+
+
+def test_each_alert_links_to_an_entry_with_its_severity_and_its_wait() -> None:
+    assert list(entries()) == [rule["alert"] for rule in alerts()]
+    for rule in alerts():
+        assert rule["annotations"]["runbook"] == f"{PAGE}#{rule['alert'].lower()}"
+        wait = f"after {rule['for'].removesuffix('m')} min" if "for" in rule else "at once"
+        assert entries()[rule["alert"]].startswith(f"\n*{rule['labels']['severity'].capitalize()}, {wait}.*"), rule["alert"]
+
+
+def rendered(**values: Any) -> list[dict[str, Any]]:
+    spec = chart.one("PrometheusRule", values={"prometheusRule": {"enabled": True, **values}})["spec"]
+    return [rule for group in spec["groups"] for rule in group["rules"]]
+
+
+@pytest.mark.parametrize(("labels", "expected"), [({"team": "a"}, chart.NAMESPACE), ({"namespace": "ops"}, "ops")])
+def test_every_alert_has_a_namespace(labels: dict[str, str], expected: str) -> None:
+    assert {rule["labels"]["namespace"] for rule in rendered(alertLabels=labels)} == {expected}
+
+
+@pytest.mark.parametrize("address", ["https://example.com/v1/docs", "https://example.com/v1/docs/"])
+def test_the_address_of_the_manual_adds_a_runbook_url(address: str) -> None:
+    for rule in rendered(manualUrl=address):
+        assert rule["annotations"]["runbook_url"] == f"https://example.com/v1/{rule['annotations']['runbook']}"
+    assert not any("runbook_url" in rule["annotations"] for rule in rendered())
+
+
+@pytest.mark.parametrize("address", ["example.com/docs", "https://example.com/{{ x }}", "https://example.com/docs#top"])
+def test_an_address_to_which_no_page_can_be_added_is_rejected(address: str) -> None:
+    with pytest.raises(HelmValuesError, match="manualUrl"):
+        rendered(manualUrl=address)
 
 
 def test_an_unreachable_webhook_is_an_alert_within_five_minutes() -> None:
@@ -72,7 +118,6 @@ def test_a_disabled_operator_is_not_reported_as_absent() -> None:
         assert ("SigwardOperatorAbsent" in chart.texts(values)["monitoring.yaml"]) is enabled
 
 
-def test_every_runbook_has_an_alert() -> None:
-    alerts = (chart.CHART / "files" / "alerts.yaml").read_text(encoding="utf-8")
+def test_the_entry_of_an_alert_leads_to_every_runbook() -> None:
     for page in ("leaked-key", "key-rotation", "malicious-package", "break-glass", "audit"):
-        assert f"runbook: docs/guides/operations/{page}.md" in alerts
+        assert any(f"]({page}.md" in entry for entry in entries().values())
