@@ -81,3 +81,12 @@ def promtool() -> str:
     except tools.ToolMissingError:
         missing("promtool, of Debian's package prometheus, is neither in .build/tools nor on PATH")
         raise
+
+
+@pytest.fixture
+def monitoring_programs() -> None:
+    for name in ("promtool", "prometheus", "prometheus-alertmanager"):
+        try:
+            tools.find(name)
+        except tools.ToolMissingError:
+            missing(f"{name} is neither in .build/tools nor on PATH: run `.ci/debian-tools .build/tools`")

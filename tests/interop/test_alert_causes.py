@@ -13,7 +13,7 @@ import pytest
 
 from controller.base.model.validity import format_time
 from controller.base.net.self_signed import self_signed
-from controller.base.settings import CacheSettings, SecondOpinion, Settings, parse
+from controller.base.settings import CacheSettings, RootSettings, SecondOpinion, Settings, parse
 from controller.base.settings.operator import CertificateSettings, ReverificationSettings
 from controller.gate.pipeline.gate import Gate
 from controller.operator.process import OperatorProcess
@@ -21,7 +21,9 @@ from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.signer import Signer
+from controller.verify.roots.builtin import builtin
 from tests.interop.alert_replay import RULES, Replay
+from tests.interop.situations import SITUATIONS
 from tests.support.builders.evidence import statement
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.clocks import starve
@@ -32,7 +34,7 @@ from tests.support.drivers.webhook_in_cluster import holding, named, put, until,
 from tests.support.scenes.failing_workloads import put_workload
 from tests.support.scenes.feeds import advisory_feed, naming, push_feed
 from tests.support.scenes.notifications import Receiver
-from tests.support.scenes.trusted_root_refresh import Cluster, cluster, mirror  # noqa: F401 - fixtures
+from tests.support.scenes.trusted_root_refresh import IDENTITY, Cluster, cluster, mirror  # noqa: F401 - fixtures
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.key_services import AWS_KEY, key_services
@@ -290,6 +292,18 @@ async def the_signature_of_a_new_pod_does_not_fit(site: Site) -> None:
     site.api.put("pods", running_pod("web", str(site.image("web").pinned)))
 
 
+@cause_of("SigwardRootExpires")
+async def a_policy_names_a_built_in_root_that_is_never_refreshed(site: Site) -> None:
+    webhook = await site.working_replica(roots=RootSettings(refresh=0))
+    site.replay.later = builtin("github").expires - time.time() - 61 * DAY
+    keyless = {"trustRoot": "github", "identities": [IDENTITY]}
+    put(site.api, policy(authorities=[{"name": "ci", "keyless": keyless}]))
+    expiry = ("sigward_trusted_root_expiry_timestamp_seconds", {"root": "github"})
+    await until(lambda: webhook.app.telemetry.registry.get_sample_value(*expiry))
+    await site.replay.is_quiet()
+    site.replay.later += 2 * DAY
+
+
 @cause_of("SigwardOperatorAbsent")
 async def the_operator_may_not_renew_its_lease(site: Site) -> None:
     await site.working_operator(limits=LIMITS.model_copy(update={"lease_renew_deadline": 3.0}))
@@ -372,4 +386,6 @@ async def test_a_broken_mirror_fires_the_alert_for_stale_roots(
 def test_every_alert_has_a_test_of_its_cause() -> None:
     on_nodes = (Path(__file__).parents[1] / "nodes" / "test_alerts.py").read_text(encoding="utf-8")
     tested = {alert for alert, _ in CAUSES} | {"SigwardRootsStale", *re.findall(r'"(Sigward\w+)"', on_nodes)}
-    assert tested == RULES.keys()
+    tested |= {alert for situation in SITUATIONS for alert in situation.alerts}
+    assert RULES.keys() - tested == {"SigwardWebhookFailsOpen"}, "its metric is the API server's"
+    assert tested <= RULES.keys()

@@ -1,6 +1,7 @@
 """The real webhook in this process. Tests send AdmissionReviews over TLS, as the API server does."""
 
 import base64
+import datetime as dt
 import functools
 import io
 import json
@@ -152,7 +153,7 @@ class Webhook:
 
 @functools.cache
 def _key_pair() -> KeyPair:
-    return self_signed(["127.0.0.1", "localhost"])
+    return self_signed(["127.0.0.1", "localhost"], dt.timedelta(days=90))  # too long for an alert
 
 
 @functools.cache
