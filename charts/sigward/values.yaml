@@ -128,7 +128,7 @@ rbac:
   # Let the cluster role `view` read policies and trust roots, and the role `admin` of a namespace write TrustPolicies there.
   # TrustPolicies can only add requirements. For cluster policies and exceptions, bind a role of your own.
   aggregate: true
-  # Users and groups who may run the `sigward explain` of a refusal, as subjects of a role binding, for example
+  # Users and groups who may run `sigward explain`, as subjects of a role binding, for example
   # [{kind: Group, name: developers}]. They can read cluster policies, trust roots, validating webhook configurations and the
   # settings.
   explainers: []
