@@ -337,6 +337,8 @@
   test: tests/integration/operator/test_missing_inputs.py::test_workloads_are_undecided_while_their_feed_is_missing_and_get_no_second_event
 - reason: status exited with 0 although the operator's watch kept failing.
   test: tests/integration/operator/test_missing_inputs.py::test_a_watch_that_keeps_failing_is_logged_and_replaced_by_lists
+- reason: status exited with 0 although no operator was running, or its list of failing workloads was outdated.
+  test: tests/integration/operator/test_list_is_current.py::test_plain_status_gives_no_all_clear_from_a_list_that_is_not_current
 - reason: report called a policy ready to enforce although a kind of workload was not read.
   test: tests/integration/cli/test_report.py::test_no_policy_is_ready_to_enforce_while_a_kind_may_not_be_listed
 - reason: After an internal error, the earlier policies, feed, key or root stayed in force until the next change.

@@ -365,7 +365,7 @@ SITUATIONS: Final = (
     Situation(
         "no operator",
         the_operator_is_lost,
-        0,
+        3,
         ("unknown",),
         {
             OVERALL: UNKNOWN,

@@ -23,7 +23,7 @@ from controller.operator.reverification.workload_publisher import WorkloadPublis
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.snapshot import compile_policies
 from controller.report.status_models import FailingImage
-from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, put_installation
+from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, put_installation, webhook_configuration
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import policy
 from tests.support.drivers.webhook_in_cluster import until
@@ -102,6 +102,20 @@ async def test_there_is_no_all_clear_without_an_operator_or_a_namespace(api: Api
     del api.faults[CTP]
     store(api, replace(stored(api), written_at=time.time() - 130))
     assert await codes() == [3, 3, 3]
+
+
+async def test_plain_status_gives_no_all_clear_from_a_list_that_is_not_current(api: ApiServer, tmp_path: Path) -> None:
+    labels = {"app.kubernetes.io/name": "sigward", "app.kubernetes.io/component": "webhook"}
+    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+    api.put("pods", {"metadata": {"name": "sigward-1", "namespace": NAMESPACE, "labels": labels}, "status": ready})
+    api.put("validatingwebhookconfigurations", webhook_configuration("validate.sigward.dev"))
+    for times, written_ago, code in (({}, 0, 0), ({"renewed_ago": 700}, 0, 3), ({"acquired_ago": -2}, 0, 3), ({}, 130, 3)):
+        store(api, WorkloadList(complete=True, counts={}, images=[], written_at=time.time() - written_ago))
+        put_lease(api, **times)
+        done, document = await sigward("status"), (await sigward("status", "-o", "json")).document
+        assert (done.code, "unknown: " in done.lines[0], len(document["unknown"])) == (code, bool(code), bool(code)), (
+            done.out
+        )
 
 
 async def test_a_list_without_versions_is_compared_with_the_statuses(api: ApiServer) -> None:

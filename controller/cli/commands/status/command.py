@@ -44,7 +44,7 @@ The first lines say whether anything is wrong, and what to do. Then the output h
 It also lists the parts that you may not read.
 
 exit status: 0 Sigward is installed, its webhook is intact, and no problem was found; 1 a problem was found;
-2 wrong usage; 3 the cluster did not answer, the webhook could not be seen, or workloads are still being evaluated
+2 wrong usage; 3 the cluster did not answer, the webhook could not be seen, or the state of the workloads is unknown
 with --failing: 0 no workload fails, 1 some are refused or would be in mode Enforce,
 2 the namespace does not exist, 3 this is not known yet, or no operator is running
 """

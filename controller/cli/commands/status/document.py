@@ -38,7 +38,7 @@ def build_status(
     signing = overview.signing
     if signing:
         signing = replace(signing, let_past=_with_cluster_flags(signing.let_past, kubectl_prefix))
-    unknown_reasons = doubts.unknown_reasons(overview)
+    unknown_reasons = doubts.unknown_reasons(overview, workloads.unknown if workloads else "")
     exit_code: output_models.ExitCode = exit_codes.PASS
     if not overview.healthy:
         exit_code = exit_codes.REFUSED

@@ -18,8 +18,11 @@ _TOLERATED_SHORTAGE: Final = 0.1
 """The same share as in the alert `SigwardShortOfProcessor`."""
 
 
-def unknown_reasons(overview: "Overview") -> list[str]:
-    """Return the reasons why the exit status cannot be 0, even if no problem was found."""
+def unknown_reasons(overview: "Overview", why_list_is_unknown: str) -> list[str]:
+    """Return the reasons why the exit status cannot be 0, even if no problem was found.
+
+    `why_list_is_unknown` is empty if the operator's list of failing workloads is current, or was not read.
+    """
     reasons = []
     # The webhook is known to answer if the installation check has run, or if a replica is ready.
     has_ready_replica = any(pod.ready for pod in overview.replicas)
@@ -40,6 +43,8 @@ def unknown_reasons(overview: "Overview") -> list[str]:
             reasons.append(UNFINISHED)
         if published:
             reasons += [gap.message for gap in account.gaps(published, "")]
+        if why_list_is_unknown and why_list_is_unknown not in reasons:
+            reasons.append(why_list_is_unknown)
     return reasons
 
 
