@@ -19,7 +19,7 @@ from typing import Any, Final, Generic, Self, TypeVar
 
 from controller.base.concurrency.load import lag_error
 from controller.base.concurrency.lookup import current_lookup, current_requesters
-from controller.base.errors import UNAVAILABLE, Code, Refused, Undecided
+from controller.base.errors import UNAVAILABLE, Code, Refused, Trait, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import THE_REGISTRY, Descriptor, Manifest, MirrorListing, PartialListing, Source
 from controller.base.settings import Limits
@@ -125,6 +125,13 @@ async def list_at_all_hosts(
                 raise
             partial_listing = error.listed if isinstance(error, PartialListing) else ()
             raise MirrorListing(error, _merge({**listings, THE_REGISTRY: partial_listing}, limits, what)) from None
+        except Refused as error:
+            reason = error.reason
+            if reason.trait is not Trait.NO_LISTING:
+                raise
+            # A registry behind a portal always answers with a web page, in place of the referrers API.
+            failure = Undecided(Code.MALFORMED, reason.message, expected=reason.expected, found=reason.found)
+            raise MirrorListing(failure, _merge(listings, limits, what)) from None
 
 
 async def _wait_for_registry(

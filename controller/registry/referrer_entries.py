@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
 
-from controller.base.errors import SigwardError
+from controller.base.errors import Code, SigwardError
 from controller.base.model.attachments import Gap, ListingEntryId
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.locations import KIND_AT, REFERRERS, EntryKey, Listed, OnListing, Place
@@ -58,7 +58,10 @@ async def list_referrer_entries(
         # The mirrors stand in for the registry, unless they lack evidence that it has listed before.
         present = {each.digest for each in referrers}
         if missing := tuple(each for (each, _), places in counted.items() if places and each not in present):
-            gaps.append(replace(gap_for_referrers(source_name, error), unfetched=missing))
+            if error.reason.code is Code.MALFORMED:  # no outage: a push to the fallback tag can cause this answer
+                gaps.append(Gap(source_name, error.reason, is_final=True, hides_attestations=True))
+            else:
+                gaps.append(replace(gap_for_referrers(source_name, error), unfetched=missing))
         return Referrers(_with_ids(referrers, names, note), gaps)
     except SigwardError as error:
         gaps.append(gap_for_referrers(source_name, error))

@@ -169,3 +169,39 @@ async def test_a_new_replica_learns_from_the_operator_what_the_mirror_lacks(tmp_
         site.fail(Kind.REFERRERS)
         await site.operate()
         assert await site.verdict() == (shared_evidence.ADMITTED if is_good else shared_evidence.UNKNOWN)
+
+
+@pytest.mark.parametrize("is_good", [True, False])
+async def test_a_rejection_does_not_make_the_operator_forget_what_the_mirror_lacks(tmp_path: Path, *, is_good: bool) -> None:
+    async with ApiServer() as api, FaultyRegistry() as registry, ProxyCache(registry) as cache:
+        site = shared_evidence.Installation(api, registry, tmp_path)
+        site.settings = behind(cache, site.settings)
+        put(api, shared_evidence.ATTESTED)
+        attest = partial(Signer(registry).attest, site.image, shared_evidence.RELEASE, style=Style.BUNDLE)
+        attest(predicate_type=shared_evidence.TYPE, predicate={"good": True})
+        cache.pull_referrers(site.image.path, site.image.digest)
+        attest(predicate_type=shared_evidence.TYPE, predicate={"good": is_good, "is_newer": True})
+        await site.operate()
+        site.fail(Kind.REFERRERS, status=401)
+        for _ in range(2):
+            await site.operate()
+            assert await site.verdict() == (False, ["Unauthorized"])
+        site.fail(Kind.REFERRERS)
+        assert await site.verdict() == shared_evidence.UNKNOWN, "an outage does not bring back what was rejected"
+
+
+async def test_a_signature_in_the_mirror_counts_if_the_registry_has_a_web_page_in_place_of_the_api(night: Mirrored) -> None:
+    Signer(night.cache).sign(night.image, signing_key(), style=Style.BUNDLE)
+    night.registry.inject(faults.status(200, {"Content-Type": "text/html"}, b"<html>"), Kind.REFERRERS)
+    assert await night.result(require=SIGNED) == ADMITTED
+
+
+async def test_a_web_page_of_the_registry_removes_nothing_and_is_no_outage(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    night.attest(ok=False, style=Style.BUNDLE)
+    assert await night.result("All", onUnavailable="Warn") == FAILED
+    night.registry.inject(faults.status(200, {"Content-Type": "text/html"}, b"<html>"), Kind.REFERRERS)
+    for _ in range(2):
+        night.expire()
+        assert await night.result("All", onUnavailable="Warn") == (Verdict.DENY, ["Malformed"])

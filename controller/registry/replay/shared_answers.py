@@ -342,9 +342,24 @@ class ObservedSource(Struct, frozen=True):
                 with suppress(Undecided):
                     stored = await self.replay(self).referrers(repository, digest) if self.replay else ()
                     listing.stored = tuple(entry for entry in stored if not entry.is_only_in_mirrors)
+                if listing.reason.code is Code.UNAUTHORIZED:
+                    self._forget_rejected_referrers(keys, repository, listing)
                 raise
 
         return await self._observe(keys, ask(), content)
+
+    def _forget_rejected_referrers(self, keys: Keys, repository: Repository, listing: MirrorListing) -> None:
+        """Forget the listing, so that no outage brings back what the login must not read.
+
+        If the mirrors lack entries, the operator forgets their manifests instead. Without the listing, a new replica would
+        take that of the mirrors for the whole.
+        """
+        lacking = {entry.digest for entry in listing.stored} - {entry.digest for entry in listing.listed}
+        if self.writer and lacking:
+            for digest in lacking:
+                self._forget(answer_keys(self, "manifest", repository, digest))
+        else:
+            self._forget(keys)
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""
@@ -364,6 +379,8 @@ class ObservedSource(Struct, frozen=True):
         """Await `request`. If the registry refuses it or rejects the login, forget the earlier answer as outdated."""
         try:
             return await request
+        except MirrorListing:
+            raise  # `referrers` has dealt with it
         except (Refused, Undecided) as error:
             if isinstance(error, Refused) or error.reason.code is Code.UNAUTHORIZED:
                 self._forget(keys)
