@@ -157,7 +157,8 @@ def _with_canonical_repository(condition: Term, name: Term) -> Term:
         return call("_+_", sigward_cel(repository), ending)
 
     def respell(term: Term) -> Term | None:
-        if term.kind != "call" or term.value not in _NAME_TESTS or name not in term.parts:
+        reads_name = name in term.parts or call("lowerAscii", name) in term.parts
+        if term.kind != "call" or term.value not in _NAME_TESTS or not reads_name:
             return spelled("image.repository") if term == name else None
         repositories = dict.fromkeys(map(scopes.repository_spelled_like, _texts_in(term) or _texts_in(condition) or [""]))
         tests = [substitute(term, name, spelled(repository)) for repository in repositories]

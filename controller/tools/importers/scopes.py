@@ -135,12 +135,12 @@ def repository_spelled_like(text: str) -> str:
     The text may be a name, a part of one, a glob or a regular expression. For `index.docker.io/library/`, the repository of
     `nginx` is spelled `index.docker.io/library/nginx`. For `bitnami/`, that of `docker.io/bitnami/redis` is `bitnami/redis`.
     """
-    plain = text.replace("\\", "").replace("[.]", ".")
+    plain = text.replace("\\", "").replace("[.]", ".").replace("(?i)", "").replace("(?:", "(")
     if ":443/" in plain:
         return f"image.registry + ':443' + {_PATH}"
     if hub := re.search(r"(index\.|registry-1\.)?docker\.io", plain):
         host = f"'{hub[0]}/' + "
-    elif re.match(r"\^?\(?[\w-]+($|[/*?|)$@]|:[^/]*$|\.\*)", plain):  # it starts with a path, and not with a registry
+    elif re.match(r"\^?\(?[\w-]+($|[/*?|)$@]|:[^/]*$|\.[*+])", plain):  # it starts with a path, and not with a registry
         host = ""
     else:
         return "image.repository"
