@@ -136,7 +136,7 @@ class Reverification:
             telemetry,
             watched=self._row_changed,
             listed=self._listed,
-            changed=self._has_news.set,
+            changed=self._listing_changed,
         )
         self._queue = WorkQueue(settings.limits.scanned_images, time.monotonic)
         self._evaluator = PodEvaluator(engine.gate, engine.source, sources, settings, clock)
@@ -421,6 +421,12 @@ class Reverification:
     def _namespace_changed(self, name: str) -> None:
         self._unpublished.add(name)
         self._has_news.set()
+
+    def _listing_changed(self) -> None:
+        self._has_news.set()
+        if self.running is None:  # nothing is published before the first list, which may never succeed
+            missing_inputs = tuple(self._listing.missing_inputs())
+            export_doubts(self._telemetry, RunningCounts(is_first_round=True, missing_inputs=missing_inputs))
 
     async def _publish_news(self) -> None:
         pause = min(_PUBLISH_PAUSE, self._settings.reverification.follow or math.inf)

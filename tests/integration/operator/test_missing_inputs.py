@@ -184,3 +184,18 @@ async def test_a_pod_over_the_limit_is_named_with_its_cause(
         assert (done.code, message in " ".join(done.out.split()), "not yet" in done.out) == (3, True, False)
         assert await failing_code("pay") == 0
     assert [record.levelno for record in caplog.records if "limits.scannedPods" in record.getMessage()] == [logging.WARNING]
+
+
+async def test_pods_that_cannot_be_listed_at_the_start_are_a_lasting_reason_in_the_metric(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The alert ignores the reason `first_round`, and this round does not end."""
+    monkeypatch.setattr("controller.operator.reverification.listing._RETRY", 0.1)
+    api.faults["pods"] = 403
+    async with operating(api, tmp_path, settings(faulty_registry)) as operator:
+        sample = operator.telemetry.registry.get_sample_value
+        await until(lambda: sample("sigward_reverification_rounds_total", {"outcome": "failed"}))
+        assert sample("sigward_workloads_unknown", {"reason": "kind"}) == 1
+        api.faults.clear()
+        await status_with(lambda account: account["current"])
+        assert sample("sigward_workloads_unknown", {"reason": "kind"}) == 0
