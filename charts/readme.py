@@ -17,7 +17,7 @@ installs the webhook, the operator and the resource definitions. It installs no 
 
 ```sh
 helm install sigward charts/sigward --namespace sigward-system --create-namespace \\
-  --set image.registry=registry.example.com --wait --timeout 2m --atomic
+  --set image.registry=registry.example.com --wait
 ```
 
 A first installation with Helm checks no image until the webhook has proved that it works. From then on, Pods outside
@@ -31,12 +31,10 @@ A first installation with Helm checks no image until the webhook has proved that
 |---|---|---|
 """
 
-
 def readme() -> str:
     """Return the page."""
     values = yaml.safe_load((CHART / "values.yaml").read_text(encoding="utf-8"))
     return _INTRODUCTION + "".join(_rows(values, values_schema(), ""))
-
 
 def _rows(values: Mapping[str, Any], schema: Mapping[str, Any], prefix: str) -> Iterator[str]:
     for name, value in values.items():

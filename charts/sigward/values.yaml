@@ -329,7 +329,7 @@ autoscaling:
   minReplicas: 3
   # Maximum number of replicas.
   maxReplicas: 10
-  # Target CPU usage, in percent of the CPU request. A replica uses at most one core.
+  # Target CPU usage, in percent of the CPU request. A replica uses at most one core, or two in a burst of SBOMs.
   targetCPUUtilizationPercentage: 300
 
 networkPolicy:

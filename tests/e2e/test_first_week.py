@@ -1,6 +1,6 @@
 """An administrator's first week with 60 Deployments, 40 of them unsigned: audit, enforcement, outage, uninstall.
 
-The commands of "Going live" and their expected output are read from docs/guides/operations/installation.md.
+The commands of "Going live" and their expected output are read from docs/guides/operations/going-live.md.
 """
 
 import json
@@ -50,8 +50,8 @@ def deployment(team: str, name: str, image: Image) -> Document:
 
 def going_live() -> Iterator[tuple[str, str]]:
     """The commands with their outputs. `…` stands for any text."""
-    page = (REPOSITORY / "docs/guides/operations/installation.md").read_text(encoding="utf-8")
-    section = page.partition("## Going live")[2].partition("\n## ")[0]
+    page = (REPOSITORY / "docs/guides/operations/going-live.md").read_text(encoding="utf-8")
+    section = page.partition("## Steps")[2].partition("\n## ")[0]
     return iter(re.findall(r"^ +\$ (.+)\n((?: +[^$ ].*\n)+)", section, re.MULTILINE))
 
 

@@ -151,7 +151,7 @@ def test_troubleshooting_has_the_text_of_each_refusal_of_the_example_policies() 
     table = text(DOCS / "guides/operations/troubleshooting.md").partition("## Texts of refusals")[2].partition("\n## ")[0]
     phrases = re.findall(r'"([^"]+)"', table)
     messages = [line for line in text(ROOT / "tests/repository/docs/refusals.md").splitlines() if line.startswith("    ")]
-    refusals = [line for line in messages if line.startswith("    - ") and not line.startswith("    - the same ")]
+    refusals = [line for line in messages if line.startswith("    - ") and "the same " not in line]
     assert refusals
     assert [line for line in refusals if not any(phrase in line for phrase in phrases)] == []
     written = "".join([*messages, *map(text, ROOT.glob("controller/**/*.py"))])

@@ -86,7 +86,7 @@ def test_the_examples_of_the_reference_are_valid() -> None:
 
 
 def test_the_exception_in_the_guide_is_valid_today() -> None:
-    text = (ROOT / "docs/reference/policy.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/guides/policies/exceptions.md").read_text(encoding="utf-8")
     (block,) = re.findall(r"```sh\n(UNTIL=.*?)```", text, re.DOTALL)
     shown = subprocess.run(["sh", "-euc", "kubectl() { cat; }\n" + block], check=True, capture_output=True).stdout
     (exception,) = read_text(shown, "policy.yaml", LIMITS)
