@@ -31,10 +31,12 @@ A first installation with Helm checks no image until the webhook has proved that
 |---|---|---|
 """
 
+
 def readme() -> str:
     """Return the page."""
     values = yaml.safe_load((CHART / "values.yaml").read_text(encoding="utf-8"))
     return _INTRODUCTION + "".join(_rows(values, values_schema(), ""))
+
 
 def _rows(values: Mapping[str, Any], schema: Mapping[str, Any], prefix: str) -> Iterator[str]:
     for name, value in values.items():

@@ -44,7 +44,7 @@ TRUSTED_ROOT: Final = "trusted-root.json"
 _LEASE: Final = f"/apis/coordination.k8s.io/v1/namespaces/{chart.NAMESPACE}/leases/sigward-operator"
 _POLICY: Final = "/apis/sigward.dev/v1alpha1/clustertrustpolicies/documents"
 _PREDICTION: Final = re.compile(r"([\d,]+) of ([\d,]+) running images can start again in an outage")
-_BUSY: Final = re.compile(r"try again in a moment|too busy|short of processor time|too many admission requests")
+_BUSY: Final = re.compile(r"try again in a moment|too busy|short of CPU time|too many admission requests")
 """The messages for the code `Busy`. An API server gets only the message."""
 _LATE: Final = "no answer in time"
 _AT_ONCE: Final = 96

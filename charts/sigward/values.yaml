@@ -59,7 +59,7 @@ serviceAccount:
 settings: {}
 
 registryCredentials:
-  # Secret of type kubernetes.io/dockerconfigjson with Sigward's own registry logins. Sigward tries them after the pull secrets of
+  # Secret of type kubernetes.io/dockerconfigjson with Sigward's own registry credentials. Sigward tries them after the pull secrets of
   # the Pod and its ServiceAccount.
   secretName: ""
 

@@ -68,7 +68,7 @@ class Telemetry:
         self.in_flight = Gauge("sigward_admissions_in_flight", "Admission requests in progress.", registry=registry)
         self.processor_shortage = Gauge(
             "sigward_processor_shortage_ratio",
-            "Share of the last five minutes in which a replica lacked processor time (chart value resources.requests.cpu).",
+            "Share of the last five minutes in which a replica lacked CPU time (chart value resources.requests.cpu).",
             registry=registry,
         )
         self.images = Counter("sigward_images", "Evaluated images, by verdict.", ("verdict",), registry=registry)

@@ -117,7 +117,7 @@ class LoginProof:
 
         Raises:
             Refused: The registry blocks the image.
-            Undecided: The registry did not say whether the login can read the image.
+            Undecided: The registry did not say whether the credentials can read the image.
         """
         for _ in range(_ATTEMPTS):
             if answer.status == _NOT_FOUND and self._is_from_registry(answer):
@@ -194,7 +194,9 @@ class LoginProof:
             if answer.status in {_UNAUTHORIZED, _NOT_FOUND}:
                 return None
             if answer.status != _FORBIDDEN:
-                raise undecided(answer, f"whether the login can read {self._digest.short} in {self._searched.repository}")
+                raise undecided(
+                    answer, f"whether the credentials can read {self._digest.short} in {self._searched.repository}"
+                )
             renewed = await self._searched.renew(answer.sent_as)
             if renewed is None:
                 return None

@@ -185,7 +185,7 @@ def _parse_url(request: StatusRequest) -> URL:
     raise Undecided(
         Code.ADDRESS_NOT_ALLOWED,
         f"{_WHAT} has an address that is not allowed",
-        expected="an http address without a login",
+        expected="an http address without credentials",
         found=request.url[:120],
     )
 

@@ -152,7 +152,7 @@ def _check_image_or_index(document: Mapping[str, Any], content_media_type: str) 
     foreign_members = sorted(_OTHER_KINDS & document.keys())
     if foreign_members or (image_members and index_members):
         found = ", ".join(foreign_members or sorted(image_members | index_members))
-        raise Refused(Code.AMBIGUOUS, "manifest has members of two kinds of document", found=found)
+        raise Refused(Code.AMBIGUOUS, "manifest has fields of two kinds of document", found=found)
     if not image_members and not index_members:
         raise Refused(Code.MALFORMED, "manifest has neither layers nor manifests")
     media_type = declared_type or content_media_type
@@ -184,7 +184,7 @@ def _read_artifact(document: Mapping[str, Any], digest: Digest, raw: bytes, limi
     """Read an artifact manifest (image specification 1.1.0-rc2, artifact.md). Its `blobs` become the layers."""
     foreign_names = (_IMAGE_ONLY | _INDEX_ONLY | _OTHER_KINDS) - {"blobs"}
     if foreign_members := sorted(foreign_names & document.keys()):
-        raise Refused(Code.AMBIGUOUS, "manifest has members of two kinds of document", found=", ".join(foreign_members))
+        raise Refused(Code.AMBIGUOUS, "manifest has fields of two kinds of document", found=", ".join(foreign_members))
     return Manifest(
         digest=digest,
         media_type=media_types.OCI_ARTIFACT,
@@ -313,7 +313,7 @@ def _check_names(document: Mapping[str, Any], correct_names: Mapping[str, str], 
         if correct_name is not None and correct_name != name:
             raise Refused(
                 Code.AMBIGUOUS,
-                f"{what} has a member name in the wrong case",
+                f"{what} has a field name in the wrong case",
                 expected=repr(correct_name),
                 found=repr(name[:64]),
             )

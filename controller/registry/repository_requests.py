@@ -123,7 +123,7 @@ class RepositoryRequests(Struct, frozen=True):
         return await self.manifest(tag)
 
     async def can_read_image(self, image: Digest) -> bool:
-        """Return whether the login can read the manifest of an image."""
+        """Return whether the credentials can read the manifest of an image."""
         what = f"manifest {image.short} of {self.repository}"
         answer = await self.request(f"manifests/{image}", what, accept=media_types.ACCEPT_MANIFEST)
         if answer.absent:
@@ -323,7 +323,8 @@ class RepositoryRequests(Struct, frozen=True):
             return
         hint = ""
         if answer.status == _UNAUTHORIZED and answer.host != answer.sent_as.host:  # the 401 came after a redirect
-            hint = f"no login follows a redirect: name this host in the image, or in registries.{self.endpoint.name}.mirrors"
+            mirrors = f"registries.{self.endpoint.name}.mirrors"
+            hint = f"credentials are not sent after a redirect: name this host in the image, or in {mirrors}"
         elif answer.status in {_UNAUTHORIZED, _FORBIDDEN}:
             hint = f"sent {'with' if self.login else 'without'} credentials"
             hint += f"; {self.note}" if self.note else ""

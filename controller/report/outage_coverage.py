@@ -21,7 +21,7 @@ def summary(coverage: OutageCoverage) -> str:
 def causes(coverage: OutageCoverage) -> str:
     """Return why the other images cannot; empty if there are none."""
     counts = {
-        "no room for the evidence": coverage.no_room,
+        "no space for the evidence": coverage.no_room,
         "evidence not stored yet, or lost": coverage.incomplete,
         "denied anyway, or not pinned": coverage.refused,
         "unknown until the registry answers": coverage.unknown,

@@ -81,7 +81,7 @@ _WITHIN_LIMIT: Final = Step(
     COSIGN_ATTEST,
 )
 """The step for a document that exceeds a limit."""
-_KEEP_TYPE_URI: Final = "keep the URI as the type: with a short name, cosign drops members such as buildkit_completeness"
+_KEEP_TYPE_URI: Final = "keep the URI as the type: with a short name, cosign drops fields such as buildkit_completeness"
 _NAME_LICENSE: Final = Step(
     "use the licence's SPDX identifier in the SBOM, or ask the platform team to set licenses.onUnrecognized: Warn"
 )

@@ -216,7 +216,7 @@ class WorkloadAccount(Shape, frozen=True):
 class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloads"):
     """The output of `status --failing`.
 
-    - `complete`: whether a running operator has evaluated all requested workloads with the present policies and labels.
+    - `complete`: whether a running operator has evaluated all requested workloads with the current policies and labels.
     - `omitted`: the number of workloads that are included in `counts`, but left out of `images` because of a size limit.
     - `leftOut`: missing inputs, and what the list does not include, such as idle workloads and excluded namespaces.
     - `asOf`: the time of the list; null if an operator up to version 0.3.0 wrote it.

@@ -364,7 +364,7 @@ def _busy_if_slow(error: BaseException, call: _Call) -> BaseException:
     """Return `Busy` in place of a timeout that the replica's own lag explains."""
     seconds = asyncio.get_running_loop().time() - call.started
     if isinstance(error, TimeoutError) and deadline_error_by_load("the request", seconds):
-        return Undecided(Code.BUSY, "no verdict in time, because this replica is short of processor time; try again")
+        return Undecided(Code.BUSY, "no verdict in time, because this replica is short of CPU time; try again")
     return error
 
 

@@ -48,7 +48,7 @@ class PolicyReviews:
     own thread: administrators can revoke a key or write an exception even while tenants flood the webhook with policies.
 
     Each thread has a *budget*, a semaphore with `policy_reviews_in_flight` units. A review holds a unit while it is queued
-    in the thread or runs there. Cluster-scoped reviews may use all units of their budget; further ones get `Busy`.
+    in the thread or runs there. Cluster-scoped reviews may use all units of their budget; additional ones get `Busy`.
     A namespace may hold only one unit, so a limited number of its further reviews may wait for it (`_may_wait`).
 
     Args:
@@ -251,14 +251,14 @@ class PolicyReviews:
         unexpired = {other.name for other in (*snapshot.exceptions, *snapshot.surplus_exceptions) if now < other.until}
         if exception.name not in unexpired and len(unexpired) >= allowed:
             expected = f"at most {allowed} that have not expired (limits.exceptions); delete or widen one of them"
-            raise Invalid(Code.LIMIT_EXCEEDED, "no further TrustException is allowed in the cluster", expected=expected)
+            raise Invalid(Code.LIMIT_EXCEEDED, "no additional TrustException is allowed in the cluster", expected=expected)
 
     def _check_feed_count(self, document: Document) -> None:
         """Refuse a further feed beyond the limit. If it were stored, it could displace a feed that is in use."""
         snapshot, allowed = self._snapshot(), self._limits.advisory_feeds
         if snapshot is not None and document.name not in snapshot.feeds and len(snapshot.feeds) >= allowed:
             expected = f"at most {allowed} (limits.advisoryFeeds)"
-            raise Invalid(Code.LIMIT_EXCEEDED, "no further AdvisoryFeed is allowed in the cluster", expected=expected)
+            raise Invalid(Code.LIMIT_EXCEEDED, "no additional AdvisoryFeed is allowed in the cluster", expected=expected)
 
     def _check_policy_count(self, document: Document) -> None:
         """Refuse a new policy if the number of policies has reached its limit.
@@ -277,11 +277,11 @@ class PolicyReviews:
             allowed, setting = limits.policies_per_namespace, "limits.policiesPerNamespace"
         if count_in_scope >= allowed:
             scope = "the cluster" if is_cluster else f"namespace {document.namespace}"
-            message, expected = f"no further {document.kind} is allowed in {scope}", f"at most {allowed} ({setting})"
+            message, expected = f"no additional {document.kind} is allowed in {scope}", f"at most {allowed} ({setting})"
             raise Invalid(Code.LIMIT_EXCEEDED, message, expected=expected)
         if not is_cluster and len(policies_of_kind) >= limits.trust_policies:
             expected = f"at most {limits.trust_policies} (limits.trustPolicies)"
-            raise Invalid(Code.LIMIT_EXCEEDED, "no further TrustPolicy is allowed in the cluster", expected=expected)
+            raise Invalid(Code.LIMIT_EXCEEDED, "no additional TrustPolicy is allowed in the cluster", expected=expected)
 
 
 def _is_write(review: Review) -> bool:

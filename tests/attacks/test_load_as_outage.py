@@ -57,7 +57,7 @@ async def test_a_timeout_while_the_replica_stands_still_is_busy(
         answer = await asking
 
     assert not answer.allowed
-    assert "short of processor time" in answer.message
+    assert "short of CPU time" in answer.message
     assert "try again" in answer.message
 
 

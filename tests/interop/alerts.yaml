@@ -196,7 +196,7 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardSlow", alertstate="firing"})', eval_time: 25m, exp_samples: [{labels: '{}', value: 1}]}
 
-  - name: one replica lacks processor time
+  - name: one replica lacks CPU time
     interval: 30s
     input_series:
       - {series: 'sigward_processor_shortage_ratio{pod="a"}', values: '0x10 0.2x10 0x10'}

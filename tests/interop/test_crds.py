@@ -269,7 +269,7 @@ def test_a_namespaced_policy_refuses_references_to_other_namespaces(server: Serv
         NAMESPACED[0][0], spec(signatureRepositories=["registry.example.com/x"]), namespace="shop"
     )
     assert any("only a ClusterTrustPolicy can select namespaces" in error for error in selecting.errors)
-    assert any("only a ClusterTrustPolicy can name further repositories" in error for error in repositories.errors)
+    assert any("only a ClusterTrustPolicy can name additional repositories" in error for error in repositories.errors)
     own = with_key(secretKeyRef={"name": "keys", "key": "k"})
     assert server.specs(spec(), own, without(WHOLE, "signatureRepositories", "match") | spec(), namespace="shop")[:2] == [
         Answer([], answer.stored) for answer in server.specs(spec(), own, namespace="shop")

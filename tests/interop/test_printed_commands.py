@@ -91,7 +91,7 @@ async def test_the_command_for_provenance_loses_no_member(user: User) -> None:
     user.cosign.attest(image.by_digest, user.key, user.storage, "slsaprovenance1", BUILDKIT)
     refusal = await user.ask(image, require)
     assert f"--type {ALIASES['slsaprovenance1']} " in refusal.message
-    assert "cosign drops members" in refusal.message
+    assert "cosign drops fields" in refusal.message
     user.paste(refusal, {"NEW_IMAGE": image.by_digest, "provenance.json": user.file(BUILDKIT)})
     assert (await user.ask(image, require)).allowed
 

@@ -65,7 +65,7 @@ def test_a_login_that_loses_its_rights_removes_no_earlier_evidence(fault: Fail) 
 
 @pytest.mark.parametrize("image", ["app", "tag"])
 @pytest.mark.parametrize(
-    ("fault", "cause"), [(Fail(401), "requires a login with access"), (Fail(429), "limits the rate")], ids=["401", "429"]
+    ("fault", "cause"), [(Fail(401), "requires credentials with access"), (Fail(429), "limits the rate")], ids=["401", "429"]
 )
 def test_the_warning_about_an_undecided_requirement_has_the_cause(image: str, fault: Fail, cause: str) -> None:
     report = answer(Apply(Policy("corp", on_unavailable="Warn")), fault, Ask((image,)), setup=Setup("equal"))

@@ -126,7 +126,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardshortofprocessor
-          summary: Replica {{ $labels.pod }} lacks processor time.
+          summary: Replica {{ $labels.pod }} lacks CPU time.
           description: >-
             New images wait, or are denied with the reason Busy. Raise the chart value resources.requests.cpu, or replicaCount if
             the request is a whole core already.

@@ -14,7 +14,7 @@
 {{- $direct := concat (.noProxy | default list) (dig "noProxy" list ($.Values.settings.proxy | default dict)) (list ".svc" ".cluster.local") -}}
 {{- $proxy := dict "noProxy" (uniq $direct) -}}
 {{- range $key, $url := pick . "httpsProxy" "httpProxy" -}}
-{{- if contains "@" $url }}{{ fail (printf "proxy.%s contains a login, which a ConfigMap would show: use proxy.existingSecret" $key) }}{{ end -}}
+{{- if contains "@" $url }}{{ fail (printf "proxy.%s contains credentials, which a ConfigMap would show: use proxy.existingSecret" $key) }}{{ end -}}
 {{- if $url }}{{ $_ := set $proxy $key $url }}{{ end -}}
 {{- end -}}
 {{- if .existingSecret }}{{ $_ := set $proxy "fromEnvironment" true }}{{ end -}}

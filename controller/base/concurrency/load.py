@@ -183,9 +183,7 @@ def deadline_error_by_load(source: str, waited: float) -> Undecided | None:
 
 
 def _busy(source: str) -> Undecided:
-    return Undecided(
-        Code.BUSY, f"this replica is short of processor time, and has not finished with {source}", source=source
-    )
+    return Undecided(Code.BUSY, f"this replica is short of CPU time, and has not finished with {source}", source=source)
 
 
 @contextmanager

@@ -159,7 +159,7 @@ def check_known(document: Mapping[str, Any], names: Collection[str], what: str) 
     """
     for name in document:
         if name not in names:
-            raise Refused(Code.MALFORMED, f"{what} has an unknown member", expected=", ".join(names), found=repr(name[:64]))
+            raise Refused(Code.MALFORMED, f"{what} has an unknown field", expected=", ".join(names), found=repr(name[:64]))
 
 
 def check_unique_ignoring_case(document: Mapping[str, Any], what: str) -> None:

@@ -174,7 +174,7 @@ class ImagePath(SettingsPart):
     )
     image: str | None = Field(default=None, description="In place of `template`: such a pointer to the name of an image.")
     optional: bool = Field(
-        default=False, description="Allow objects that lack a member on this path. Their Pods are still checked."
+        default=False, description="Allow objects that lack a field on this path. Their Pods are still checked."
     )
 
     @model_validator(mode="after")

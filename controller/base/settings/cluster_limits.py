@@ -46,13 +46,13 @@ class ClusterLimits(SettingsPart):
 
     # Pull secrets
     pull_secrets: int = Field(
-        default=32, description="Pull secrets of a Pod and its ServiceAccount. Further ones are ignored."
+        default=32, description="Pull secrets of a Pod and its ServiceAccount. Additional ones are ignored."
     )
     # This limit exists because every request compares all logins with the image's name. With 20,000 logins in a Secret, that
     # would take a third of a second.
-    logins_per_secret: int = Field(default=256, description="Logins in a pull secret. One with more is ignored.")
+    logins_per_secret: int = Field(default=256, description="Credentials in a pull secret. A secret with more is ignored.")
     logins_per_repository: int = Field(
-        default=16, description="Logins from pull secrets tried for a repository, before Sigward's own."
+        default=16, description="Credentials from pull secrets tried for a repository, before Sigward's own."
     )
     pull_secret_age: Seconds = Field(default=10.0, description="Cache time of a pull secret.")
     pull_secret_stale: Seconds = Field(
@@ -83,7 +83,7 @@ class ClusterLimits(SettingsPart):
     history_repositories: int = Field(default=100, description="Repositories in the signer history of a namespace.")
     history_signers: int = Field(default=8, description="Signers in the history of a repository.")
     history_images: int = Field(default=16, description="Images in the history of a repository.")
-    scanned_pods: int = Field(default=50_000, description="Running Pods verified again. Further ones are left out.")
+    scanned_pods: int = Field(default=50_000, description="Running Pods verified again. Additional ones are left out.")
     scanned_images: int = Field(
         default=16, description="Simultaneous verifications of running images, for each registry and priority."
     )
@@ -98,12 +98,12 @@ class ClusterLimits(SettingsPart):
         default=5.0, description="Time to verify the images of a new Pod. Undecided images are verified again later."
     )
     listed_images: int = Field(
-        default=5000, description="Images in the list of failing workloads. Further ones are only counted."
+        default=5000, description="Images in the list of failing workloads. Additional ones are only counted."
     )
     report_results: int = Field(default=500, description="Results in the report of a namespace. Failures come first.")
 
     # Events and notifications
-    events: int = Field(default=512, description="Events that wait to be written. Further ones are dropped and counted.")
+    events: int = Field(default=512, description="Events that wait to be written. Additional ones are dropped and counted.")
     events_per_minute: int = Field(
         default=240, description="Events that a process writes per minute, after a burst of the same number."
     )
@@ -121,7 +121,7 @@ class ClusterLimits(SettingsPart):
         description="Namespaces with limits of their own for Events and notifications. Further namespaces share a limit.",
     )
     notifications: int = Field(
-        default=256, description="Notifications that wait to be sent. Further ones are dropped and counted."
+        default=256, description="Notifications that wait to be sent. Additional ones are dropped and counted."
     )
     notifications_per_minute: int = Field(default=120, description="The same as `eventsPerMinute` for notifications.")
     notifications_per_namespace: int = Field(default=20, description="The same for the notifications about a namespace.")
@@ -131,7 +131,7 @@ class ClusterLimits(SettingsPart):
         default=8, description="SigningRequests advanced at the same time, and those recorded."
     )
     signing_requests_per_namespace: int = Field(
-        default=2, description="The same for the SigningRequests of a namespace. Further ones wait."
+        default=2, description="The same for the SigningRequests of a namespace. Additional ones wait."
     )
     signing_webhook_delay: Seconds = Field(
         default=60.0,

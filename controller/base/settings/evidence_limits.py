@@ -54,7 +54,7 @@ class EvidenceLimits(SettingsPart):
     )
     evidence_per_image: int = Field(
         default=8192,
-        description="Number of an image's signatures and attestations in a repository after which no further round starts.",
+        description="Number of an image's signatures and attestations in a repository after which no new round starts.",
     )
     referrer_entries: int = Field(default=4096, description="Entries in an image's list of referrers.")
     referrer_pages: int = Field(default=16, description="Pages of a list of referrers.")

@@ -20,7 +20,7 @@ class VaultSettings(SettingsPart):
     namespace: _VaultPath | None = Field(default=None, description="Namespace in Vault Enterprise or HCP Vault.")
     ca_bundle: str | None = Field(default=None, description="CAs of Vault's certificate (PEM). By default the system's.")
     token_file: Path | None = Field(
-        default=None, description="File with the ServiceAccount token for the login. The chart sets it."
+        default=None, description="File with the ServiceAccount token that authenticates to Vault. The chart sets it."
     )
 
 

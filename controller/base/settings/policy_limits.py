@@ -32,7 +32,7 @@ class PolicyLimits(SettingsPart):
 
     # Policies
     policies: int = Field(
-        default=1000, description="ClusterTrustPolicies. A further one is rejected, or invalid if it exists already."
+        default=1000, description="ClusterTrustPolicies. Another one is rejected, or invalid if it exists already."
     )
     trust_policies: int = Field(default=10_000, description="TrustPolicies in all namespaces together.")
     policies_per_namespace: int = Field(default=50, description="TrustPolicies in a namespace.")
@@ -52,9 +52,9 @@ class PolicyLimits(SettingsPart):
             "because `kubectl apply` stores a copy of it there."
         ),
     )
-    trust_roots: int = Field(default=100, description="TrustRoots in the cluster. Further ones are invalid.")
-    advisory_feeds: int = Field(default=8, description="AdvisoryFeeds in the cluster. Further ones are invalid.")
-    exceptions: int = Field(default=256, description="Unexpired TrustExceptions in the cluster. A further one is refused.")
+    trust_roots: int = Field(default=100, description="TrustRoots in the cluster. Additional ones are invalid.")
+    advisory_feeds: int = Field(default=8, description="AdvisoryFeeds in the cluster. Additional ones are invalid.")
+    exceptions: int = Field(default=256, description="Unexpired TrustExceptions in the cluster. Another one is refused.")
     exception_lifetime: Seconds = Field(
         default=168 * 3600.0,
         description="Time from the creation of a TrustException to its `expiresAt`. One with a later time has no effect.",
@@ -107,7 +107,7 @@ class PolicyLimits(SettingsPart):
     rules_in_flight: int = Field(
         default=64,
         description=(
-            "Simultaneous validations, separately for cluster policies and TrustPolicies. Further ones wait, and "
+            "Simultaneous validations, separately for cluster policies and TrustPolicies. Additional ones wait, and "
             "namespaces take turns."
         ),
     )
@@ -135,7 +135,7 @@ class PolicyLimits(SettingsPart):
 
     # Secrets and ConfigMaps in policies
     referenced_objects: int = Field(
-        default=512, description="Secrets and ConfigMaps that policies name. Further ones are not read."
+        default=512, description="Secrets and ConfigMaps that policies name. Additional ones are not read."
     )
     referenced_objects_per_namespace: int = Field(default=32, description="The same for a namespace's TrustPolicies.")
     referenced_bytes: int = Field(

@@ -73,7 +73,7 @@ class RegistrySettings(SettingsPart):
         default=None,
         description=(
             "Cloud whose identity logs in at this host, which then receives its token. By default, only the hosts of ECR, "
-            "Artifact Registry and ACR get a login, and only if an identity is detected."
+            "Artifact Registry and ACR get credentials, and only if an identity is detected."
         ),
     )
     cloud_host: str | None = Field(

@@ -24,7 +24,7 @@ class RequestLimits(SettingsPart):
         default=16,
         description=(
             "Simultaneous reviews of this kind, separately for cluster resources and TrustPolicies. A namespace has one "
-            "at a time, and further ones wait, up to its share. All others get `Busy`."
+            "at a time, and additional ones wait, up to its share. All others get `Busy`."
         ),
     )
     lint_steps: int = Field(
@@ -36,7 +36,7 @@ class RequestLimits(SettingsPart):
     )
     images_per_object: int = Field(default=512, description="Images in a Kubernetes object.")
     review_bytes_in_flight: int = Field(
-        default=64 * MIB, description="Total size of the AdmissionReviews being received. Further ones wait."
+        default=64 * MIB, description="Total size of the AdmissionReviews being received. Additional ones wait."
     )
     review_body_timeout: Seconds = Field(default=3.0, description="Time to receive an AdmissionReview.")
     request_timeout: Seconds = Field(default=10.0, description="Time for a request if the API server sends no timeout.")
@@ -47,14 +47,14 @@ class RequestLimits(SettingsPart):
         default=0.5,
         description="Minimum part of the API server's timeout reserved for sending the answer. It grows under load.",
     )
-    requests_in_flight: int = Field(default=2048, description="Simultaneous admission requests. Further ones get `Busy`.")
+    requests_in_flight: int = Field(default=2048, description="Simultaneous admission requests. Additional ones get `Busy`.")
     audit_wait: Seconds = Field(
         default=0.2, description="Time that an answer waits for images that only policies in mode `Audit` match."
     )
     background_audits: int = Field(
         default=1024,
         description=(
-            "Requests with such images in evaluation; a large request counts several times. The audit lines of further "
+            "Requests with such images in evaluation; a large request counts several times. The audit lines of other "
             "ones have the reason `Busy`."
         ),
     )
@@ -76,9 +76,9 @@ class RequestLimits(SettingsPart):
         description="Part of a request's time for `signatureRepositories`. The rest is for the verification.",
     )
     requests_per_registry: int = Field(
-        default=64, description="Simultaneous requests to a host, for all namespaces. Further ones wait."
+        default=64, description="Simultaneous requests to a host, for all namespaces. Additional ones wait."
     )
-    names_resolved: int = Field(default=32, description="Simultaneous resolutions of host names. Further ones wait.")
+    names_resolved: int = Field(default=32, description="Simultaneous resolutions of host names. Additional ones wait.")
     retries: int = Field(default=3, description="Retries after status 429, status 5xx or a broken connection.")
     retry_base: Seconds = Field(default=0.1, description="Pause before the first retry. It doubles, with jitter.")
     retry_after_longest: Seconds = Field(
@@ -92,15 +92,17 @@ class RequestLimits(SettingsPart):
     vault_key_bytes: int = Field(
         default=4 * MIB, description="Size of a key's description in Vault, which has up to 1 KiB for each version."
     )
-    cloud_login_timeout: Seconds = Field(default=5.0, description="Time of a login with a cloud identity.")
-    cloud_login_pause: Seconds = Field(default=2.0, description="Pause before a failed or refused cloud login is repeated.")
+    cloud_login_timeout: Seconds = Field(default=5.0, description="Time to get credentials with a cloud identity.")
+    cloud_login_pause: Seconds = Field(
+        default=2.0, description="Pause before Sigward asks again for cloud credentials after a failure."
+    )
 
     # Lookups at the same time, and the shares of registries and namespaces
-    lookups_in_flight: int = Field(default=512, description="Simultaneous lookups. Further ones wait.")
+    lookups_in_flight: int = Field(default=512, description="Simultaneous lookups. Additional ones wait.")
     lookups_waiting: int = Field(
         default=4096,
         description=(
-            "Waiting lookups, and waiting verifications, in equal parts for waiting namespaces. Further ones get `Busy`."
+            "Waiting lookups, and waiting verifications, in equal parts for waiting namespaces. Additional ones get `Busy`."
         ),
     )
     registry_share: float = Field(
@@ -124,7 +126,7 @@ class RequestLimits(SettingsPart):
     payload_bytes_in_flight: int = Field(
         default=256 * MIB,
         description=(
-            "Total size of the payloads that lookups hold; at least four times `evidenceBytesPerImage`. Further ones wait."
+            "Total size of the payloads that lookups hold; at least four times `evidenceBytesPerImage`. Others wait."
         ),
     )
 

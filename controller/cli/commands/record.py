@@ -92,7 +92,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help="evaluate these policies while recording; may be repeated",
     )
     parser.add_argument(
-        "--test", type=Path, metavar="FILE", help="also write a test file that expects the present verdicts; needs --policy"
+        "--test", type=Path, metavar="FILE", help="also write a test file that expects the current verdicts; needs --policy"
     )
     parser.add_argument("-n", "--namespace", default="", help="namespace of the images")
     options.add_registry(parser)

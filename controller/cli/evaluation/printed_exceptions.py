@@ -106,7 +106,7 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
     if before.reference and before.reference.digest is None and (before.tag_kept_by or not settings.mutate):
         yield f"its Pods must be pinned, or they are denied despite the exception: add @{before.digest} to the image's name"
     if before.verdict is not Verdict.DENY:
-        yield "it is admitted at present, and needs the exception in mode Enforce"
+        yield "it is currently admitted, and needs the exception in mode Enforce"
     elif after.enforced is Verdict.DENY:
         yield "it would still be refused if every mode were Enforce; to prepare for that, apply this and repeat the command"
 

@@ -209,4 +209,4 @@ class StartQueue:
 
 
 def _busy() -> Undecided:
-    return Undecided(Code.BUSY, "this replica is short of processor time, and is still verifying earlier images")
+    return Undecided(Code.BUSY, "this replica is short of CPU time, and is still verifying earlier images")

@@ -90,7 +90,7 @@ class PackageIndex:
             raise Undecided(Code.UNREACHABLE, f"{self._name} did not answer", found=type(error).__name__) from None
         # The URL cannot be used for a request. The error's own text is not shown, because it may quote the password.
         except ValueError:
-            expected = "a valid host, and a login in Latin-1 without a colon in the user name"
+            expected = "a valid host, and credentials in Latin-1 without a colon in the user name"
             raise Invalid(Code.INVALID_MANIFEST, "is invalid", field="index", expected=expected) from None
         return read_object(bytes(body), f"the answer of {self._name}", limit=self._limit, fold_names=False)
 

@@ -103,7 +103,7 @@ def unconfirmed_images(items: Iterable[OwnedWorkload]) -> list[LeftOut]:
         for image in pod.images
         if image and image.needs_confirmation(is_mirror=pod.is_mirror) and (image.reported is None or image.is_config)
     }
-    message = f"the present images of these names were read, but the nodes may run others: {left_out.listed(names)}"
+    message = f"the current images of these names were read, but the nodes may run others: {left_out.listed(names)}"
     return [left_out.entry("Workloads", message)] if names else []
 
 

@@ -36,7 +36,7 @@ class AdvisorySources:
 
     Attributes:
         other_files: The names of the files in folders and archives that were not read.
-        partial_answers: The names of the files with an answer of OSV's API that has a further page.
+        partial_answers: The names of the files with an answer of OSV's API that has another page.
         damaged_records: The number of skipped records.
         damaged_parts: The number of skipped parts of public records.
         warnings: The errors of the first skipped records and parts.

@@ -161,7 +161,7 @@ class DockerLogins:
         if status != 0:
             message = answer.decode(errors="replace").strip()[:_MAX_MESSAGE_CHARACTERS]
             is_absent = message.startswith(_NOT_FOUND)
-            return f"{program} has no login for it" if is_absent else f"{program} failed: {message or status}"
+            return f"{program} has no credentials for it" if is_absent else f"{program} failed: {message or status}"
         return _parse_answer(answer, program)
 
 
@@ -197,5 +197,5 @@ def _parse_answer(answer: bytes, program: str) -> Credential | str:
     except Refused:
         username = secret = ""
     if not secret:
-        return f"{program} returned no login"
+        return f"{program} returned no credentials"
     return Credential(identity_token=secret) if username == _IDENTITY_TOKEN_USER else Credential(username, secret)

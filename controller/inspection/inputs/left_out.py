@@ -88,7 +88,7 @@ def settings(reason: str, *, may_exist: bool) -> LeftOut:
 
 def missing_feeds(policy: "CompiledPolicy") -> list[LeftOut]:
     """Describe the feeds of a policy that could not be fetched. Replicas that have them may refuse further images."""
-    advice = "check the feed, and your login for its repository"
+    advice = "check the feed, and your credentials for its repository"
     return [
         entry("Policies", f"feed {feed.name} could not be fetched: {feed.fetch_failure}", advice, incomplete=True)
         for feed in policy.feeds

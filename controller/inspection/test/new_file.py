@@ -1,4 +1,4 @@
-"""Write a test file that expects the present verdicts of recorded images, for `sigward record --test`."""
+"""Write a test file that expects the current verdicts of recorded images, for `sigward record --test`."""
 
 import os
 from collections.abc import Sequence

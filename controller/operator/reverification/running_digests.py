@@ -32,7 +32,7 @@ _STATIC_POD_NOT_CONFIRMED: Final = Reason(
 )
 _NOT_CONFIRMED: Final = Reason(
     Code.AMBIGUOUS,
-    "the present image of the tag passes, but the node has not reported that it runs this digest",
+    "the current image of the tag passes, but the node has not reported that it runs this digest",
     advice="name the image by its digest, or let Sigward pin new Pods, and restart the workload",
 )
 

@@ -30,7 +30,7 @@ _ENTRY_DECODER: Final = msgspec.json.Decoder(Entry)
 _MAX_REMEMBERED: Final = 4096
 """Packages whose matches a feed keeps. Images share most of their packages."""
 _MAX_ORIGINS: Final = 1000
-"""Matching components of a document whose origins are read. Further ones count as without a path."""
+"""Matching components of a document whose origins are read. Additional ones count as without a path."""
 _LOWER_CASE: Final = bytes(range(256)).lower()
 _SEPARATORS: Final = b"-_."
 _SLOTS_PER_PACKAGE: Final = 16

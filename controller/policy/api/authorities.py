@@ -73,13 +73,13 @@ class Key(Part):
         default=None,
         description=(
             "Start of the key's use. Signatures with an earlier proven time do not count. Without a proven time, the "
-            "present time is compared. By default there is no start."
+            "current time is compared. By default there is no start."
         ),
     )
     not_after: Time | None = Field(
         default=None,
         description=(
-            "End of the key's use. Signatures with a later proven time do not count. Without a proven time, the present "
+            "End of the key's use. Signatures with a later proven time do not count. Without a proven time, the current "
             "time is compared. By default there is no end."
         ),
     )

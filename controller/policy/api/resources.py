@@ -125,7 +125,7 @@ class Revoked(Part):
         default=False,
         description=(
             "Treats an image as revoked if it cannot be compared with `digests` because the registry rejects Sigward's "
-            "login. An unavailable registry is still left to `onUnavailable`."
+            "credentials. An unavailable registry is still left to `onUnavailable`."
         ),
     )
 

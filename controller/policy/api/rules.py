@@ -89,7 +89,7 @@ def _check_resource_kind(resource: TrustPolicyResource) -> Iterator[Problem]:
     if resource.spec.match.namespace_selector is not None:
         yield Problem("spec.match.namespaceSelector", "only a ClusterTrustPolicy can select namespaces")
     if resource.spec.signature_repositories:
-        yield Problem("spec.signatureRepositories", "only a ClusterTrustPolicy can name further repositories")
+        yield Problem("spec.signatureRepositories", "only a ClusterTrustPolicy can name additional repositories")
     if resource.spec.unsafe_keep_tag is not None:
         yield Problem("spec.unsafeKeepTag", "only a ClusterTrustPolicy can turn pinning off")
     # Sigward asks a KMS and AWS Signer with its own cloud identity, which a tenant must not be able to use.

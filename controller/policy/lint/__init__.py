@@ -160,7 +160,7 @@ def _report_invalid(document: Document, error: Invalid) -> Iterator[LintFinding]
         omitted_problems = error.problems[MAX_DESCRIBED_PROBLEMS:]
         if omitted_problems:
             first_omitted, *further_omitted = omitted_problems
-            summary = f"is wrong, and so are {len(further_omitted)} further fields" if further_omitted else "is wrong"
+            summary = f"is wrong, and so are {len(further_omitted)} more fields" if further_omitted else "is wrong"
             yield finding(document, INVALID, first_omitted.field, summary)
         return
     reason = str(error.reason).removeprefix(f"{error.field}: ") if error.field else str(error.reason)

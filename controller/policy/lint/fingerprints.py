@@ -9,7 +9,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from controller.policy.api.authorities import Key
-from controller.policy.compile.references import CONFIG_MAP, SECRET, ReferencedObjects
+from controller.policy.api.files import CONFIG_MAP, SECRET
+from controller.policy.compile.references import ReferencedObjects
 from controller.policy.lint.finding import LintedPolicy, LintFinding
 from controller.policy.lint.work import spend
 

@@ -112,7 +112,7 @@ def _members_ignoring_case(document: Mapping[str, Any], *names: str) -> dict[str
         spellings = [written for written in document if written.casefold() == name.casefold()]
         if len(spellings) > 1 or not all(written.isascii() for written in spellings):
             raise Refused(
-                Code.AMBIGUOUS, f"{_DOCUMENT_NAME} is ambiguous", expected=f"one member {name}", found=ascii(spellings[:2])
+                Code.AMBIGUOUS, f"{_DOCUMENT_NAME} is ambiguous", expected=f"one field {name}", found=ascii(spellings[:2])
             )
         if spellings:
             members[name] = document[spellings[0]]

@@ -146,7 +146,7 @@ class AcceptedLogins:
     async def wait_for_running_search(self, access: RepositoryAccess, *, is_own_delay: bool) -> None:
         """Wait for the running search for a repository, if there is one. With `is_own_delay`, a timeout is `Busy`."""
         if search := self._searches.get(access):
-            delay = InternalDelay("the logins were refused, and are being tried for another image")
+            delay = InternalDelay("the credentials were rejected, and are being tried for another image")
             with current_requesters().waiting(delay) if is_own_delay else nullcontext():
                 await self._wait_for_search(search, access)
 
@@ -287,7 +287,7 @@ class _Attempt(Struct, Generic[T]):
         self.empty_answers[login] = self.answer
         # A tenant could use up the time with such logins, too. Every lookup may need one login and the request without one.
         if login is not None and len(self.empty_answers) > 1:
-            current_requesters().note_delay(f"{len(self.empty_answers)} of the logins found nothing")
+            current_requesters().note_delay(f"{len(self.empty_answers)} of the credentials found nothing")
         return False
 
     async def _has_rights(self, login: Login, asked_at: float) -> bool:
@@ -332,7 +332,7 @@ class _Attempt(Struct, Generic[T]):
         if not rejections:
             return nullcontext()
         return current_requesters().waiting(
-            InternalDelay(f"{rejections} of the logins were refused, and others are being tried")
+            InternalDelay(f"{rejections} of the credentials were rejected, and others are being tried")
         )
 
     def _most_helpful_error(self) -> SigwardError:
@@ -353,6 +353,6 @@ class _Attempt(Struct, Generic[T]):
         noun = "login" if count == 1 else "logins"
         message = f"{reason.message}; tried {count} {noun}, and the request without one"
         if self.logins.left_out:
-            message += f"; {self.logins.left_out} further logins in the pull secrets were not tried"
+            message += f"; {self.logins.left_out} more credentials in the pull secrets were not tried"
         summary = Undecided(reason.code, message, source=error.source, expected=reason.expected, found=reason.found)
         return summary.keeping(reason.clues)

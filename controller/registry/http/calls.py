@@ -263,7 +263,7 @@ def undecided(answer: Answer, what: str, *, hint: str = "", refused: bool = Fals
     """
     code = Code.UNAUTHORIZED if refused else _ERROR_CODES.get(answer.status, Code.REGISTRY_ERROR)
     if code is Code.UNAUTHORIZED:
-        message = f"{what}: {answer.host} requires a login with access"
+        message = f"{what}: {answer.host} requires credentials with access"
     elif code is Code.RATE_LIMITED:
         message = f"{what}: {answer.host} limits the rate of requests"
     else:

@@ -58,7 +58,7 @@ async def fetch_from_vault(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
         if address_variable and (user_token := _read_saved_token()):
             return await _fetch_as_user(name, access, address_variable, user_token)
         expected = "the setting kms.vault in a cluster, or VAULT_ADDR with VAULT_TOKEN or `vault login`"
-        raise Undecided(Code.UNAUTHORIZED, "no login for Vault", expected=expected)
+        raise Undecided(Code.UNAUTHORIZED, "no credentials for Vault", expected=expected)
     server = _VaultServer(
         access.services, service_url(settings.address, "kms.vault"), settings.namespace, settings.ca_bundle
     )

@@ -168,7 +168,7 @@ def usable_pieces(signatures: Iterable[CmsSignature], to_piece: Callable[[CmsSig
         return pieces
     # The skipped signature may be by the trusted signer. If the remaining signatures later fail as untrusted, a hint adds
     # the reason for the skipping to the error message.
-    text = f"a further signature does not count: {refusals[-1].reason.message}"
+    text = f"another signature is not accepted: {refusals[-1].reason.message}"
     untrusted_codes = (Code.CERTIFICATE_UNTRUSTED, Code.ROOT_IN_CHAIN, Code.WRONG_SUBJECT, Code.WRONG_KEY)
     hints = tuple(Reason(code, text) for code in untrusted_codes)
     return [replace(piece, hints=piece.hints + hints) for piece in pieces]

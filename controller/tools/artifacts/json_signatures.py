@@ -34,7 +34,7 @@ def read(content: bytes, raw: bytes, limits: Limits) -> Piece:
         Code.WRONG_FORMAT,
         "the signature is JSON in a form that Sigward does not read",
         expected="a Sigstore bundle, a bundle of cosign 2, or a DSSE envelope",
-        found=f"an object with the members {list(document)!r}"[:200],
+        found=f"an object with the fields {list(document)!r}"[:200],
     )
 
 

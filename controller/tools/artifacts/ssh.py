@@ -57,7 +57,7 @@ def read(content: bytes, armored: bytes, namespace: str) -> Piece:
     # A FIDO security key appends a byte of flags and a counter of 4 bytes.
     appended_size = 5 if is_security_key else 0
     if trailing_data or hash_name not in {b"sha256", b"sha512"} or len(flags_and_counter) != appended_size:
-        raise Refused(Code.MALFORMED, "the SSH signature has further data or an unknown hash")
+        raise Refused(Code.MALFORMED, "the SSH signature has extra data or an unknown hash")
 
     # The key has signed the namespace, the empty reserved field, the hash algorithm and the hash of the content.
     content_hash = hashlib.new(hash_name.decode(), content).digest()

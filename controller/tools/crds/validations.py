@@ -305,7 +305,7 @@ _NAMESPACED_RULES: Final[Mapping[str, Sequence[ValidationRule]]] = {
     Spec.__name__: (
         ValidationRule(
             "!has(self.signatureRepositories) || size(self.signatureRepositories) == 0",
-            "only a ClusterTrustPolicy can name further repositories",
+            "only a ClusterTrustPolicy can name additional repositories",
             field=".signatureRepositories",
             reason=_FORBIDDEN,
         ),

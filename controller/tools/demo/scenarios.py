@@ -262,7 +262,7 @@ SCENARIOS: Final = (
     Scenario(
         name="a tag that moved after signing",
         story="shop/cart:1.0 was signed. Then another image was pushed with the same tag.",
-        lesson="Sigward checks the digest that the tag names at present.",
+        lesson="Sigward checks the digest that the tag currently names.",
         arrange=scenario_steps.moved_tag,
         verdict=Verdict.DENY,
         code=Code.NO_EVIDENCE,

@@ -146,7 +146,7 @@ def _without_repeats(all_rows: Sequence[Row]) -> list[Row]:
             omitted_paths.update(member.path for member in members)
             has_reference = description.startswith(f"See `{first_with_members}`")
             if not has_reference:
-                description += f" It has the members of `{first_with_members}`."
+                description += f" It has the fields of `{first_with_members}`."
         result.append(replace(row, description=description))
     return result
 

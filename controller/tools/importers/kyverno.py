@@ -114,7 +114,7 @@ def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[
     for draft in drafts:
         # A draft with a namespace becomes a TrustPolicy, which has no `namespaceSelector` and no signature repositories.
         if draft.namespace and (draft.selectors.get("namespaceSelector") or any(draft.repositories)):
-            problem = "a TrustPolicy selects no namespaces and reads no further repositories"
+            problem = "a TrustPolicy selects no namespaces and reads no additional repositories"
             run.stricter(draft.node, problem, "write a ClusterTrustPolicy for these")
             draft.selectors, draft.repositories = draft.selectors | {"namespaceSelector": []}, []
         if not adds_digest and draft.modes != {"Audit"}:  # the mode Audit changes no Pod

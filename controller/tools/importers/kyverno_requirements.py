@@ -252,7 +252,7 @@ class Requirements:
     def _statement_value(self, node: Node, term: Term, payload: Term) -> Term | None:
         """Translate a term that reads a member of `payload`, an in-toto statement; otherwise return None."""
         if term == payload:
-            raise CelError("a rule of Sigward reads only the members of an in-toto statement")
+            raise CelError("a rule of Sigward reads only the fields of an in-toto statement")
         if term.parts != (payload,) or term.kind not in {"field", "optional", "has"}:
             return None
         if term.value in _STATEMENT:

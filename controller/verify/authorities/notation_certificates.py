@@ -92,7 +92,7 @@ def _check_leaf_usage(leaf: Certificate) -> None:
     # refused here (RFC 5280 section 4.2.1.3).
     value = usage.value
     if value.key_encipherment or value.data_encipherment or value.key_agreement or value.key_cert_sign or value.crl_sign:
-        raise _invalid(leaf, "has further key usages", expected="key usage digitalSignature only")
+        raise _invalid(leaf, "has additional key usages", expected="key usage digitalSignature only")
 
 
 def _check_issuers(chain: Chain) -> None:

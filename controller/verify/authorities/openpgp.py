@@ -175,5 +175,5 @@ def _check_members(document: Mapping[str, Any], names: set[str], what: str) -> N
         missing_or_unknown = sorted(repr(name[:40]) for name in set(document) ^ names)
         found = ", ".join(missing_or_unknown[:4])
         raise Refused(
-            Code.MALFORMED, f"{what} has missing or unknown members", expected=", ".join(sorted(names)), found=found
+            Code.MALFORMED, f"{what} has missing or unknown fields", expected=", ".join(sorted(names)), found=found
         )

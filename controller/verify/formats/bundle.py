@@ -158,7 +158,7 @@ def _log_entry(value: Any, limits: Limits) -> LogEntry | Reason:
     """Parse a log entry, or return why it is unreadable.
 
     The reason is not raised, because an authority that uses no log can still verify the signature. An entry that is
-    no object or has an unknown member does raise: the structure of the bundle itself is then malformed.
+    no object or has an unknown field does raise: the structure of the bundle itself is then malformed.
     """
     if not isinstance(value, dict):
         raise Refused(Code.MALFORMED, f"{_MATERIAL}.tlogEntries must contain objects", found=json_type(value))
@@ -200,5 +200,5 @@ def _choose_one(document: Mapping[str, Any], names: Collection[str], what: str) 
     if not present:
         raise Refused(Code.MALFORMED, f"{what} is incomplete", expected=" or ".join(names))
     if len(present) > 1:
-        raise Refused(Code.AMBIGUOUS, f"{what} has members that exclude each other", found=" and ".join(present))
+        raise Refused(Code.AMBIGUOUS, f"{what} has fields that exclude each other", found=" and ".join(present))
     return present[0]

@@ -179,7 +179,7 @@ def _decompress(body: bytes, limit: int) -> bytes:
         raise _malformed("invalid compressed data") from None
     _check_length(len(message), limit)
     if not decompressor.eof or decompressor.unused_data:
-        raise _malformed("compressed data that is incomplete, or has further bytes behind it")
+        raise _malformed("compressed data that is incomplete, or is followed by extra bytes")
     return message
 
 

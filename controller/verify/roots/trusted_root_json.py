@@ -251,7 +251,7 @@ def _check_members(document: _Object, allowed: set[str], path: str) -> None:
     """Check that an object has only `allowed` members."""
     unknown = sorted(set(document) - allowed)
     if unknown:
-        raise _invalid(path, "has a member that is not known", expected=", ".join(sorted(allowed)), found=unknown[0][:64])
+        raise _invalid(path, "has an unknown field", expected=", ".join(sorted(allowed)), found=unknown[0][:64])
 
 
 def _invalid(path: str, why: str, *, expected: str = "", found: str = "") -> Refused:

@@ -112,10 +112,10 @@ async def test_a_helper_with_an_invalid_name_is_not_run(home: Home, name: str) -
 @pytest.mark.parametrize(
     ("script", "note"),
     [
-        ("echo 'credentials not found in native keychain'; exit 1", "has no login for it"),
+        ("echo 'credentials not found in native keychain'; exit 1", "has no credentials for it"),
         ("echo 'the drawer is locked'; exit 1", "failed: the drawer is locked"),
-        ('echo \'{"Username":"jane","Secret":5,"x":"s3cret"}\'', "returned no login"),
-        ("echo s3cret", "returned no login"),
+        ('echo \'{"Username":"jane","Secret":5,"x":"s3cret"}\'', "returned no credentials"),
+        ("echo s3cret", "returned no credentials"),
     ],
 )
 async def test_after_a_failure_of_the_helper_the_login_of_the_file_is_used_and_the_failure_reported(

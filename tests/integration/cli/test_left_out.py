@@ -56,7 +56,7 @@ class TestCluster:
 
     async def test_an_intact_installation_leaves_nothing_out(self) -> None:
         page = (await self.run("report")).out
-        assert "the policies admit 0 and deny 1 in their present modes" in page
+        assert "the policies admit 0 and deny 1 in their current modes" in page
         assert 'id="limits"' not in page
 
     async def test_every_format_says_first_that_no_webhook_exists(self) -> None:
@@ -94,7 +94,7 @@ class TestCluster:
     async def test_enforcement_is_unknown_without_the_rights(self, right: str) -> None:
         self.change_webhook(namespaceSelector={"matchLabels": {"stage": "test"}})
         self.api.faults[right] = 403
-        assert "the policies would admit 0 and deny 1 in their present modes, if" in (await self.run("report")).out
+        assert "the policies would admit 0 and deny 1 in their current modes, if" in (await self.run("report")).out
 
     async def test_unread_exceptions_make_a_refusal_incomplete(self) -> None:
         self.api.faults["trustexceptions"] = 403

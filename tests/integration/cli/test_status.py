@@ -181,6 +181,6 @@ async def test_a_replica_that_lacks_processor_time_gets_a_warning(
         done = await sigward("status", "--kubeconfig", str(api.kubeconfig(tmp_path)), "-o", "json")
 
     (warning,) = done.document["warnings"]
-    assert warning.startswith("replica sigward-1 was short of processor time")
+    assert warning.startswith("replica sigward-1 was short of CPU time")
     assert "resources.requests.cpu" in warning
     assert done.code == 0

@@ -343,7 +343,7 @@ async def test_at_most_16_logins_are_tried(closed: FaultyRegistry) -> None:
         client = RegistryClient(connections, of_accounts(closed, *wrong))
         assert (await client.resolve(image.reference)).digest == image.digest, "without a login"
         assert len(shown(closed)) == 16
-        with pytest.raises(Undecided, match="4 further logins in the pull secrets were not tried"):
+        with pytest.raises(Undecided, match="4 more credentials in the pull secrets were not tried"):
             await client.resolve(signed(closed).reference)
 
 

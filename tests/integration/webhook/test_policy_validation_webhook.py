@@ -134,7 +134,7 @@ async def test_a_policy_over_the_namespace_limit_is_denied(webhook: Webhook) -> 
     second = {**OWN, "metadata": {"name": "second", "namespace": "shop"}}
     answer = await applied(webhook, second)
     assert not answer.allowed
-    assert "no further TrustPolicy is allowed in namespace shop: expected at most 1" in answer.message
+    assert "no additional TrustPolicy is allowed in namespace shop: expected at most 1" in answer.message
     assert (await applied(webhook, changed(OWN, mode="Warn"), operation="UPDATE", old=OWN)).allowed
 
 

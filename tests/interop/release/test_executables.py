@@ -136,7 +136,7 @@ def test_a_signature_in_ber_with_more_padding_is_read() -> None:
 def test_the_refusal_names_a_trusted_signature_with_sha1(ca: OpensslCa) -> None:
     ca.issue("other", *SIGNER)
     signed = sign(sign(build("a.exe"), "-h sha1"), "-nest", "other")
-    assert "a further signature does not count: the signature uses a weak" in refusal_text(f"{signed} {TRUST}")
+    assert "another signature is not accepted: the signature uses a weak" in refusal_text(f"{signed} {TRUST}")
 
 
 def test_a_nested_signature_has_a_timestamp_of_openssl(ca: OpensslCa, monkeypatch: pytest.MonkeyPatch) -> None:

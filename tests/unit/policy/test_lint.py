@@ -227,7 +227,7 @@ spec:
     ]
     unknown: dict[str, Any] = {f"x{number}": 1 for number in range(12)}
     many = corp(**unknown)
-    assert [one.found for one in found(many)][-1] == "is wrong, and so are 3 further fields"
+    assert [one.found for one in found(many)][-1] == "is wrong, and so are 3 more fields"
     assert [one.found for one in found(corp(**dict(list(unknown.items())[:9])))][-1] == "is wrong"
 
 

@@ -120,7 +120,7 @@ def test_a_signature_repository_needs_a_registry_and_no_tag_or_pattern(name: str
 
 
 def test_a_namespaced_policy_names_no_further_repositories() -> None:
-    assert "only a ClusterTrustPolicy can name further repositories" in str(
+    assert "only a ClusterTrustPolicy can name additional repositories" in str(
         refusal(spec(signatureRepositories=["registry.example.com/x"]), namespace="shop")
     )
 

@@ -154,12 +154,12 @@ class TestMissing:
 
     def test_the_reason_names_the_error_in_the_root(self) -> None:
         broken = trust_root("private", {**PRIVATE.document(), "tlog": []})
-        with pytest.raises(Invalid, match=r"spec\.inline: .*member that is not known") as caught:
+        with pytest.raises(Invalid, match=r"spec\.inline: .*has an unknown field") as caught:
             check_root(broken, LIMITS)
         assert caught.value.reason.code is Code.INVALID_ROOT
         report = verdict([policy_document(spec(keyless())), broken], BY_CI)
         assert reason_codes(report) == {Code.ROOT_UNAVAILABLE}
-        assert "member that is not known" in str(report.policies[0].requirements[0].reason)
+        assert "has an unknown field" in str(report.policies[0].requirements[0].reason)
 
     @pytest.mark.parametrize("kind", ["keyless", "keys"])
     def test_a_rejected_root_does_not_count_as_unavailable(self, kind: str) -> None:

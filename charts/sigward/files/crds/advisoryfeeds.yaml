@@ -164,14 +164,14 @@ spec:
                           maxLength: 2048
                         notBefore:
                           description: Start of the key's use. Signatures with an earlier proven time do not count. Without
-                            a proven time, the present time is compared. By default there is no start.
+                            a proven time, the current time is compared. By default there is no start.
                           type: string
                           format: date-time
                           maxLength: 35
                           pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-][0-9]{2}:[0-9]{2})$
                         notAfter:
                           description: End of the key's use. Signatures with a later proven time do not count. Without a proven
-                            time, the present time is compared. By default there is no end.
+                            time, the current time is compared. By default there is no end.
                           type: string
                           format: date-time
                           maxLength: 35

@@ -442,14 +442,14 @@ spec:
                             maxLength: 2048
                           notBefore:
                             description: Start of the key's use. Signatures with an earlier proven time do not count. Without
-                              a proven time, the present time is compared. By default there is no start.
+                              a proven time, the current time is compared. By default there is no start.
                             type: string
                             format: date-time
                             maxLength: 35
                             pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-][0-9]{2}:[0-9]{2})$
                           notAfter:
                             description: End of the key's use. Signatures with a later proven time do not count. Without a
-                              proven time, the present time is compared. By default there is no end.
+                              proven time, the current time is compared. By default there is no end.
                             type: string
                             format: date-time
                             maxLength: 35
@@ -1781,7 +1781,7 @@ spec:
                     x-kubernetes-list-type: atomic
                   requireAccess:
                     description: Treats an image as revoked if it cannot be compared with `digests` because the registry rejects
-                      Sigward's login. An unavailable registry is still left to `onUnavailable`.
+                      Sigward's credentials. An unavailable registry is still left to `onUnavailable`.
                     type: boolean
                 x-kubernetes-preserve-unknown-fields: true
               unsafeKeepTag:
@@ -1881,7 +1881,7 @@ spec:
               reason: FieldValueInvalid
               fieldPath: .require
             - rule: '!has(self.signatureRepositories) || size(self.signatureRepositories) == 0'
-              message: only a ClusterTrustPolicy can name further repositories
+              message: only a ClusterTrustPolicy can name additional repositories
               reason: FieldValueForbidden
               fieldPath: .signatureRepositories
             - rule: '!has(self.namespaceModes) || size(self.namespaceModes) == 0'

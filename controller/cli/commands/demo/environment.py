@@ -103,7 +103,7 @@ class Environment(Struct, frozen=True):
         lines = [
             "The registry and the webhook keep running. Ctrl-C stops them and removes the folder.",
             "",
-            f"  registry  {self.stage.registry.host}, plain HTTP; accepts pushes without a login",
+            f"  registry  {self.stage.registry.host}, plain HTTP; accepts pushes without credentials",
             f"  webhook   https://{_HOST}:{self.webhook.port}/validate",
             f"  folder    {self.folder}: policies/ (changes apply within a second), sigward.yaml, release.pub, audit.jsonl",
             "",

@@ -132,7 +132,7 @@ def _consequences(report: ClusterReport) -> str:
     parts = []
     if decided:
         denied = sum(1 for workload in decided if workload.denied)
-        counts = f"admit {len(decided) - denied:,} and deny {denied:,} in their present modes"
+        counts = f"admit {len(decided) - denied:,} and deny {denied:,} in their current modes"
         is_enforced = all(workload.enforced for workload in decided)
         parts.append(f"the policies {counts}" if is_enforced else f"the policies would {counts}, if they are enforced")
     if unchecked:

@@ -8,7 +8,7 @@ from controller.cli.commands.status import account
 if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
 
-UNFINISHED: Final = "the operator has not yet evaluated all workloads with the present policies"
+UNFINISHED: Final = "the operator has not yet evaluated all workloads with the current policies"
 _WEBHOOK_PARTS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations", "configmap", "open start")
 """The parts of the overview that show whether the webhook is intact.
 
@@ -62,7 +62,7 @@ def _stuck_rollout_warnings(overview: "Overview") -> list[str]:
 
 def _shortage_warnings(overview: "Overview") -> list[str]:
     return [
-        f"replica {pod.name} was short of processor time for {share:.0%} of the last five minutes, so new images may get "
+        f"replica {pod.name} was short of CPU time for {share:.0%} of the last five minutes, so new images may get "
         "Busy: raise the chart value resources.requests.cpu, or replicaCount if the request is a whole core already"
         for pod in overview.replicas
         if (share := pod.metrics.get("sigward_processor_shortage_ratio", 0.0)) > _TOLERATED_SHORTAGE

@@ -56,7 +56,7 @@ _FAIR_TIME_SHARE: Final = 1 / 2
 _TIMER_TOLERANCE: Final = 0.99
 _SHORTEST_WAIT_SHARE: Final = 1 / 100
 _NO_ANSWER_YET: Final = Reason(Code.DEADLINE, "no answer yet")
-_ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to read further evidence; the next attempt continues")
+_ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to read more evidence; the next attempt continues")
 """If this counted as an outage, a tenant could use up the time with a slow policy, and `onUnavailable: Warn` would admit."""
 
 

@@ -310,7 +310,7 @@ def components(sbom: Mapping[str, Any], max_components: int, component_filter: C
         Refused: `Malformed` for another format or version, `Ambiguous`, `LimitExceeded` for too many components.
     """
     if "bomFormat" in sbom and "spdxVersion" in sbom:
-        raise Refused(Code.AMBIGUOUS, f"{_LABEL} has the members of two formats", expected="CycloneDX or SPDX")
+        raise Refused(Code.AMBIGUOUS, f"{_LABEL} has the fields of two formats", expected="CycloneDX or SPDX")
     if "bomFormat" in sbom:
         cyclonedx.check(sbom, _LABEL)
         candidates = cyclonedx.components(sbom, _LABEL, component_filter.choose)
@@ -338,7 +338,7 @@ def _incompleteness(
     missing_members = [] if "bomFormat" in sbom else spdx.missing_members(sbom)
     if missing_members:
         expected = f"all of {', '.join(missing_members)}"
-        return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} lacks required members", expected, "none of them")
+        return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} lacks required fields", expected, "none of them")
 
     lists_software = has_skipped_package or any(package.is_software for package in packages)
     if not lists_software:

@@ -60,7 +60,7 @@ def check(document: Mapping[str, Any], label: str) -> None:
         Refused: `Malformed`.
     """
     if "@context" in document or "@graph" in document:
-        raise Refused(Code.MALFORMED, f"{label} has the members of SPDX 2 and SPDX 3", expected="spdxVersion or @context")
+        raise Refused(Code.MALFORMED, f"{label} has the fields of SPDX 2 and SPDX 3", expected="spdxVersion or @context")
     version = text(document.get("spdxVersion"))
     if version not in _VERSIONS:
         expected = "SPDX-2.2 or SPDX-2.3"

@@ -58,9 +58,7 @@ def as_spdx2(document: Node, label: str) -> dict[str, Any]:
 def _check_is_sbom(graph: Graph, packages: list[Node]) -> None:
     """Check that the document is an SBOM. SPDX 3 documents about vulnerabilities, builds or AI models have packages, too."""
     if not graph.of_kind(*_COLLECTIONS):
-        raise Refused(
-            Code.SBOM_INCOMPLETE, f"{graph.label} lacks required members", expected="an SpdxDocument", found="none"
-        )
+        raise Refused(Code.SBOM_INCOMPLETE, f"{graph.label} lacks required fields", expected="an SpdxDocument", found="none")
     # A `software_Sbom` object declares the document an SBOM. Without this object, a document that describes vulnerabilities
     # or builds is refused: it may list only the packages that these concern.
     if not graph.of_kind("software_Sbom"):

@@ -113,7 +113,7 @@ class _Login:
         if answer.status == HTTPStatus.BAD_REQUEST and any(word in answer.body for word in (b"DENIED", b"expired")):
             # ECR rejects a login with 400. If we returned that answer, the reader of referrers would take the 400 for "this
             # registry has no referrers API", and would miss the evidence.
-            raise undecided(answer, what, hint="the cloud login was renewed and is still refused", refused=True)
+            raise undecided(answer, what, hint="the cloud credentials were renewed and are still rejected", refused=True)
         return answer
 
     def _check_realm(self, realm: str) -> None:

@@ -112,7 +112,7 @@ async def test_a_page_of_an_answer_proves_no_absence(scene: SearchScene) -> None
     for flag in ("--osv", "--public-osv"):
         ran = await scene.find(flag, path)
         assert (ran.code, ran.lines[0]) == (3, "Nothing found in 1 of 1 image, but the search is incomplete.")
-        assert f"has a further page (next_page_token): {path}" in ran.out
-    assert "has a further page" in (await sigward("advisories", "--osv", path, "-o", scene.folder / "feed")).err
+        assert f"has another page (next_page_token): {path}" in ran.out
+    assert "has another page" in (await sigward("advisories", "--osv", path, "-o", scene.folder / "feed")).err
     path.write_text(json.dumps({"vulns": [HIJACKED], "next_page_token": ""}))
     assert (await scene.find("--osv", path)).code == 0

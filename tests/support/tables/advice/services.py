@@ -80,7 +80,7 @@ def project_rule(scenario: Scenario) -> Iterator[None]:
     scenario.registry.heal()
 
 
-@TABLE.row(Code.UNAUTHORIZED, "requires a login", "give Sigward a credential")
+@TABLE.row(Code.UNAUTHORIZED, "requires credentials", "give Sigward a credential")
 def no_login(scenario: Scenario) -> Iterator[None]:
     login = base64.b64encode(b"robot:secret").decode()
 
