@@ -27,9 +27,10 @@ def _key_branch(key: RevokedKey, unread: list[str]) -> Branch:
     fields = [Field("in", _describe(authority)) for authority in key.listed_by]
     not_compared = [*map(_describe, key.not_compared), *unread]
     if not_compared:
-        fields.append(Field("unknown", f"the keys of these were not compared: {'; '.join(not_compared)}"))
+        fields.append(Field("unknown", f"not compared: {'; '.join(not_compared)}"))
     if not key.listed_by:
-        fields.append(Field("note", f"no {'other ' if not_compared else ''}authority lists this key; {_IF_UNLISTED}"))
+        nobody = "none of the compared authorities" if not_compared else "no authority"
+        fields.append(Field("note", f"{nobody} lists this key; {_IF_UNLISTED}"))
     title = f"{scheme}:{digits[:_SHOWN_DIGITS]}…, revoked by {', '.join(key.revoked_by)}"
     return Branch(title, Mark.OPEN if not_compared and not key.listed_by else Mark.NOTE, tuple(fields))
 
