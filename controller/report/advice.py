@@ -57,6 +57,7 @@ class Step(Struct, frozen=True):
         return "; ".join(filter(None, (f"{action}: {self.command}" if self.command else action, alternative, self.more)))
 
 
+KEEP_TYPE_URI: Final = "keep the URI as the type: with a short name, cosign drops fields such as buildkit_completeness"
 COSIGN_SIGN: Final = "cosign sign --key KEY IMAGE"
 COSIGN_ATTEST: Final = "cosign attest --key KEY --type TYPE --predicate FILE IMAGE"
 ATTEST_NEW_IMAGE: Final = f"cosign attest --key KEY --type TYPE --predicate FILE {NEW_IMAGE}"
@@ -81,7 +82,7 @@ _SIGN_WITH_TIME: Final = Step(
 )
 _SIGN_WITHOUT_PLUGIN: Final = Step("sign again, without the plugin that adds this header", "notation sign IMAGE")
 SIGN_AS_IDENTITY: Final = Step(
-    "sign as the identity that the policy names: in its pipeline, from its branch", "cosign sign IMAGE"
+    "sign in the pipeline that the policy names, from an allowed branch or tag", "cosign sign IMAGE"
 )
 ATTEST_DIGEST: Final = Step("attest this digest with a key the policy trusts", COSIGN_ATTEST)
 
@@ -179,7 +180,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     Code.LEVEL_NOT_MET: _USE_ACCEPTED_BUILDER,
     Code.SBOM_INCOMPLETE: Step("create a complete SBOM of this image, and attest it", COSIGN_ATTEST),
     Code.PACKAGE_DENIED: Step(
-        "build without this package, or with another version of it, and attest the new image's SBOM", ATTEST_NEW_IMAGE
+        "build without this package, or with a version that is not denied, and attest the new image's SBOM", ATTEST_NEW_IMAGE
     ),
     Code.LICENSE_DENIED: Step("build without packages under this licence, or ask the platform team to allow it"),
     Code.SUPPLIER_MISSING: Step("create an SBOM that names every supplier, and attest it", COSIGN_ATTEST),
@@ -200,7 +201,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     ),
     Code.CONTENT_CONTRADICTS: Step("create the document from the pushed image, and attest it again", COSIGN_ATTEST),
     Code.VALIDATION_FAILED: Step(
-        "correct and check the image, and attest the result, or ask the signer to correct the statement",
+        "build an image that meets the rule, and attest the result, or ask the signer to correct the statement",
         ATTEST_NEW_IMAGE,
     ),
     Code.EXPRESSION_FAILED: Step(

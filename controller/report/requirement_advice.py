@@ -19,6 +19,7 @@ from controller.report.advice import (
     COSIGN_ATTEST,
     COSIGN_SIGN,
     CREATE_AGAIN,
+    KEEP_TYPE_URI,
     REPORT_ERROR,
     SIGN_AS_IDENTITY,
     SIGN_DIGEST,
@@ -81,7 +82,6 @@ _WITHIN_LIMIT: Final = Step(
     COSIGN_ATTEST,
 )
 """The step for a document that exceeds a limit."""
-_KEEP_TYPE_URI: Final = "keep the URI as the type: with a short name, cosign drops fields such as buildkit_completeness"
 _NAME_LICENSE: Final = Step(
     "use the licence's SPDX identifier in the SBOM, or ask the platform team to set licenses.onUnrecognized: Warn"
 )
@@ -260,5 +260,5 @@ def _with_arguments(step: Step, kind: str, signer_flags: str, predicate_type: st
     command = step.command.replace("--key KEY ", signer_flags).replace("FILE", defaults.file).replace("TYPE", type_name)
     step = replace(step, text=step.text.replace(_TYPE_FLAG, f"--type {type_name}"))
     if type_name == ALIASES["slsaprovenance1"]:
-        return replace(step, command=command).adding(_KEEP_TYPE_URI)
+        return replace(step, command=command).adding(KEEP_TYPE_URI)
     return replace(step, command=command)

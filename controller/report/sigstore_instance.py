@@ -8,7 +8,7 @@ from collections.abc import Collection
 from typing import Final
 
 from controller.base.structs import replace
-from controller.report.advice import Step
+from controller.report.advice import KEEP_TYPE_URI, Step
 
 NO_SIGNING_CONFIG: Final = "--use-signing-config=false"
 TIMESTAMP_SERVER: Final = "--timestamp-server-url URL"
@@ -18,7 +18,7 @@ _NO_ROOT: Final = ""
 _OWN_INSTANCE: Final = "--signing-config FILE --trusted-root FILE"
 _OWN_FILES: Final = "both files describe the policy's Sigstore instance; without them, cosign uses the public one"
 _OWN_URLS: Final = "each URL is that of the policy's Sigstore instance; without it, cosign uses the public one"
-_USE_ACTION: Final = "for GitHub's own Sigstore instance, use the action actions/attest: cosign would use the public one"
+_USE_ACTION: Final = "use the action actions/attest: the policy trusts GitHub's Sigstore instance, which cosign does not use"
 
 
 def for_instance(step: Step, trust_roots: Collection[str]) -> Step:
@@ -34,7 +34,8 @@ def for_instance(step: Step, trust_roots: Collection[str]) -> Step:
         step = replace(step, command=step.command.replace(f" {TIMESTAMP_SERVER}", ""))
         return _with_flags(step, _OWN_INSTANCE).adding(_OWN_FILES)
     if not has_key and _GITHUB in trust_roots:
-        return replace(step, command="").adding(_USE_ACTION)
+        hints = [hint for hint in step.more.split("; ") if hint != KEEP_TYPE_URI]  # that hint is about the command
+        return replace(step, command="", more="; ".join(hints)).adding(_USE_ACTION)
     if " --certificate " in step.command and _PUBLIC not in trust_roots:  # the certificate names the company's signer
         flags = "--tlog-upload=false" if NO_SIGNING_CONFIG in step.command else f"--tlog-upload=false {NO_SIGNING_CONFIG}"
         return _with_flags(step, flags)

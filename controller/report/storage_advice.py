@@ -24,8 +24,7 @@ from controller.report.advice import NEW_IMAGE, Step
 
 _SIGNED_OBJECTS: Final = {"SignedIndex": "the index", "SignedManifest": "the manifest of this document"}
 _IN_INDEX: Final = (
-    "build the image again with a correct document in its index{options}, "
-    "and sign the index as a signer that the policy trusts"
+    "build the image again, with the document in its index{options}, and sign the index as a signer that the policy trusts"
 )
 _BUILDX_OPTIONS: Final = {
     SPDX: "--sbom=true",

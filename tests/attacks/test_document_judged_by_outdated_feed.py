@@ -341,7 +341,7 @@ async def test_an_exploited_finding_counts_without_a_download(
     assert (await site.result(feed(exploited=["CVE-2026-2"])))[0] == before
     site.registry.requests.clear()
     assert await site.result(feed(exploited=["CVE-2026-1"])) == VULNERABLE
-    assert re.search(r"exploited (as CVE-2026-1 )?according to feed daily", message([await site.report()]))
+    assert re.search(r"exploited (as CVE-2026-1 )?according to the feed daily", message([await site.report()]))
     assert site.registry.requests.of(Kind.BLOB) == []
 
 

@@ -119,7 +119,7 @@ def _as_exploited(
     if not counts_anyway and cves <= {part.upper() for part in finding.parts}:
         finding = replace(finding, parts=tuple(part for part in finding.parts if part.upper() in cves))
     other_name = "" if cve == finding.id else f"as {cve} "
-    return replace(finding, exploited=f"exploited {other_name}according to feed {feed.name}")
+    return replace(finding, exploited=f"known to be exploited {other_name}according to the feed {feed.name}")
 
 
 def _exploited_entries(

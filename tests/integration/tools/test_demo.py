@@ -70,7 +70,7 @@ SAYS: Mapping[str, str] = MappingProxyType(
         "no SBOM": "policy catalog, bill-of-materials: ",
         "an SBOM without a signature": "policy catalog, bill-of-materials: ",
         "another image's SBOM": "- the statement is about another image",
-        "a vulnerable image": "- it has vulnerabilities that count: expected",
+        "a vulnerable image": "- it has vulnerabilities that the policy denies: expected",
         "a VEX statement by an untrusted signer": "found CVE-2026-4102",
         "a tag that moved after signing": 'Build it with the pipeline that signs as "release"',
         "registry unavailable": "connection refused) (policy corp)\nNext: check the registry's name; try again",

@@ -63,7 +63,7 @@ class ScanRule(Fingerprinted, frozen=True):
         words = (
             "no vulnerability"
             if self.fail_on is ScanSeverity.LOW
-            else f"no vulnerability from {self.fail_on.name.capitalize()} on"
+            else f"no vulnerability of severity {self.fail_on.name.capitalize()} or above"
         )
         words = f"{words} that has a fix" if self.only_fixable else words
         return f"{words}, and none that is exploited" if self.lists_minor else words
@@ -205,4 +205,4 @@ def grace_warning(in_grace: Sequence[ScanFinding], grace: float) -> Reason:
 def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:
     """Return the reason against a scan with these blocking findings, which are sorted with the worst first."""
     found = first_few([str(finding) for finding in blocking])
-    return Reason(Code.VULNERABLE, "it has vulnerabilities that count", expected, found, trait=Trait.VIOLATION)
+    return Reason(Code.VULNERABLE, "it has vulnerabilities that the policy denies", expected, found, trait=Trait.VIOLATION)

@@ -24,7 +24,7 @@ from tests.support.tables.advice.scenario import Scenario, Table
 TABLE: Final = Table()
 SIGN: Final = "cosign sign --signing-config FILE --trusted-root FILE IMAGE"
 AGAIN: Final = f"sign again, in the pipeline that the policy trusts: {SIGN}"
-AS_IDENTITY: Final = "sign as the identity that the policy names"
+AS_IDENTITY: Final = "sign in the pipeline that the policy names"
 INSTANCE: Final = "with the Sigstore instance of the policy's trustRoot"
 
 

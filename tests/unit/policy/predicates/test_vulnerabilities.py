@@ -353,7 +353,8 @@ def test_the_reason_shows_the_worst_first_and_counts_the_rest() -> None:
     found = [trivy_vulnerability(f"CVE-2026-{number}", "HIGH") for number in range(2, 6)]
     found += [trivy_vulnerability("CVE-2026-9", "CRITICAL", FixedVersion="")]
     assert why(report_for(by_trivy(*found))) == (
-        "it has vulnerabilities that count: expected no vulnerability from High on; found CVE-2026-9 (Critical) in "
+        "it has vulnerabilities that the policy denies: expected no vulnerability of severity High or above; "
+        "found CVE-2026-9 (Critical) in "
         "openssl 1.1.1n-0+deb11u3, CVE-2026-2 (High) in openssl 1.1.1n-0+deb11u3, fixed in 1.1.1n-0+deb11u4, "
         "CVE-2026-3 (High) in openssl 1.1.1n-0+deb11u3, fixed in 1.1.1n-0+deb11u4 +2 more"
     )
