@@ -57,7 +57,8 @@ def copy_hint(report: Report, result: RequirementResult) -> str:
         return f"{searched} (setting remap); for the evidence beside the copy, ask the platform team to add {setting}"
     if is_out_of_reach and places.origin in places.searched and len(places.searched) > 1:
         setting = f"`mirrorsComplete: true` under registries.{registry}"
-        return f"{searched}; if {registry} is never reachable and its mirrors have all evidence, ask for {setting}"
+        warning = "never for an outage, because a cache may lack a failing scan"
+        return f"{searched}; only in an air-gapped cluster whose mirrors have all evidence, ask for {setting} ({warning})"
     return searched
 
 

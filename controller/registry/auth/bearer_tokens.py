@@ -172,7 +172,7 @@ class BearerTokens:
             raise Undecided(
                 Code.REGISTRY_ERROR, f"{call.what}: {host} gave no token", source=host, found=str(error.reason)[:160]
             ) from None
-        hint = "with its credentials" if credential else "without credentials"
+        hint = "Sigward sent its credentials" if credential else "without credentials"
         is_invalid_grant = credential is not None and answer.status == _INVALID_GRANT
         raise undecided(answer, call.what, hint=hint, refused=is_invalid_grant)
 

@@ -277,5 +277,6 @@ def describe_error(answer: Answer) -> str:
     with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
         error = json.loads(answer.body)["errors"][0]
         code = error.get("code") or error["status"]  # Artifactory's own errors have a status instead
-        description += " " + f"{code}: {error.get('message') or ''}"[:_MAX_ERROR_TEXT_LENGTH]
+        text = f"{code}: {error.get('message') or ''}"
+        description += f" {text[:_MAX_ERROR_TEXT_LENGTH]}{'…' if len(text) > _MAX_ERROR_TEXT_LENGTH else ''}"
     return description

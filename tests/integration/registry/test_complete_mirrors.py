@@ -64,6 +64,7 @@ async def test_the_printed_setting_admits_an_index_without_asking_the_origin(
     refused = await evaluate(image, CONTENTS, {origin.host: own, mirror.host: {}})
     assert refused.undecided
     assert printed_settings(refused) == {"mirrorsComplete": True}
+    assert "never for an outage" in str(refusals(refused)[0].next_step)
     assert f"searched in {mirror.host}/cache/ledger, then {origin.host}/ledger" in str(refusals(refused)[0].next_step)
 
     origin.heal()

@@ -224,7 +224,7 @@ async def test_basic_credentials_are_sent_first_after_a_challenge_and_then_with_
 async def test_a_refused_password_at_the_token_service_is_undecided(token_registry: FaultyRegistry, image: Image) -> None:
     credentials = Known(token_registry.host, credential=Credential("alice", "wrong"))
     async with transport(token_registry) as connections:
-        with pytest.raises(Undecided, match="with its credentials") as caught:
+        with pytest.raises(Undecided, match="sent its credentials") as caught:
             await RegistryClient(connections, credentials).resolve(image.reference)
         assert caught.value.reason.code is Code.UNAUTHORIZED
 

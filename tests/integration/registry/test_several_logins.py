@@ -122,7 +122,7 @@ async def test_if_all_logins_are_refused_the_reason_gives_their_number_and_no_cr
                 await question
             reason = caught.value.reason
             assert reason.code is Code.UNAUTHORIZED
-            assert "with its credentials" in reason.message
+            assert "sent its credentials" in reason.message
             assert "tried 2 logins, and the request without one" in reason.message
             assert reason.found == "HTTP 401 UNAUTHORIZED: no such account"
             assert "expired" not in str(caught.value)
