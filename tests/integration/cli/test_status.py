@@ -49,7 +49,9 @@ async def test_an_invalid_policy_is_exit_code_1(api: ApiServer, tmp_path: Path) 
     done = await sigward("status", "--kubeconfig", str(api.kubeconfig(tmp_path)))
     assert done.code == 1
     assert "InvalidPolicy: details" in done.out
-    assert done.lines[-1] == "needs attention: resources not ready, or without a current status (1)"
+    assert (
+        done.lines[-1] == "needs attention: resources not ready, or without a current status (1: ClusterTrustPolicy broken)"
+    )
 
 
 async def test_a_status_of_an_earlier_generation_is_ignored(api: ApiServer, tmp_path: Path) -> None:

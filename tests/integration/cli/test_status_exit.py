@@ -57,7 +57,7 @@ async def test_an_unfinished_evaluation_is_unknown_if_it_is_enabled(api: ApiServ
     else:
         api.put("clustertrustpolicies", seen(CORP))
     done = await sigward("status")
-    assert (done.code, done.lines[0].count("has not yet evaluated all workloads")) == (3, 1)
+    assert (done.code, "? unknown: the operator has not yet evaluated all workloads" in done.out) == (3, True)
     settings = {"config.yaml": "reverification: {enabled: false}"}
     api.put("configmaps", {"metadata": {"name": "sigward", "namespace": NAMESPACE}, "data": settings})
     assert (await sigward("status")).code == 0

@@ -12,9 +12,11 @@ import pytest
 from controller.base.model.validity import format_time
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING, WorkloadList
-from controller.report.status_models import FailingImage, LeftOutObjects, MissingInput, WorkloadState
-from tests.support.drivers.cluster import NAMESPACE, put_installation
+from controller.report.status_models import FailingImage, LeftOutObjects, MissingInput, OutageCoverage, WorkloadState
+from tests.support.builders import policies
+from tests.support.drivers.cluster import NAMESPACE, put_installation, replica_pod
 from tests.support.drivers.commandline import on_terminal, sigward
+from tests.support.scenes.status import seen
 from tests.support.servers.apiserver import ApiServer
 
 COLUMNS = 80
@@ -41,11 +43,38 @@ def generated_list(chance: random.Random) -> WorkloadList:
         written_at=time.time(),
         accounts={name: dict(account) for name, account in accounts.items()},
         left_out=left_out,
+        outages=OutageCoverage(running=2, covered=2, no_room=0, incomplete=0, refused=0),
         missing_inputs=some(
             MissingInput("Feed", "daily", "the feed daily is not loaded", ["shop"]),
             MissingInput("Watch", "Pod", "the watch of Pods keeps failing", []),
         ),
     )
+
+
+def put_lease(api: ApiServer) -> None:
+    now = format_time(time.time() - 5)
+    lease = {"holderIdentity": "operator_0", "acquireTime": now, "renewTime": now, "leaseDurationSeconds": 3600}
+    api.put("leases", {"metadata": {"name": "sigward-operator", "namespace": NAMESPACE}, "spec": lease})
+
+
+def put_results(api: ApiServer, published: WorkloadList) -> None:
+    """Store the operator's list, and a policy that all images pass."""
+    stored = failing_workloads.encode(published, limit=10)
+    api.put("configmaps", {"metadata": {"name": "sigward-operator-workloads", "namespace": NAMESPACE}, "binaryData": stored})
+    api.put("clustertrustpolicies", seen(policy("corp"), images={"passing": 2, "failing": 0, "undecided": 0}))
+
+
+def policy(name: str) -> dict[str, Any]:
+    return dict(policies.policy_document(policies.spec(), name).value)
+
+
+@pytest.fixture
+def healthy(api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KUBECONFIG", str(api.kubeconfig(tmp_path)))
+    put_installation(api)
+    put_lease(api)
+    accounts = {"shop": {"Verified": 2}}
+    put_results(api, WorkloadList(complete=True, counts={}, images=[], written_at=time.time(), accounts=accounts))
 
 
 def words(text: str) -> str:
@@ -60,9 +89,7 @@ async def test_the_text_says_what_the_json_says(
     monkeypatch.setenv("KUBECONFIG", str(api.kubeconfig(tmp_path)))
     put_installation(api)
     api.put("namespaces", {"metadata": {"name": "shop"}})
-    now = format_time(time.time() - 5)
-    lease = {"holderIdentity": "operator_0", "acquireTime": now, "renewTime": now, "leaseDurationSeconds": 3600}
-    api.put("leases", {"metadata": {"name": "sigward-operator", "namespace": NAMESPACE}, "spec": lease})
+    put_lease(api)
     settings = {"config.yaml": f"reverification: {{excludeNamespaces: {chance.choice([[], ['batch'], ['shop']])}}}"}
     api.put("configmaps", {"metadata": {"name": "sigward", "namespace": NAMESPACE}, "data": settings})
     stored = failing_workloads.encode(generated_list(chance), limit=chance.choice([1, 10]))
@@ -86,3 +113,57 @@ async def test_the_text_says_what_the_json_says(
             numbers = re.findall(r"^[├└]─ . (\d+) ", shown.out.split("\n\n")[1], re.MULTILINE)
             assert sum(map(int, numbers)) == account["workloads"]
             assert is_clear or "\n→ " in shown.out, "a finding has a next step"
+
+
+@pytest.mark.usefixtures("healthy")
+@pytest.mark.parametrize("seed", range(16))
+async def test_only_current_and_complete_results_have_a_tick_and_plain_counts(api: ApiServer, seed: int) -> None:
+    chance = random.Random(seed)
+    published, is_stopped = generated_list(chance), chance.random() < 0.3
+    put_results(api, published)
+    if is_stopped:
+        api.delete("leases", "sigward-operator", NAMESPACE)
+    done = await sigward("status")
+    is_current = published.complete and not published.missing_inputs and not is_stopped
+    assert ("✓ corp" in done.out, "✓ 2 of 2" in done.out) == (is_current, is_current)
+    caveat = "old" if is_stopped else "incomplete or outdated"
+    for counts in ("2 pass, 0 fail, 0 unknown", "start again in an outage"):
+        assert (f"{counts} ({caveat}, as of " in words(done.out)) != is_current
+    assert ("no operator is running" in done.lines[0]) == is_stopped
+
+
+@pytest.mark.usefixtures("healthy")
+async def test_counts_without_the_list_have_no_tick(api: ApiServer) -> None:
+    assert "✓ corp" in (await sigward("status")).out
+    api.delete("configmaps", "sigward-operator-workloads", NAMESPACE)
+    done = await sigward("status")
+    assert ("? corp" in done.out, "0 unknown (not confirmed" in done.out) == (True, True)
+
+
+@pytest.mark.usefixtures("healthy")
+async def test_a_stopped_operator_comes_before_what_it_has_reported(api: ApiServer) -> None:
+    zoo = seen(policy("zoo"), images={"passing": 0, "failing": 0, "undecided": 1})
+    outage = {"type": "RegistryUnavailable", "status": "True", "message": "registries b.example, a.example are unavailable."}
+    zoo["status"]["conditions"].append(outage)
+    api.put("clustertrustpolicies", zoo)
+    assert "→ restore these registries: a.example, b.example" in (await sigward("status")).lines
+
+    api.delete("leases", "sigward-operator", NAMESPACE)
+    api.put("clustertrustpolicies", policy("revocation"))
+    api.put("pods", replica_pod("sigward-2", "node-2", phase="Pending"))
+    done = await sigward("status")
+    cause = "no operator is running: its Lease is free or has expired"
+    assert (done.code, done.lines[0]) == (1, f"✗ needs attention: {cause}; replicas not ready (1)")
+    assert done.lines[1].startswith("? according to the operator's last results, resources not ready")
+    steps = [line for line in done.lines if line.startswith("→")]
+    assert ("the operator's Pod" in steps[0], "restore these" in done.out) == (True, False)
+
+
+@pytest.mark.usefixtures("healthy")
+async def test_an_operator_pod_that_is_not_ready_is_a_warning(api: ApiServer) -> None:
+    pod = replica_pod("sigward-operator-1", phase="Pending")
+    pod["metadata"]["labels"]["app.kubernetes.io/component"] = "operator"
+    api.put("pods", pod)
+    done = await sigward("status")
+    assert (done.code, done.lines[0].startswith("! warnings (1), ")) == (0, True)
+    assert done.lines[1] == "! Pods of Sigward that are not ready: sigward-operator-1"

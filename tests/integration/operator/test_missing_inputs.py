@@ -95,6 +95,19 @@ async def test_workloads_are_undecided_while_their_feed_is_missing_and_get_no_se
     assert events() == [None]
 
 
+@pytest.mark.parametrize(("on_stale", "mark", "effect"), [("Deny", "✗", "refuses new Pods"), ("Warn", "!", "only warns")])
+async def test_the_first_lines_name_a_missing_feed_and_its_effect(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, on_stale: str, mark: str, effect: str
+) -> None:
+    put(api, advisory_feed(faulty_registry, onStale=on_stale))
+    async with operating(api, tmp_path, settings(faulty_registry)):
+        await until(lambda: "NotFetched" in str(api.get("advisoryfeeds", "daily")))
+        await status_with(lambda account: account["current"])
+        first, second, *_ = (await sigward("status")).lines
+    assert first.endswith("(1: AdvisoryFeed daily)")
+    assert (second.startswith(f"{mark} feed daily "), effect in second) == (True, True)
+
+
 async def test_a_missing_feed_hides_no_definite_failure(
     api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path
 ) -> None:
@@ -183,6 +196,9 @@ async def test_a_pod_over_the_limit_is_named_with_its_cause(
         done = await sigward("status", "--failing", "shop")
         assert (done.code, message in " ".join(done.out.split()), "not yet" in done.out) == (3, True, False)
         assert await failing_code("pay") == 0
+        text = " ".join((await sigward("status")).out.split())
+        assert "→ raise the setting limits.scannedPods; until then" in text
+        assert "1 left out by the operator (2 objects, counting each Pod and Pod template)" in text
     assert [record.levelno for record in caplog.records if "limits.scannedPods" in record.getMessage()] == [logging.WARNING]
 
 

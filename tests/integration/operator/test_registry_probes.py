@@ -88,6 +88,7 @@ async def test_status_names_a_registry_that_fails_between_two_rounds(
         assert done.code == 1
         assert f"registry {faulty_registry.host} is unavailable" in " ".join(done.out.split())
         assert "policies with an unavailable registry (1)" in done.out
+        assert f"→ restore these registries: {faulty_registry.host}" in done.lines
         (corp,) = (await sigward(*command, "-o", "json")).document["resources"]
         assert corp["outage"].endswith("Other images are denied")
 

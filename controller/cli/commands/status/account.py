@@ -1,5 +1,6 @@
 """The operator's account of all workloads, for a namespace or the whole cluster, and the sentences about its gaps."""
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
@@ -57,6 +58,8 @@ def gaps(published: WorkloadList, namespace: str) -> Iterator[LeftOut]:
         advice = (
             f"`sigward verify --running -n {first.namespace}` evaluates the workloads of a namespace without the operator"
         )
+        if limits := re.findall(r"limits\.\w+", cause):
+            advice = f"raise the setting {' or '.join(limits)}; until then, {advice}"
         yield left_out.entry("Workloads", message, advice, incomplete=True)
     for missing in _missing_inputs(published, namespace):
         advice = _ADVICE.get(missing.what, "")

@@ -1,5 +1,7 @@
 """The account of all workloads as a tree of `sigward status`."""
 
+from controller.base.wording import counted
+from controller.cli.commands.status import caveats
 from controller.output.tree import Branch, Field, Mark
 from controller.report.status_models import FailingWorkloads, Status, WorkloadAccount
 
@@ -21,20 +23,21 @@ def branch(document: Status, workloads: FailingWorkloads | None) -> Branch:
     if account is None:
         why = "the operator has not listed them yet, or its version is 0.4.0 or earlier"
         return Branch("Workloads: not counted by state", Mark.OPEN, (Field("why", why),), omissions)
-    title = f"Workloads: {account.workloads}"
-    if not account.current:
-        title += f" (incomplete or outdated, as of {workloads.as_of or 'an unknown time'})"
+    title = f"Workloads: {account.workloads}{caveats.for_counts(workloads)}"
     return Branch(title, Mark.NONE if account.current else Mark.OPEN, children=(*_states(account), *omissions))
 
 
 def _states(account: WorkloadAccount) -> list[Branch]:
     """Return a line for each state that has workloads. Their numbers add up to `account.workloads`."""
+    left_out = "left out by the operator"
+    if objects := sum(entry.objects for entry in account.left_out_objects):  # the number in the headline
+        left_out += f" ({counted(objects, 'object')}, counting each Pod and Pod template)"
     states = (
         (account.refused.cannot_start, "cannot start", Mark.BAD),
         (account.refused.cannot_restart, "cannot restart", Mark.BAD),
         (account.refused.would_be_refused, "would be refused in mode Enforce", Mark.WARN),
         (account.states["Undecided"], "undecided", Mark.OPEN),
-        (account.left_out, "left out by the operator", Mark.OPEN),
+        (account.left_out, left_out, Mark.OPEN),
         (account.pending, "not evaluated yet", Mark.OPEN),
         (account.states["Warned"], "admitted with a warning", Mark.WARN),
         (account.states["NotCovered"], "not covered by a policy", Mark.NOTE),

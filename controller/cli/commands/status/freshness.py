@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from controller.base.errors import Code
 from controller.base.settings import Limits
 from controller.cli.commands.status.account import why_never_complete
-from controller.cli.commands.status.doubts import UNFINISHED
+from controller.cli.commands.status.doubts import NO_OPERATOR, SILENT_OPERATOR, UNFINISHED
 from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList, namespace_version
 from controller.policy.compile.compiled import Namespace
 
@@ -47,11 +47,11 @@ def why_unknown(overview: "Overview", published: WorkloadList, namespace: str) -
             return f"the list could not be compared with the {name}: {reason}"
     is_lease_forbidden = "lease" in forbidden_parts(overview)
     if overview.leading_since is None and not is_lease_forbidden:
-        return "no operator is running: its Lease is free or has expired"
+        return NO_OPERATOR
     if is_old(overview, published, namespace):
         return f"the list is old: after its restart, {UNFINISHED}"
     if is_lease_forbidden if published.written_at is None else overview.now - published.written_at > 2 * REWRITE:
-        return "no operator is known to have written the list in the last two minutes"
+        return SILENT_OPERATOR
     if namespace and published.basis and namespace not in published.basis.namespaces:
         return f"the operator does not know a namespace {namespace}"
     return "" if _is_evaluated(overview, published, namespace) else why_never_complete(published, namespace) or UNFINISHED

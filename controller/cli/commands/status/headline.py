@@ -1,11 +1,12 @@
 """The first lines of `sigward status`: whether anything is wrong, and what to do."""
 
+import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from controller.base.errors import Code
 from controller.base.wording import first_few
-from controller.cli.commands.status import workloads_text
+from controller.cli.commands.status import caveats, workloads_text
 from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.cluster import signing_overview
 from controller.output import exit_codes
@@ -13,6 +14,14 @@ from controller.output.tree import Mark
 from controller.report.status_models import FailingWorkloads, Resource, Status
 
 _MAX_NAMES: Final = 3
+_UNAVAILABLE: Final = re.compile(r"registr(?:y|ies) (.+?)(?: and others)? (?:is|are) unavailable")
+"""Finds the hosts in the operator's condition RegistryUnavailable."""
+_ON_STALE: Final = {
+    "requirements that name it deny": (Mark.BAD, "refuses new Pods under the policies that enforce it (onStale: Deny)"),
+    "requirements that name it warn": (Mark.WARN, "only warns, and may miss advisories (onStale: Warn)"),
+}
+"""What a replica does without a current feed, by the words in the condition Ready of a missing or stale feed."""
+_CHECK_OPERATOR: Final = "run this command again in a minute; if nothing changes, check the operator's Pod and its log"
 
 
 class Line(NamedTuple):
@@ -23,11 +32,16 @@ class Line(NamedTuple):
 
 
 class _Problem(NamedTuple):
-    """A cause of the exit status 1. It exists if its `number` is not 0."""
+    """A cause of the exit status 1. It exists if its `number` is not 0. `is_reported` if only the operator says so."""
 
     text: str
     number: int
     step: str
+    is_reported: bool = False
+    names: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.text} ({self.number}: {self.names})" if self.names else f"{self.text} ({self.number})"
 
 
 def full_name(resource: Resource) -> str:
@@ -54,13 +68,21 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
 
     `workloads` is None if the operator's list could not be read. `cluster_flags` is empty or like ` --context prod`.
     """
-    findings, steps = [], []
+    stopped = caveats.stopped_operator(workloads)
+    findings, steps = [], [_CHECK_OPERATOR] if stopped else []
     if document.exit_code == exit_codes.REFUSED:
         problems = [problem for problem in _problems(document, workloads, cluster_flags) if problem.number]
-        findings.append(
-            Line(Mark.BAD, "needs attention: " + ", ".join(f"{text} ({number})" for text, number, _ in problems))
-        )
-        steps += [problem.step for problem in problems]
+        # What a stopped operator has reported may be over, so it follows the cause and gets no next step.
+        old = [problem for problem in problems if stopped and problem.is_reported]
+        current = [problem for problem in problems if problem not in old]
+        findings.append(Line(Mark.BAD, "needs attention: " + "; ".join(filter(None, (stopped, _listed(current))))))
+        if old:
+            findings.append(Line(Mark.OPEN, f"according to the operator's last results, {_listed(old)}"))
+        if not stopped:
+            findings += _feed_effects(document)
+        steps += [problem.step for problem in current]
+    elif stopped:
+        findings.append(Line(Mark.OPEN, f"unknown: {stopped}"))
 
     # Failing workloads that run leave the exit status at 0. But "no problem found" would mislead.
     failing = []
@@ -70,11 +92,32 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
         steps.append(_list_step(cluster_flags))
     unknown = []
     if reasons := _unknown_reasons(document, workloads):
-        unknown = [Line(Mark.OPEN, f"unknown: {reason}") for reason in reasons]
+        unknown = [Line(Mark.OPEN, f"unknown: {reason}") for reason in reasons if reason != stopped]
         steps += _steps_for_unknown(document, workloads)
     is_denial_certain = workloads and workloads.complete and workloads.counts.failing > workloads.counts.would_be_refused
     findings += [*failing, *unknown] if is_denial_certain else [*unknown, *failing]
-    return [*(findings or [_without_problems(document)]), *(Line(Mark.NEXT, step) for step in dict.fromkeys(steps))]
+    findings = findings or [_without_problems(document)]
+    if pods := first_few(_other_unready_pods(document), _MAX_NAMES):
+        findings.append(Line(Mark.WARN, f"Pods of Sigward that are not ready: {pods}"))
+        steps.append("follow the steps below for the Pods that are not ready")
+    return [*findings, *(Line(Mark.NEXT, step) for step in dict.fromkeys(steps))]
+
+
+def _listed(problems: list[_Problem]) -> str:
+    return ", ".join(map(str, problems))
+
+
+def _feed_effects(document: Status) -> Iterator[Line]:
+    """Say for each missing or stale feed what happens to new Pods. The account cannot: its workloads are undecided."""
+    for feed in document.resources:
+        for words, (mark, effect) in _ON_STALE.items():
+            if feed.kind == "AdvisoryFeed" and feed.ready == "False" and words in feed.message:
+                yield Line(mark, f"feed {feed.name} is missing or stale: a replica without a current copy {effect}")
+
+
+def _other_unready_pods(document: Status) -> list[str]:
+    """Return the Pods that are not ready, except replicas, which are a problem and not a warning."""
+    return [pod.name for pod in document.pods if not pod.ready and pod.component != "webhook"]
 
 
 def _unknown_reasons(document: Status, workloads: FailingWorkloads | None) -> list[str]:
@@ -91,7 +134,7 @@ def _steps_for_unknown(document: Status, workloads: FailingWorkloads | None) -> 
     if unread := [gap.place for gap in document.missing if gap.reason.code != Code.NOT_FOUND]:
         yield f"see below why these parts could not be read: {', '.join(unread)}"
     if UNFINISHED in document.unknown or (workloads and not workloads.complete and workloads.unknown not in gaps):
-        yield "run this command again in a minute; if nothing changes, check the operator's Pod and its log"
+        yield _CHECK_OPERATOR
 
 
 def _list_step(cluster_flags: str) -> str:
@@ -99,16 +142,18 @@ def _list_step(cluster_flags: str) -> str:
 
 
 def _problems(document: Status, workloads: FailingWorkloads | None, cluster_flags: str) -> Iterator[_Problem]:
-    unready = [full_name(each) for each in document.resources if each.ready != "True" and not is_unused(each)]
-    step = f"see the state of these resources below: {first_few(unready, _MAX_NAMES)}"
-    yield _Problem("resources not ready, or without a current status", len(unready), step)
+    resources = [each for each in document.resources if each.ready != "True" and not is_unused(each)]
+    names = first_few([f"{each.kind} {full_name(each)}" for each in resources], _MAX_NAMES)
+    step = f"see the state of these resources below: {first_few(list(map(full_name, resources)), _MAX_NAMES)}"
+    yield _Problem("resources not ready, or without a current status", len(resources), step, is_reported=True, names=names)
 
     blocked = workloads.counts.cannot_start if workloads else 0
-    yield _Problem("workloads that cannot start", blocked, _list_step(cluster_flags))
+    yield _Problem("workloads that cannot start", blocked, _list_step(cluster_flags), is_reported=True)
 
-    in_outage = [full_name(resource) for resource in document.resources if resource.outage]
-    step = f"restore the registries that these policies name below: {first_few(in_outage, _MAX_NAMES)}"
-    yield _Problem("policies with an unavailable registry", len(in_outage), step)
+    outages = [resource.outage for resource in document.resources if resource.outage]
+    hosts = sorted({host for outage in outages for named in _UNAVAILABLE.findall(outage) for host in named.split(", ")})
+    step = f"restore these registries: {first_few(hosts, _MAX_NAMES) or 'see the policies below'}"
+    yield _Problem("policies with an unavailable registry", len(outages), step, is_reported=True)
 
     has_failed_check = document.check is not None and not document.check.passed
     step = "see below why the API server cannot call the webhook"
@@ -141,6 +186,7 @@ def _without_problems(document: Status) -> Line:
     if document.missing:
         text += " in the parts that could be read"
     warnings = len(document.warnings) + sum(bool(resource.warning) for resource in document.resources)
+    warnings += len(_other_unready_pods(document))
     warnings += bool(document.outages and (document.outages.no_room or document.outages.incomplete))
     if warnings or with_mistakes:
         return Line(Mark.WARN, f"warnings ({warnings}), {text}" if warnings else text)

@@ -7,7 +7,7 @@ lists the drift: changes of a webhook configuration by which some requests are n
 from collections.abc import Iterator
 from typing import Final
 
-from controller.cli.commands.status import account_text, headline, revoked_keys_text
+from controller.cli.commands.status import account_text, caveats, headline, revoked_keys_text
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
 from controller.output.tree import Branch, Field, Mark, draw
@@ -38,19 +38,21 @@ def as_text(
     terminal = style()
     lines = headline.lines(document, workloads, cluster_flags) if may_be_installed else headline.not_installed(document)
     first_lines = "\n".join(terminal.sign(mark) + terminal.wrap(text) for mark, text in lines)
-    details = "\n".join(draw(branch, terminal) for branch in _branches(document))
+    details = "\n".join(draw(branch, terminal) for branch in _branches(document, workloads))
     account = [draw(account_text.branch(document, workloads), terminal)] if may_be_installed else []
     # The first line is repeated, because a long output pushes it off the screen.
     return "\n\n".join([first_lines, *account, details, terminal.wrap(lines[0].text)])
 
 
-def _branches(document: status_models.Status) -> Iterator[Branch]:
+def _branches(document: status_models.Status, workloads: status_models.FailingWorkloads | None) -> Iterator[Branch]:
     """Yield the trees of the text output: the installation, the resources by kind, signing, and the unread parts."""
-    yield _installation_branch(document)
+    caveat, is_old = caveats.for_counts(workloads), bool(caveats.stopped_operator(workloads))
+    yield _installation_branch(document, caveat)
     for kind, title in _KINDS.items():
         resources = [resource for resource in document.resources if resource.kind == kind]
         if resources:
-            yield Branch(f"{title}: {len(resources)}", children=tuple(map(_resource_branch, resources)))
+            children = tuple(_resource_branch(resource, caveat, is_old=is_old) for resource in resources)
+            yield Branch(f"{title}: {len(resources)}{caveat if is_old else ''}", children=children)
         elif kind == "ClusterTrustPolicy":
             yield Branch(f"{title}: none", Mark.WARN)
     if document.revoked_keys:
@@ -62,7 +64,7 @@ def _branches(document: status_models.Status) -> Iterator[Branch]:
         yield Branch(f"could not be read: {gap.place}", Mark.OPEN, (Field("why", why),))
 
 
-def _installation_branch(document: status_models.Status) -> Branch:
+def _installation_branch(document: status_models.Status, caveat: str) -> Branch:
     if not document.namespace:
         return Branch("Sigward: not found; name its namespace with --namespace", Mark.OPEN)
     fields = [Field("leader", document.leader or "none")]
@@ -87,12 +89,12 @@ def _installation_branch(document: status_models.Status) -> Branch:
     children += map(_pod_branch, document.pods)
     if document.outages and document.outages.running:
         has_feeds = any(resource.kind == "AdvisoryFeed" for resource in document.resources)
-        children.append(_outages_branch(document.outages, has_feeds=has_feeds))
+        children.append(_outages_branch(document.outages, caveat, has_feeds=has_feeds))
     children += (Branch(text, Mark.WARN) for text in document.warnings)
     return Branch(f"Sigward in namespace {document.namespace}", Mark.NONE, tuple(fields), tuple(children))
 
 
-def _outages_branch(coverage: status_models.OutageCoverage, *, has_feeds: bool) -> Branch:
+def _outages_branch(coverage: status_models.OutageCoverage, caveat: str, *, has_feeds: bool) -> Branch:
     step = outage_coverage.COMPLETE if coverage.incomplete else ""
     texts = {
         "why not": outage_coverage.causes(coverage),
@@ -100,7 +102,8 @@ def _outages_branch(coverage: status_models.OutageCoverage, *, has_feeds: bool) 
         "limit": outage_coverage.NEEDS_FEEDS if has_feeds else "",
     }
     fields = tuple(Field(name, text) for name, text in texts.items() if text)
-    return Branch(outage_coverage.summary(coverage), Mark.WARN if texts["why not"] else Mark.GOOD, fields)
+    mark = Mark.OPEN if caveat else Mark.GOOD
+    return Branch(outage_coverage.summary(coverage) + caveat, Mark.WARN if texts["why not"] else mark, fields)
 
 
 def _replicas_branch(replicas: status_models.Replicas) -> Branch:
@@ -118,7 +121,8 @@ def _pod_branch(pod: status_models.Running) -> Branch:
     return Branch(f"{pod.name} ({pod.component})", Mark.GOOD if pod.ready else Mark.BAD, fields)
 
 
-def _resource_branch(resource: status_models.Resource) -> Branch:
+def _resource_branch(resource: status_models.Resource, caveat: str, *, is_old: bool) -> Branch:
+    """`caveat` follows the counts. With `is_old`, no operator keeps the rest of the status current either."""
     name = headline.full_name(resource)
     fields = []
     if resource.reason:
@@ -126,12 +130,12 @@ def _resource_branch(resource: status_models.Resource) -> Branch:
         fields.append(Field("state", state))
     # A policy has all three numbers. An exception has only `passing`: the images that it admits.
     if resource.only_revokes:  # it verifies nothing, so the images that it does not revoke have not passed anything
-        fields.append(Field("images", _revocation_effect(resource)))
+        fields.append(Field("images", _revocation_effect(resource, caveat)))
     elif resource.failing is not None:
         counts = f"{resource.passing} pass, {resource.failing} fail, {resource.undecided or 0} unknown"
-        fields.append(Field("images", counts))
+        fields.append(Field("images", counts + caveat))
     elif resource.passing is not None:
-        fields.append(Field("images", f"admits {resource.passing}"))
+        fields.append(Field("images", f"admits {resource.passing}{caveat}"))
     if resource.outage:
         fields.append(Field("outage", resource.outage))
     if resource.warning:
@@ -140,12 +144,15 @@ def _resource_branch(resource: status_models.Resource) -> Branch:
     if resource.ends:
         fields.append(Field("keys", f"the next one expires {resource.ends}"))
     modes = "; ".join(filter(None, (resource.mode, resource.other_modes)))
-    return Branch(f"{name} ({modes})" if modes else name, _resource_mark(resource), tuple(fields))
+    mark = _resource_mark(resource)
+    if mark is Mark.GOOD and (is_old or (caveat and resource.passing is not None)):
+        mark = Mark.OPEN
+    return Branch(f"{name} ({modes})" if modes else name, mark, tuple(fields))
 
 
-def _revocation_effect(policy: status_models.Resource) -> str:
+def _revocation_effect(policy: status_models.Resource, caveat: str) -> str:
     counts = {"revoked by digest": policy.failing, "unknown": policy.undecided}
-    found = [f"{number} {words}" for words, number in counts.items() if number]
+    found = [f"{number} {words}{caveat}" for words, number in counts.items() if number]
     return "; ".join(["only revokes", *found, "images of a revoked signer fail the policies that require it"])
 
 
