@@ -218,6 +218,10 @@ class Clue(Enum):
     UNKNOWN_VARIABLE = auto()
     """An expression reads a variable without a value. The value is the first part of its name."""
     # Evidence
+    LOGGED_KEY = auto()
+    """The value is the SHA-256 (hex) of the key in the unverified log entry of an untrusted signature."""
+    NAMES_REVOKED_KEY = auto()
+    """An untrusted signature names a revoked key. Nothing proves that this key has made it."""
     LIST_LIMIT = auto()
     """The exceeded limit is about lists or manifests, so a shorter document does not help."""
     NEEDS_STORED_AS = auto()

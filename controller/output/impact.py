@@ -21,7 +21,7 @@ from controller.output.text import group
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.api.field_types import Mode
 from controller.report import output_models
-from controller.report.enforcement import describe, enforced_refusal
+from controller.report.enforcement import describe_refusal, enforced_refusal
 from controller.report.findings import has_definite_refusal, short_digests
 
 
@@ -42,7 +42,7 @@ def _enforced_result(report: Report) -> output_models.Result:
 
 def _failure_text(report: Report) -> str:
     finding = enforced_refusal(report)
-    return describe(finding) if finding else str(report.undecided_reason or "")
+    return describe_refusal(report, finding) if finding else str(report.undecided_reason or "")
 
 
 class EvaluatedWorkload(Struct, frozen=True):

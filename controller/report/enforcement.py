@@ -7,10 +7,11 @@ A policy in mode Audit or Warn admits a failing image, but its report also has t
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.effect import Effect
 from controller.report.findings import Finding, findings, refusals, short_digests
-from controller.report.sanitize import clean, clip_middle
+from controller.report.sanitize import clean, clip, clip_middle
 
 _IMAGE_LENGTH: Final = 80
 
@@ -20,16 +21,35 @@ def enforced_refusal(report: Report) -> Finding | None:
 
     The first definite finding is preferred.
     """
-    if report.enforced is not Verdict.DENY:
-        return None
-    # Collect the findings that deny the image, and then warnings and audit findings that would deny it in mode Enforce.
-    causes = list(refusals(report)) if report.verdict is Verdict.DENY else []
-    for effect in (Effect.WARN, Effect.AUDIT):
-        causes += [finding for finding in findings(report, effect) if finding.denies]
+    causes = _enforced_causes(report)
     for finding in causes:
         if finding.is_definite:
             return finding
     return causes[0] if causes else None
+
+
+def _enforced_causes(report: Report) -> list[Finding]:
+    if report.enforced is not Verdict.DENY:
+        return []
+    # Collect the findings that deny the image, and then warnings and audit findings that would deny it in mode Enforce.
+    causes = list(refusals(report)) if report.verdict is Verdict.DENY else []
+    for effect in (Effect.WARN, Effect.AUDIT):
+        causes += [finding for finding in findings(report, effect) if finding.denies]
+    return causes
+
+
+def describe_refusal(report: Report, finding: Finding, limit: int | None = None) -> str:
+    """Describe the `enforced_refusal` of a report on one line. If a revocation is another cause, it is added.
+
+    After a key has leaked, people search lists of workloads for the revocation, so no other cause may hide it. A line that
+    exceeds `limit` characters is shortened before the revocation.
+    """
+    revocations = [replace(each, reason=each.revocation) for each in _enforced_causes(report) if each.revocation]
+    addition = f"; also {describe(revocations[0])}" if revocations and not finding.revocation else ""
+    if limit is None:
+        return describe(finding) + addition
+    addition = clip(addition, limit // 2)
+    return clip(describe(finding), limit - len(addition)) + addition
 
 
 def describe(finding: Finding) -> str:

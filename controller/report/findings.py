@@ -102,6 +102,12 @@ class Finding(Struct, frozen=True):
         return self.is_definite and bool(self.situation.demand.signers) and not self.situation.has_image_fault
 
     @property
+    def revocation(self) -> Reason | None:
+        """The underlying reason, if the image or its signer is revoked, or its signature names a revoked key."""
+        cause = self.reason.cause or self.reason
+        return cause if cause.code in {Code.REVOKED, Code.CERTIFICATE_REVOKED} or cause.has(Clue.NAMES_REVOKED_KEY) else None
+
+    @property
     def is_for_pipeline(self) -> bool:
         """Whether evidence is simply missing, and one command of a trusted signer for the image's digest adds it."""
         reason, situation, platform = self.reason, self.situation, self.situation.platform

@@ -6,10 +6,11 @@ removes facts about another image and facts by revoked signers.
 
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from typing import Final
 
 from msgspec import Struct, field
 
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Claim, Evidence
@@ -22,6 +23,12 @@ from controller.gate.decision.revoked_signers import RevokedSigners, revoking_po
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.predicates.image_config import ConfigResult
+from controller.verify.authorities.public_keys import hinted_keys
+from controller.verify.keys import fingerprint
+
+_BUILD_AGAIN: Final = "build the image again, and have it signed by a trusted signer that is not revoked"
+_UNKNOWN_SIGNER: Final = frozenset({Code.WRONG_KEY, Code.WRONG_FORMAT, Code.NO_CERTIFICATE, Code.CERTIFICATE_UNTRUSTED})
+"""The codes with which the kinds of authorities refuse the signature of a key that they do not list."""
 
 VerificationResult = tuple[Verified, ...] | Refused | Undecided
 """The result of verifying a piece of evidence under an authority."""
@@ -281,9 +288,29 @@ def authority_results(findings: Findings, authority: CompiledAuthority, revoked:
         elif result.signer_ids and all(revoked.keys() & ids for ids in result.signer_ids):
             signer_id = min(revoked.keys() & result.signer_ids[0])
             error = Refused(Code.REVOKED, f"{revoking_policy(revoked, signer_id)} revokes its signature", found=signer_id)
-            result = error.advising("build the image again, and have it signed by a trusted signer that is not revoked")
+            result = error.advising(_BUILD_AGAIN)
+        elif revoked and isinstance(result, Refused):
+            result = _mention_revoked_key(result, piece.evidence, revoked)
         results.append(AuthorityResult(authority, piece.evidence, result))
     return results
+
+
+def _mention_revoked_key(refusal: Refused, evidence: Evidence, revoked: RevokedSigners) -> Refused:
+    """Reword the refusal of an untrusted signature that names a revoked key. The name is unverified, so the code stays.
+
+    After a leaked key was removed from its authority, the usual advice would be to sign the thief's image, or to trust the
+    key again. `refusal` is cached for all policies, and is not changed.
+    """
+    reason = refusal.reason
+    if reason.code not in _UNKNOWN_SIGNER or refusal.signer_ids or refusal.predicate_type is not None:
+        return refusal
+    for key in (*hinted_keys(evidence), reason.value_of(Clue.LOGGED_KEY)):
+        if (signer_id := f"key:sha256:{key}") in revoked:
+            claim = f"names a signer that is revoked by {revoking_policy(revoked, signer_id)}"
+            found = f"key {fingerprint(key)}"
+            error = Refused(reason.code, f"the signature {claim}", found=found, until=refusal.until).advising(_BUILD_AGAIN)
+            return error.noting(Clue.NAMES_REVOKED_KEY).noting(Clue.SHORT_PHRASE, f"that {claim} ({found})")
+    return refusal
 
 
 def _filter_facts(
@@ -340,7 +367,7 @@ def _revocation_error(fact: Verified, revoked: RevokedSigners) -> Refused:
     if signer_ids := revoked.keys() & {fact.signer.id, f"key:sha256:{fact.signer.key}"}:
         message = f"the signer is revoked by {revoking_policy(revoked, min(signer_ids))}"
         error = Refused(Code.REVOKED, message, found=fact.signer.name)
-        return error.advising("build the image again, and have it signed by a trusted signer that is not revoked")
+        return error.advising(_BUILD_AGAIN)
     part_id = min(revoked.keys() & fact.depends_on)
     message = f"{revoking_policy(revoked, part_id)} revokes its timestamp authority, its log or a part of its chain"
     error = Refused(Code.REVOKED, message, found=part_id)

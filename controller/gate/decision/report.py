@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import Agreement, Opinion, Signer, Verified
@@ -107,6 +107,11 @@ class Check(Struct, frozen=True, gc=False):
     def is_revoked(self) -> bool:
         """Whether the evidence does not count because its signer, or a part of its proof, is revoked."""
         return self.reason is not None and self.reason.code in {Code.REVOKED, Code.CERTIFICATE_REVOKED}
+
+    @property
+    def names_revoked_key(self) -> bool:
+        """Whether the evidence is untrusted, and claims to be signed by a revoked key."""
+        return self.reason is not None and self.reason.has(Clue.NAMES_REVOKED_KEY)
 
     @property
     def verifiers(self) -> str:
@@ -295,9 +300,11 @@ class PolicyResult(Struct, frozen=True, gc=False):
 
     @property
     def revoked_evidence(self) -> Reason | None:
-        """Why evidence for a requirement that did not pass is revoked; None if none is."""
+        """Why evidence for a requirement that did not pass is revoked, or else that it names a revoked key; or None."""
         failed = (requirement for requirement in self.requirements if requirement.outcome is not Outcome.PASS)
-        return next((check.reason for requirement in failed for check in requirement.checks if check.is_revoked), None)
+        checks = [check for requirement in failed for check in requirement.checks]
+        revoked = [check for check in checks if check.is_revoked] or [check for check in checks if check.names_revoked_key]
+        return revoked[0].reason if revoked else None
 
     @property
     def exceptions(self) -> tuple[TrustException, ...]:

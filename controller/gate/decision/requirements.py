@@ -176,7 +176,8 @@ def _limit_checks(checks: tuple[Check, ...]) -> tuple[Check, ...]:
     """Return at most `_MAX_CHECKS` checks. If there are more, prefer the checks of verified or revoked evidence."""
     if len(checks) <= _MAX_CHECKS:
         return checks
-    return tuple(sorted(checks, key=lambda check: (not check.signer, not check.is_revoked)))[:_MAX_CHECKS]
+    ordered = sorted(checks, key=lambda check: (not check.signer, not check.is_revoked, not check.names_revoked_key))
+    return tuple(ordered[:_MAX_CHECKS])
 
 
 def _join_notes(evaluation: Evaluation) -> str:

@@ -20,7 +20,7 @@ from controller.operator.reverification.policy_reports import ReportResult
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
-from controller.report.enforcement import describe, enforced_refusal
+from controller.report.enforcement import describe_refusal, enforced_refusal
 from controller.report.findings import has_definite_refusal
 from controller.report.sanitize import clip
 from controller.report.status_models import FailingImage, WorkloadState
@@ -156,7 +156,8 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
             # temporary, so it counts only if a Pod has really been denied.
             if report.verdict is Verdict.DENY and (has_definite_refusal(report) or pod.refusal):
                 state = "CannotStart" if pod.waiting else "CannotRestart"
-            yield failure(report.container_image.image, state, finding.reason.code, describe(finding))
+            reason = describe_refusal(report, finding, _LONGEST_TEXT)
+            yield failure(report.container_image.image, state, finding.reason.code, reason)
         elif unknown := report.undecided_reason:
             yield failure(report.container_image.image, "Undecided", unknown.code, str(unknown))
     # The workload's status shows that Sigward denied its Pod, but no report explains it. So the entry has no image or code.

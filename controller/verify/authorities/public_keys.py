@@ -287,6 +287,8 @@ class KeyedAuthority:
             phrase = "with a certificate" if evidence.material.certificate else "by an untrusted key"
             found = f"a signature {phrase}"
         error = Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=found)
+        if logged := _logged_key(evidence):
+            error.noting(Clue.LOGGED_KEY, logged)
         return error.noting(Clue.SHORT_PHRASE, phrase)
 
     def _find_signer_of_halves(self, evidence: Evidence, message: Message) -> NamedKey | None:
@@ -355,29 +357,38 @@ def describe_key(evidence: Evidence) -> str:
     """
     logged = _logged_key(evidence)
     if logged:
-        return f"key {logged}, according to its log entry"
+        return f"key {fingerprint(logged)}, according to its log entry"
     for _, hint in _signatures_and_hints(evidence):
         if hint:
             return f"key hint {_format_hint(hint)}"
     return ""
 
 
+def hinted_keys(evidence: Evidence) -> list[str]:
+    """Return the hints of the signatures, with a SHA-256 in hexadecimal. They are unverified, and serve only messages."""
+    return [_hex_of_base64(hint) or hint for _, hint in _signatures_and_hints(evidence) if hint]
+
+
 def _logged_key(evidence: Evidence) -> str:
-    """Return the fingerprint of the key in the first log entry, or an empty text. cosign 2 uploads an entry by default."""
+    """Return the SHA-256 (hex) of the key in the first log entry, or "". cosign 2 uploads an entry by default."""
     try:
         first_entry, *_ = log_entry.entries(evidence.material, _HINT_LIMITS)
         (logged_signature,) = rekor_entry.read(first_entry.body, _HINT_LIMITS).signatures
-        return parse(logged_signature.verifier.der).fingerprint
+        return parse(logged_signature.verifier.der).spki_sha256
     except (SigwardError, ValueError):  # ValueError: there is no entry, or it does not have exactly one signature
         return ""
 
 
 def _format_hint(hint: str) -> str:
     """Format a SHA-256 in base64, as sigstore-go writes it, like the fingerprint of a trusted key. Quote all other hints."""
+    digits = _hex_of_base64(hint)
+    return fingerprint(digits) if digits else repr(hint[:_MAX_HINT_CHARACTERS])
+
+
+def _hex_of_base64(hint: str) -> str:
+    """Convert a SHA-256 in base64 to hexadecimal; empty for any other hint."""
     try:
         digest = base64.b64decode(hint, validate=True)
     except (binascii.Error, ValueError):
-        digest = b""
-    if len(digest) == _SHA256_BYTES:
-        return fingerprint(digest.hex())
-    return repr(hint[:_MAX_HINT_CHARACTERS])
+        return ""
+    return digest.hex() if len(digest) == _SHA256_BYTES else ""
