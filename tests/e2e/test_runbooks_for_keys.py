@@ -1,6 +1,8 @@
 """The runbooks for a leaked key, a rotation and break-glass, followed while Pods keep arriving."""
 
 import json
+import re
+import shlex
 from pathlib import Path
 
 import yaml
@@ -10,13 +12,14 @@ from controller.tools.demo.images import Image
 from tests.e2e.background import Loop
 from tests.e2e.replicas import CHART, REPOSITORY, VALIDATING
 from tests.e2e.runbook import EXCLUDED, INSTALLATION, Day, following, steps_of
-from tests.e2e.scenes.runbooks import inline, require_signatures
+from tests.e2e.scenes.runbooks import inline, require_signatures, trust_release_elsewhere
 from tests.support.advisories import osv_record
 from tests.support.builders.policies import at, exception
 from tests.support.drivers.gates import policy
-from tests.support.scenes.feeds import FEED_PATH, advisory_feed
+from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_feed
 
 ROTATION = "guides/operations/key-rotation.md"
+LEAK = "guides/operations/leaked-key.md"
 
 
 def assert_only_the_key_was_replaced(day: Day) -> None:
@@ -24,6 +27,14 @@ def assert_only_the_key_was_replaced(day: Day) -> None:
     vendor, spare, new = (fingerprint(day, name) for name in ("vendor", "spare", "next"))
     listing = "kubectl get ctp corp storefront -o json | jq -c '[.items[].status.authorities[] | [.keys[].sha256] | sort]'"
     day.check(listing, json.dumps([[vendor], sorted([spare, new])] * 2, separators=(",", ":")))
+
+
+def assert_the_feed_stops_the_removal(day: Day) -> None:
+    """The script's failure must also be that of each command line, in a shell without `pipefail`."""
+    pages = "".join(text for page in (ROTATION, LEAK) for text in steps_of(page).values())
+    for command in sorted(set(re.findall(r"^\$ (sh change-key.sh (?:try|remove) .*)", pages, re.MULTILINE))):
+        done = day.run(f"sh -c {shlex.quote(command)}")
+        assert (done.returncode, f"{FEED_PATH}:latest depends on the old key" in done.stderr) == (1, True), done.stderr
 
 
 def fingerprint(day: Day, key: str) -> str:
@@ -41,7 +52,7 @@ def of_vendor(day: Day, package: str) -> Image:
 
 
 def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
-    with following("guides/operations/leaked-key.md", tmp_path, loop) as day:
+    with following(LEAK, tmp_path, loop) as day:
         shop = day.shop
         require_signatures(day)
         script = steps_of(ROTATION)[1].partition("```sh\n")[2].partition("```")[0]
@@ -82,6 +93,8 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         day.step(3)
         day.step(4, starting=[web])
         day.step(5, starting=[legacy])
+        assert_the_feed_stops_the_removal(day)
+        day.must("oras tag $FEED@$DIGEST latest")
         day.step(6)
         assert_only_the_key_was_replaced(day)
 
@@ -96,15 +109,32 @@ def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
         day.deploy("bought", bought)
         day.deploy("web", web)
         day.deploy("night", night, replicas=0)
-        day.expect(starting=[web, night, retired, bought], refused=[unsigned])
+        trust_release_elsewhere(day)
+        in_secret, of_tenant, ended = (day.signed(f"{name}/app", "release") for name in ("secret", "tenant", "ended"))
+        day.deploy("secret", in_secret)
+        day.deploy("tenant", of_tenant)
+        feed = push_feed(day.shop.registry, naming("unrelated", hours_old=5), key=None)
+        day.must(f"cosign sign --key release.key {feed.pinned}")
+        day.shop.cluster.apply(advisory_feed(day.shop.registry, authority={"keys": inline(day, "spare", "release")}))
+        day.expect(starting=[web, night, retired, bought, in_secret, of_tenant], refused=[unsigned, ended])
+        day.values |= {"2 of 3 workloads": "4 of 5 workloads", "1 of 3 workloads": "1 of 5 workloads"}
         build = day.shop.unsigned("shop/web", "2")
         day.values["sha256:NEW_BUILD_DIGEST"] = str(build.digest)
 
-        day.step(1, starting=[build])
+        listing, *_ = day.step(1, starting=[build])
+        for line in ("Policy secret, ", "TrustPolicy shop/tenant, ", "ended, authority ci, key valid until", "Feed daily"):
+            assert line in listing
+        day.must(f"cosign sign --key next.key {ended.pinned}")
+        ends = day.must("kubectl get ctp ended -o jsonpath='{.spec.authorities[0].keys[*].notAfter}'").split()
+        assert ends == [ends[0]] * 2, "the new key does not reopen an authority"
+        assert_the_feed_stops_the_removal(day)
+        day.must(f"cosign sign --key next.key {feed.pinned}")
         for wrong in ("remove release.pub vendor.pub", "remove release.key next.pub", "remove next.pub next.pub"):
             done = day.run(f"sh change-key.sh {wrong}")
             assert (done.returncode != 0, done.stdout) == (True, ""), wrong
         day.step(2)
+        tried = {item["metadata"]["name"] for item in json.loads(day.must("cat next-policies.json"))["items"]}
+        assert tried == {"corp", "storefront", "secret", "tenant", "ended", "unrelated", "daily"}
         day.step(3)
         day.values["sleep 20"] = "sleep 1"  # `cache.refusalTtl` of this installation
         day.step(4, refused=[retired])

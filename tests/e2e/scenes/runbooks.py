@@ -58,6 +58,25 @@ def require_signatures(day: Day) -> None:
     day.shop.enforce(corp)
 
 
+def trust_release_elsewhere(day: Day) -> None:
+    """Add policies for the images below their names: three list the key `release` in other ways, and one does not."""
+    (text,) = (entry["pem"] for entry in inline(day, "release"))
+    secret, config_map = {"namespace": INSTALLATION, "name": "release"}, {"namespace": "shop", "name": "release"}
+
+    def trusting(name: str, keys: list[dict[str, Any]], **fields: Any) -> dict[str, Any]:
+        match = {"images": [f"{day.shop.registry.host}/{name}/**"]}
+        return policy(name, match=match, authorities=[{"name": "ci", "keys": keys}], **fields)
+
+    day.shop.cluster.apply(
+        {"apiVersion": "v1", "kind": "Secret", "metadata": secret, "stringData": {"cosign.pub": text}},
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": config_map, "data": {"key": text}},
+        trusting("secret", [*inline(day, "spare"), {"secretKeyRef": {**secret, "key": "cosign.pub"}}]),
+        trusting("tenant", [{"configMapKeyRef": {"name": "release", "key": "key"}}], kind="TrustPolicy", namespace="shop"),
+        trusting("ended", [{"pem": text, "notAfter": "2020-01-01T00:00:00Z"}]),
+        trusting("unrelated", inline(day, "vendor")),
+    )
+
+
 def require_sboms(day: Day, **fields: Any) -> None:
     """Create the key `security`, its feed `daily`, and the policy `corp`, which checks SBOMs against the feed."""
     registry, authorities = day.shop.registry, trusted_keys(day)

@@ -13,11 +13,14 @@ from tests.support.builders import policies
 from tests.support.drivers.cluster import QUICK, operating, put_installation, running_pod
 from tests.support.drivers.commandline import on_terminal, sigward
 from tests.support.drivers.gates import local
+from tests.support.scenes.advice import scenario as scenario  # noqa: PLC0414 - a fixture
 from tests.support.scenes.failing_workloads import CTP, listed
 from tests.support.scenes.find import LOG4J, SearchScene, policy_trusting
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
+from tests.support.tables.advice.outputs import outputs, targets
+from tests.support.tables.advice.scenario import Scenario
 
 BUILD_AGAIN = "build the image again, and have it signed by a trusted signer that is not revoked"
 NAMES_REVOKED = "names a signer that is revoked by policy leaked"
@@ -59,6 +62,18 @@ async def test_nobody_is_advised_to_sign_the_image_of_a_removed_key(
     exception = ("--print-exception", "--reason", "urgent", "--owner", "shop", "--duration", "1d")
     printed = await sigward("verify", *scene.flags(), *exception)
     assert f"the exception admits it although the signature {NAMES_REVOKED}" in words(printed.err)
+
+
+@pytest.mark.parametrize("replacement", ["key", "identity"])
+async def test_every_output_advises_a_new_build(scenario: Scenario, replacement: str) -> None:
+    if replacement == "identity":
+        identity = {"issuer": {"exact": "https://issuer.example.com"}, "subject": {"exact": "ci@example.com"}}
+        scenario.spec["authorities"] = [{"name": "ci", "keyless": {"trustRoot": "public-good", "identities": [identity]}}]
+    scenario.spec["revoked"] = revocation("ci")["spec"]["revoked"]
+    scenario.signer.sign(scenario.image, signing_key("ci"), style=Style.BUNDLE)
+    for output, text in (await outputs(scenario)).items():
+        assert BUILD_AGAIN in text.lower(), output
+        assert not targets(text, scenario.image, scenario.image), output
 
 
 @pytest.mark.parametrize(("key", "images"), [("other", "*/**"), ("ci", "registry.example.com/**")])
