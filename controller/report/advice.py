@@ -180,7 +180,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     Code.LEVEL_NOT_MET: _USE_ACCEPTED_BUILDER,
     Code.SBOM_INCOMPLETE: Step("create a complete SBOM of this image, and attest it", COSIGN_ATTEST),
     Code.PACKAGE_DENIED: Step(
-        "build without this package, or with a version that is not denied, and attest the new image's SBOM", ATTEST_NEW_IMAGE
+        "build without this package, or with a version that is allowed, and attest the new image's SBOM", ATTEST_NEW_IMAGE
     ),
     Code.LICENSE_DENIED: Step("build without packages under this licence, or ask the platform team to allow it"),
     Code.SUPPLIER_MISSING: Step("create an SBOM that names every supplier, and attest it", COSIGN_ATTEST),
@@ -201,7 +201,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     ),
     Code.CONTENT_CONTRADICTS: Step("create the document from the pushed image, and attest it again", COSIGN_ATTEST),
     Code.VALIDATION_FAILED: Step(
-        "build an image that meets the rule, and attest the result, or ask the signer to correct the statement",
+        "build an image that meets the rule, and attest it, or ask the signer to correct the statement",
         ATTEST_NEW_IMAGE,
     ),
     Code.EXPRESSION_FAILED: Step(

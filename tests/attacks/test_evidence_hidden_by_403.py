@@ -43,7 +43,7 @@ async def test_a_hidden_signature_counts_as_missing(faulty_registry: FaultyRegis
     hide(faulty_registry, status)
     answer, codes = await validated(faulty_registry, tmp_path, corp(SIGNED, unavailable="Warn"))
     assert (answer.allowed, codes) == (False, ["NoEvidence"])
-    assert "sign this digest" in answer.message
+    assert "cosign sign --key KEY IMAGE" in answer.message
     assert "credential" not in answer.message, "another login changes nothing"
 
 

@@ -82,15 +82,14 @@ async def webhook(tmp_path: Path, registry: EmbeddedRegistry) -> AsyncIterator[W
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-async def test_unsigned_images_are_refused_with_name_and_pointer(path: Path, webhook: Webhook, images: ImageBuilder) -> None:
+async def test_unsigned_images_are_refused_by_name(path: Path, webhook: Webhook, images: ImageBuilder) -> None:
     document = json.loads(content(path))
     places = rewrite_images(document, lambda name: str(images.image(name, "1").reference))
     answer = await webhook.validate(document)
     assert (answer.document["apiVersion"], answer.response["uid"]) == (document["apiVersion"], document["request"]["uid"])
     assert not answer.allowed
-    for image, pointer in places:
-        assert image in answer.message
-        assert pointer in answer.message
+    assert all(image in answer.message for image, _ in places)
+    assert {image["pointer"] for image in webhook.audit_lines[-1]["images"]} == {pointer for _, pointer in places}
     assert [image["policies"][0]["reasons"][0]["code"] for image in webhook.audit_lines[-1]["images"]] == [
         "NoEvidence"
     ] * len(places)
@@ -98,7 +97,7 @@ async def test_unsigned_images_are_refused_with_name_and_pointer(path: Path, web
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 @pytest.mark.usefixtures("no_names")
-async def test_images_of_unreachable_registries_are_refused_with_name_and_pointer(path: Path, webhook: Webhook) -> None:
+async def test_images_of_unreachable_registries_are_refused_by_name(path: Path, webhook: Webhook) -> None:
     """An unknown result never admits an image."""
     raw = content(path)
     subjects = ImageTable((), Limits()).added_images(read_review(raw, read_header(raw), Limits()))
@@ -106,7 +105,8 @@ async def test_images_of_unreachable_registries_are_refused_with_name_and_pointe
     assert answer.response["uid"] == json.loads(raw)["request"]["uid"]
     assert not answer.allowed
     for subject in subjects:
-        assert subject.pointer in answer.message
+        name = subject.pointer.removesuffix("image") + "name"
+        assert f"container {resolve(json.loads(raw)['request']['object'], name)}" in answer.message
         assert subject.image.partition("@")[0] in answer.message
     codes = {image["policies"][0]["reasons"][0]["code"] for image in webhook.audit_lines[-1]["images"]}
     assert codes <= {"Unreachable", "Deadline"}

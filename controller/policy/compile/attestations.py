@@ -12,11 +12,12 @@ This module is imported at its first use, so a process without such a requiremen
 """
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
 import controller.policy.predicates.scans.vex_explanation  # noqa: F401 - loaded now, so that no admission waits for the import
+from controller.base.errors import Reason
 from controller.base.model.document_places import StoredAs
 from controller.base.structs import replace
 from controller.policy.api import predicate_types, requirements
@@ -133,7 +134,13 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
     )
     stored_as = _stored_as_or_default(rule.stored_as)
     verifiers = _add_content_checks(
-        context, authority_indexes, types, max_age=rule.max_age, reader=sbom_rule, stored_as=stored_as
+        context,
+        authority_indexes,
+        types,
+        max_age=rule.max_age,
+        reader=sbom_rule,
+        stored_as=stored_as,
+        explain_other_type=misplaced_sbom_reason,
     )
     return CompiledSbom(
         authority_indexes,
@@ -227,6 +234,7 @@ def _add_content_checks(
     max_age: float | None = None,
     reader: ContentReader | None = None,
     stored_as: frozenset[StoredAs] = _ONLY_ATTESTATIONS,
+    explain_other_type: Callable[[object], Reason | None] | None = None,
 ) -> tuple[CompiledAuthority, ...]:
     """Return copies of the given authorities that also check the content of attestations.
 
@@ -238,12 +246,12 @@ def _add_content_checks(
         max_age: The maximum age of a statement in seconds.
         reader: Extracts the facts that the evaluation needs from a document, such as an SBOM or a scan.
         stored_as: The accepted ways to store a document.
+        explain_other_type: Gives a better reason for a statement that has none of the `types`.
     """
     # `context.authorities` lacks invalid authorities, so the indexes would be wrong. The policy is refused anyway.
     has_invalid_authority = len(context.authorities) != len(context.authority_names)
     if has_invalid_authority:
         return ()
-    explain_other_type = misplaced_sbom_reason if isinstance(reader, SbomRule) else None
     wrapped_authorities = []
     for index in authority_indexes:
         authority = context.authorities[index]

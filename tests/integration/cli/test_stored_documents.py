@@ -72,7 +72,7 @@ async def test_the_advice_for_an_index_is_to_sign_it_or_to_build_again(scene: Do
     assert "IndexOrEach" not in unsigned
     scene.sign(index)
     denied = words(await run("verify", index, stored_sbom_policy(INDEX), tmp_path))
-    assert "build without this package, or with a version that is not denied; then build the image again" in denied
+    assert "build without this package, or with a version that is allowed; then build the image again" in denied
     assert "cosign attest" not in denied
 
 

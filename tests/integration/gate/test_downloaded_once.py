@@ -89,7 +89,8 @@ async def test_a_repeated_lookup_downloads_nothing_and_answers_like_a_new_proces
         first = await scene.result(image, rules)
         downloads(scene)
         assert await scene.result(image, rules) == first
-        assert not downloads(scene, Kind.MANIFEST)
+        # A refusal reads the image's manifest, because the registry may have dropped the image.
+        assert downloads(scene, Kind.MANIFEST) <= ({image.digest} if first[0] == "Deny" else set())
         async with RunningGate(scene.gate.settings) as new:
             assert await DocumentScene(scene.registry, new).result(image, rules) == first
 

@@ -52,7 +52,7 @@ async def test_the_service_gets_the_question_of_the_plugin(scene: CloudScene, im
 async def test_a_revoked_signature_is_refused(scene: CloudScene, image: Image, entity: str) -> None:
     scene.services.revoked = {certificate_hashes()[1] if entity == "certificate" else entity}
     ran = await scene.run("verify", image, policy(authorities=[profile_authority(revocation="Soft")]))
-    assert (ran.code, "(Revoked)" in ran.out, "sign the image again" in ran.out) == (1, True, True), ran.out
+    assert (ran.code, "(Revoked)" in ran.out, "find out why" in ran.out) == (1, True, True), ran.out
 
 
 @pytest.mark.parametrize(

@@ -95,7 +95,7 @@ def component_without_name(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.PACKAGE_DENIED, "or with a version that is not denied")
+@TABLE.row(Code.PACKAGE_DENIED, "or with a version that is allowed")
 def denied_package(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"packages": {"deny": ["pkg:npm/a@0.9.0"]}})
     attest_sbom(scenario, DemoComponent("a", "0.9.0"))
