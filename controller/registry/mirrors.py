@@ -13,7 +13,7 @@ In this module, `hosts` are the mirrors in order, and then the registry itself.
 
 import asyncio
 from collections.abc import Callable, Collection, Coroutine, Hashable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any, Final, Generic, Self, TypeVar
 
@@ -49,7 +49,7 @@ _REGISTRY_FAILURES: Final = UNAVAILABLE | {Code.UNAUTHORIZED, Code.ADDRESS_NOT_A
 """
 
 _LISTED_BY: Final[ContextVar[frozenset[str]]] = ContextVar("listed by", default=frozenset())
-_READ_AHEAD: Final[ContextVar[ReadAhead | None]] = ContextVar("read ahead", default=None)
+_READ_AHEAD: Final[ContextVar[Sequence[ReadAhead]]] = ContextVar("read ahead", default=())  # at most one
 # Both pass from a search to the client, through the sources that record or replay answers and know nothing of hosts.
 
 
@@ -143,7 +143,7 @@ async def _wait_for_registry(
     is_silent: Callable[[str], bool],
 ) -> None:
     """Wait for the registry's listing, and meanwhile let the search read `in_mirrors`. Raise if the registry is silent."""
-    host, read_ahead, reading = host_and_port(registry.url), _READ_AHEAD.get(), None
+    host, read_ahead, reading = host_and_port(registry.url), next(iter(_READ_AHEAD.get()), None), None
     try:
         while not task.done():
             if is_silent(host):
@@ -258,9 +258,16 @@ def hosts_for(hosts: Sequence[Endpoint], blob: Descriptor | None = None) -> Sequ
     return [host for host in hosts if host.is_authoritative or str(host.mirror) in listed_by] if listed_by else hosts
 
 
-def reading_ahead(read: ReadAhead) -> AbstractContextManager[None]:
+@contextmanager
+def reading_ahead(read: ReadAhead) -> Iterator[None]:
     """Inside the block, a listing that waits for a slow registry runs `read`, and cancels it when the wait ends."""
-    return _setting(_READ_AHEAD, read)
+    holder = [read]
+    try:
+        with _setting(_READ_AHEAD, holder):
+            yield
+    finally:
+        # Tasks, timers and connections keep a copy of the context. Through `read`, they would keep all downloads alive.
+        holder.clear()
 
 
 @contextmanager

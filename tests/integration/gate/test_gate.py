@@ -12,6 +12,7 @@ from controller.base.model.media_types import OCI_ARTIFACT
 from controller.base.settings import CacheSettings, Limits, Unmatched
 from controller.gate.decision.report import Outcome, Verdict
 from controller.policy.compile.compiled import CompiledPolicy
+from controller.registry.discovery import Search
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.request_log import Kind
@@ -177,6 +178,23 @@ class TestCaches:
         gc.collect()
         alive = [thing for thing in gc.get_objects() if isinstance(thing, CompiledPolicy) and thing.id.name == "short-lived"]
         assert alive == []
+
+    @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
+    async def test_a_finished_search_is_freed_without_a_garbage_collection(
+        self, gate: RunningGate, images: ImageBuilder, signer: Signer, style: Style
+    ) -> None:
+        """A search holds its downloads, so a burst of SBOMs would otherwise need 100 MiB more."""
+        image = images.image("shop/web", "1")
+        signer.sign(image, RELEASE, style=style)
+        gc.collect()
+        before = sum(isinstance(thing, Search) for thing in gc.get_objects())
+        gc.disable()
+        try:
+            assert (await gate.evaluate(image.reference, SIGNED)).verdict is Verdict.ALLOW
+            await asyncio.sleep(0)
+            assert sum(isinstance(thing, Search) for thing in gc.get_objects()) == before
+        finally:
+            gc.enable()
 
     async def test_a_revoked_key_takes_effect_at_once(self, gate: RunningGate, images: ImageBuilder, signer: Signer) -> None:
         image = images.image("shop/web", "1")
