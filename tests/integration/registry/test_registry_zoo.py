@@ -177,7 +177,15 @@ def _with_table(page: str, head: tuple[str, ...], rows: Iterable[tuple[str, ...]
 
 
 def test_the_page_has_the_tables() -> None:
-    head = ("product", "answers", "referrers API", "missing signature tag", "login", "blobs redirect to", "also simulated")
+    head = (
+        "product",
+        "answers",
+        "referrers API",
+        "missing signature tag",
+        "authentication",
+        "blobs redirect to",
+        "also simulated",
+    )
     page = _with_table(PAGE.read_text(encoding="utf-8"), head, map(_row, PROFILES))
     rows = [_failure_row(product, failure) for product, failures in FAILURES.items() for failure in failures]
     page = _with_table(page, ("product", "state", "the registry answers", "Sigward sees", "source"), rows)

@@ -23,7 +23,7 @@ class Oddity(StrEnum):
     LISTS_SIG_TAGS = "`.sig` tags are also listed as referrers"
     EMPTY_LISTING = "the API lists no referrers of the upstream registry"
     UNKNOWN_SUBJECT_400 = "referrers of an unknown digest: 400"
-    DENIES_WITH_403 = "a login without access gets 403 and no challenge"
+    DENIES_WITH_403 = "credentials without access get 403 and no challenge"
     RELATIVE_BLOBS = "blobs redirect to a relative address"
     THROTTLES_REFERRERS = "referrers: 429 with `Retry-After`"
     FORWARDS_MANIFESTS = "manifests redirect to another registry"
