@@ -160,8 +160,13 @@ async def _wait_for_registry(
 def _merge(listings: Mapping[str, Referrers], limits: Limits, what: str) -> Referrers:
     """Join the listings of hosts. The last host that lists a referrer describes it, and determines its position."""
     merged: dict[Digest, Descriptor] = {}
+    in_registry = {entry.digest for entry in listings.get(THE_REGISTRY, ())}
     for host, listing in listings.items():
         for entry in listing:
+            # A cache passes the fallback tag on without having its entries. Reading one there would leave a copy.
+            is_only_in_tag = entry.in_fallback_tag and not entry.in_both_listings
+            if host != THE_REGISTRY and is_only_in_tag and entry.digest in in_registry:
+                continue
             earlier_hosts = merged.pop(entry.digest, entry).listed_by
             merged[entry.digest] = replace(entry, listed_by=shared(earlier_hosts | {host}))
     if len(merged) > limits.referrer_entries:

@@ -740,7 +740,8 @@ class _Judge:
                 has_later_round = name in _SIGNATURES and any(
                     piece.kind != "signature" for at, view in state.views.items() for piece in view if at.part in _LISTINGS
                 )
-                if has_later_round and Code.BUSY in alone[name].codes and result.is_undecided:
+                # The other way round, they share a round with the attestations of another policy, which may be interrupted.
+                if has_later_round and result.is_undecided and Code.BUSY in {*alone[name].codes, *result.codes}:
                     continue
                 # Exception: another policy's lookup may supply a login that works.
                 is_search_hit = bool(admission.login) and any(map(_hits_a_search_for_a_login, state.faults))

@@ -1033,3 +1033,11 @@ def test_a_postponed_attestation_that_cannot_be_read_is_no_outage() -> None:
 
     assert codes(answer(signed, *history)) == {Code.BUSY}
     assert answer(signed, scanned, *history).verdict is Verdict.WARN
+
+
+def test_a_referrer_in_the_fallback_tag_is_not_pulled_through_a_cache() -> None:
+    in_tag, in_api = Piece("app", place="fallback"), Piece("app", place="referrers")
+    pushed = (Push(in_tag), Push(Piece("app", place="referrers", key="b")), Push(in_api))
+    history = (Apply(Policy("corp")), *pushed, Ask(), Delete(in_tag), Delete(in_api), EXPIRY, Ask())
+
+    assert answer(*history, setup=Setup(mirror="cache")).verdict is Verdict.DENY

@@ -71,7 +71,7 @@ async def test_the_operator_asks_the_registry(fleet: Fleet) -> None:
     assert await fleet.replica().admits(image.pinned)
     alone = fleet.requests()
     assert await fleet.replica(is_replica=False).admits(image.pinned)
-    assert fleet.requests() == alone
+    assert fleet.requests() == alone + 1  # to save pulls, the operator sends a HEAD before it reads the tag `.sig`
 
 
 async def test_each_replica_computes_its_own_verdict(fleet: Fleet) -> None:
