@@ -390,7 +390,7 @@ class Leader:
         """Report a running workload that would be refused today. It is never stopped."""
         # `in_pod` is false if the image comes from a template, such as that of a Deployment.
         phrase = "runs an image that" if report.container_image.in_pod else "names an image for new Pods that"
-        text = f"{phrase} would be refused today: {denial.message([report], is_request=False)}"
+        text = f"{phrase} would be refused today: {denial.in_one_line(denial.message([report], is_request=False))}"
         _LOG.warning("%s %s/%s %s", workload.kind, workload.namespace, workload.name, text)
         self._record_event(workload, "ImageFailsPolicy", text, action="Reverification", origin=workload.namespace)
         if self._notifier is not None:

@@ -184,6 +184,11 @@ def _causes_and_steps(report: Report, room: int) -> list[str]:
     return lines
 
 
+def in_one_line(text: str) -> str:
+    """Join the lines of a `message` for an Event, because `kubectl get events` shows only the first line."""
+    return re.sub(r"\n *", "; ", re.sub(r"(?<=[:.])\n *", " ", text))
+
+
 def _why_not_bridged(report: Report) -> str:
     if report.digest is None:  # `/validate` cannot tell why `/mutate` has left the tag
         return "no earlier evidence was stored for this tag, or Sigward was too busy to pin it"

@@ -14,6 +14,7 @@ from controller.kube.events import NewEvent, Regarding
 from controller.kube.owners import controller_of
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.compile.effect import Effect
+from controller.report.denial import in_one_line
 
 _ACTION: Final = "Admission"
 
@@ -41,7 +42,7 @@ def refusal_event(
     if isinstance(prefix, str) and prefix and name.startswith(prefix):
         name = f"{prefix}…"
     full_name = f"{review.namespace}/{name}" if name else review.namespace
-    note = f"{describe_kind(review.kind)} {full_name}: {message}"
+    note = f"{describe_kind(review.kind)} {full_name}: {in_one_line(message)}"
     return NewEvent(regarding, "ImageRefused", note, _ACTION, origin=review.namespace)
 
 

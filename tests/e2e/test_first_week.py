@@ -99,7 +99,9 @@ class Week:
 
     def expect_event(self, name: str, reason: str) -> None:
         selector = f"involvedObject.name={name},reason={reason}"
-        self.expect(f"kubectl -n billing get events --field-selector {selector}", "…policy corp, signed: expected…")
+        # The table shows only the first line of a message. Sigward's own Events have one line, but a controller quotes all.
+        output = " -o jsonpath={..message}" if reason == "FailedCreate" else ""
+        self.expect(f"kubectl -n billing get events --field-selector {selector}{output}", "…policy corp, signed…")
 
 
 @pytest.fixture

@@ -119,7 +119,7 @@ async def test_a_changed_policy_applies_to_running_images_and_failures_are_event
         }
         assert (event["reason"], event["type"], event["metadata"]["namespace"]) == ("ImageFailsPolicy", "Warning", "shop")
         assert "would be refused today" in event["note"]
-        assert "policy corp" in event["note"]
+        assert "policy corp" in event["note"].splitlines()[0]
         assert len(event["note"].encode()) <= 1024
         api.put(
             CTP, policy("second", authorities=[authority("release", OTHER)])
