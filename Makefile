@@ -173,6 +173,16 @@ interop: dev ## Run the tests with real signers, registries, Sigstore servers an
 e2e: dev ## Run the tests with a real API server
 	$(PYTEST) tests/e2e
 
+# The same tests in two parts, each with an API server of its own, so that .ci/run can run them side by side.
+LATE_E2E := $(wildcard tests/e2e/test_runbook*.py tests/e2e/test_[s-z]*.py)
+.PHONY: e2e-early e2e-late
+
+e2e-early: dev
+	$(PYTEST) $(filter-out $(LATE_E2E),$(sort $(wildcard tests/e2e/test_*.py)))
+
+e2e-late: dev
+	$(PYTEST) $(sort $(LATE_E2E))
+
 # As root, the suite starts its own nodes and needs the image as an archive. With kind it builds the image itself.
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)
 	$(PYTEST) tests/nodes
