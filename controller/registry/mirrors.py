@@ -119,7 +119,8 @@ async def list_at_all_hosts(
         # 2. Wait for the registry.
         try:
             await _wait_for_registry(task, registry, _merge(listings, limits, what), limits, what, is_silent)
-            return _merge({**listings, THE_REGISTRY: task.result() or ()}, limits, what)
+            in_registry = task.result() or ()
+            return _merge({**_without_passed_on(listings, in_registry), THE_REGISTRY: in_registry}, limits, what)
         except Undecided as error:
             if error.reason.code not in _REGISTRY_FAILURES:
                 raise
@@ -157,16 +158,25 @@ async def _wait_for_registry(
             reading.cancel()
 
 
+def _without_passed_on(of_mirrors: Mapping[str, Referrers], in_registry: Referrers) -> dict[str, Referrers]:
+    """Leave out the entries that a mirror has only in the fallback tag, if the registry lists them.
+
+    A cache passes this tag on without having its entries, so reading one through the cache would leave a copy there.
+    """
+    digests = {entry.digest for entry in in_registry}
+    return {
+        host: tuple(
+            each for each in listing if not each.in_fallback_tag or each.in_both_listings or each.digest not in digests
+        )
+        for host, listing in of_mirrors.items()
+    }
+
+
 def _merge(listings: Mapping[str, Referrers], limits: Limits, what: str) -> Referrers:
     """Join the listings of hosts. The last host that lists a referrer describes it, and determines its position."""
     merged: dict[Digest, Descriptor] = {}
-    in_registry = {entry.digest for entry in listings.get(THE_REGISTRY, ())}
     for host, listing in listings.items():
         for entry in listing:
-            # A cache passes the fallback tag on without having its entries. Reading one there would leave a copy.
-            is_only_in_tag = entry.in_fallback_tag and not entry.in_both_listings
-            if host != THE_REGISTRY and is_only_in_tag and entry.digest in in_registry:
-                continue
             earlier_hosts = merged.pop(entry.digest, entry).listed_by
             merged[entry.digest] = replace(entry, listed_by=shared(earlier_hosts | {host}))
     if len(merged) > limits.referrer_entries:

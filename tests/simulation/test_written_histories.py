@@ -1041,3 +1041,10 @@ def test_a_referrer_in_the_fallback_tag_is_not_pulled_through_a_cache() -> None:
     history = (Apply(Policy("corp")), *pushed, Ask(), Delete(in_tag), Delete(in_api), EXPIRY, Ask())
 
     assert answer(*history, setup=Setup(mirror="cache")).verdict is Verdict.DENY
+
+
+def test_a_registry_whose_referrers_api_fails_leaves_the_entries_of_the_fallback_tag_to_the_mirror() -> None:
+    failing = (Fail(path=Path("referrers", host="registry")), Fail(path=Path("content", host="registry")))
+    history = (Apply(Policy("corp")), Push(Piece("app", place="fallback")), *failing, Ask())
+
+    assert answer(*history, setup=Setup(mirror="everything")).verdict is Verdict.ALLOW
