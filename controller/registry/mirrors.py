@@ -173,12 +173,21 @@ def _without_passed_on(of_mirrors: Mapping[str, Referrers], in_registry: Referre
 
 
 def _merge(listings: Mapping[str, Referrers], limits: Limits, what: str) -> Referrers:
-    """Join the listings of hosts. The last host that lists a referrer describes it, and determines its position."""
+    """Join the listings of hosts. The last host that lists a referrer determines its position, and its listing.
+
+    The last referrers API that has it describes it. In the fallback tag, a push could give it a type that is never read.
+    """
+    by_api = {entry.digest: entry for listing in listings.values() for entry in listing if not entry.in_fallback_tag}
     merged: dict[Digest, Descriptor] = {}
     for host, listing in listings.items():
         for entry in listing:
             earlier_hosts = merged.pop(entry.digest, entry).listed_by
-            merged[entry.digest] = replace(entry, listed_by=shared(earlier_hosts | {host}))
+            merged[entry.digest] = replace(
+                by_api.get(entry.digest, entry),
+                in_fallback_tag=entry.in_fallback_tag,
+                in_both_listings=entry.in_both_listings,
+                listed_by=shared(earlier_hosts | {host}),
+            )
     if len(merged) > limits.referrer_entries:
         raise over_limit(what, "limits.referrerEntries", limits.referrer_entries, len(merged))
     return tuple(merged.values())

@@ -49,15 +49,14 @@ async def list_referrer_entries(
         referrers = await source.referrers(repository, digest)
     except MirrorListing as error:
         referrers = error.listed
-        counted: dict[EntryKey, frozenset[Place | DocumentPlace]] = {}
+        counted: list[tuple[EntryKey, frozenset[Place | DocumentPlace]]] = []
         for in_fallback_tag, listing in names.items():
             has_answered = error.has_half and in_fallback_tag is error.is_from_tag
             known = referrers if has_answered else (*error.stored, *referrers)
             listed = _listed(repository, digest, listing, note, known, in_fallback_tag=in_fallback_tag)
-            counted |= on_listing(replace(listed, lacks_registry=not has_answered)) or listed.entries
+            counted += (on_listing(replace(listed, lacks_registry=not has_answered)) or listed.entries).items()
         # The mirrors stand in for the registry, unless they lack evidence that it has listed before.
-        present = {each.digest for each in referrers}
-        if missing := tuple(each for (each, _), places in counted.items() if places and each not in present):
+        if missing := _missing(counted, referrers):
             if error.reason.code is Code.MALFORMED:  # no outage: a push to the fallback tag can cause this answer
                 gaps.append(Gap(source_name, error.reason, is_final=True, hides_attestations=True))
             else:
@@ -71,6 +70,19 @@ async def list_referrer_entries(
     for in_fallback_tag, listing in names.items():
         on_listing(_listed(repository, digest, listing, note, referrers, in_fallback_tag=in_fallback_tag))
     return Referrers(_with_ids(referrers, names, note), gaps)
+
+
+def _missing(
+    counted: Sequence[tuple[EntryKey, frozenset[Place | DocumentPlace]]], referrers: Sequence[Descriptor]
+) -> tuple[Digest, ...]:
+    """Return the known entries that `referrers` lack, or that the fallback tag gives a type under which they are not read."""
+    present = {each.digest: each for each in referrers}
+
+    def is_read(digest: Digest, places: frozenset[Place | DocumentPlace]) -> bool:
+        entry = present.get(digest)
+        return entry is not None and (not entry.in_fallback_tag or places <= _places_of(entry))
+
+    return tuple(dict.fromkeys(digest for (digest, _), places in counted if places and not is_read(digest, places)))
 
 
 def _listed(

@@ -8,8 +8,10 @@ from typing import Any, Final
 
 import pytest
 
+from controller.base.model.media_types import OCI_INDEX
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.decision.report import Verdict
+from controller.registry.manifests import fallback_tag
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders.nightly import ADMITTED, FAILED, Nightly
@@ -135,6 +137,29 @@ async def test_a_failing_registry_removes_nothing_that_it_has_listed(
     for _ in range(2):
         night.expire()
         assert await night.result("All") == (Verdict.DENY, [code])
+
+
+@pytest.mark.parametrize("label", ["text/plain", "application/vnd.cncf.notary.signature"])
+@pytest.mark.parametrize("is_in_mirror", [False, True])
+async def test_the_fallback_tag_cannot_give_a_failing_scan_a_type_that_is_not_read(
+    night: Mirrored, label: str, *, is_in_mirror: bool
+) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    night.attest(ok=False, style=Style.BUNDLE)
+    if is_in_mirror:  # then even a process that has never seen the registry's listing reads the scan
+        night.freeze()
+    else:
+        assert await night.result("All") == FAILED
+    scan = night.registry.referrers(night.image.path, night.image.digest)[-1].descriptor()
+    forged = json.dumps({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [{**scan, "artifactType": label}]})
+    night.registry.put_manifest(
+        night.image.path, forged.encode(), media_type=OCI_INDEX, tag=fallback_tag(night.image.digest)
+    )
+    night.registry.inject(faults.status(503), Kind.REFERRERS)
+    for _ in range(2):
+        night.expire()
+        assert await night.result("All") == (FAILED if is_in_mirror else (Verdict.DENY, ["RegistryError"]))
 
 
 async def test_a_listing_that_a_push_has_made_too_long_is_not_replaced_by_the_mirror(night: Mirrored) -> None:
