@@ -148,6 +148,17 @@ class Day:
             arrivals.wait_for_new_pod()
             assert not arrivals.surprises(), f"{image}: {arrivals.surprises()[0]}"
 
+    def change_scope(self, text: str) -> None:
+        """Follow a part of a page that changes the namespaces of both webhook configurations.
+
+        They cannot change at once. A Pod that only the validating webhook sees in between is refused as not pinned.
+        """
+        self.follow(text)
+        self.shop.cluster.catch_up()
+        for arrivals in self._arrivals.values():
+            arrivals.wait_for_new_pod()
+            arrivals.load.failed = [message for message in arrivals.load.failed if "- not pinned: " not in message]
+
     def run(self, command: str) -> "subprocess.CompletedProcess[str]":
         """Run a command line, without a check of its exit status."""
         script = f"set -aeo pipefail; . ~/variables; trap 'export -p > ~/variables' EXIT\n{self._filled(command)}"

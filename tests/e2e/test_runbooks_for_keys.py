@@ -188,11 +188,11 @@ def test_break_glass(tmp_path: Path, loop: Loop) -> None:
         day.values["--no-hooks"] = (
             "--no-hooks --force-conflicts"  # Helm's library has installed it, as another field manager
         )
-        day.follow(measures["Exclude a namespace"])
+        day.change_scope(measures["Exclude a namespace"])
         day.expect(starting=[other])
         assert excluded_namespaces(day) == {INSTALLATION, *EXCLUDED, "shop"}
         day.values |= {'+ ["shop"]': '- ["shop"]', ',…"shop"]': ",…]"}
-        day.follow(measures["Exclude a namespace"].partition("$ kubectl -n shop run")[0] + "```\n")
+        day.change_scope(measures["Exclude a namespace"].partition("$ kubectl -n shop run")[0] + "```\n")
         assert excluded_namespaces(day) == {INSTALLATION, *EXCLUDED}
         day.expect(refused=[other])
         day.follow(measures["Turn Sigward off"])
