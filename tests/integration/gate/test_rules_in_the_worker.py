@@ -59,6 +59,9 @@ def test_no_worker_starts_on_a_saturated_node(monkeypatch: pytest.MonkeyPatch) -
 def test_the_report_is_the_same(worker: offloading.StatementOffloading, monkeypatch: pytest.MonkeyPatch, path: str) -> None:
     case, verify = CASES[path], ContentAuthority.verify
     verified: list[Evidence] = []
+    now = time.time()
+    monkeypatch.setattr(time, "time", lambda: now)  # a reason states the age of a statement
+    monkeypatch.setattr(policies, "_answers", {})  # the results of other tests, from another time
     expected = [evaluate(case, case.before), evaluate(case, case.after)]
 
     def verify_with_worker(authority: ContentAuthority, piece: Evidence, subject: Digest, now: float) -> Facts:
