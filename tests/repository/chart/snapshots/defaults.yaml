@@ -139,7 +139,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-7290b9e2
+  name: sigward-check-7dcee5cf
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-e3a9ced5
+  name: gate-check-044fc2b2
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

@@ -100,7 +100,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-43b6774b
+  name: sigward-check-0594c7b9
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward
