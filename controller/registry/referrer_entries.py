@@ -75,7 +75,7 @@ async def list_referrer_entries(
 def _missing(
     counted: Sequence[tuple[EntryKey, frozenset[Place | DocumentPlace]]], referrers: Sequence[Descriptor]
 ) -> tuple[Digest, ...]:
-    """Return the known entries that `referrers` lack, or that the fallback tag gives a type under which they are not read."""
+    """Return the known entries that `referrers` lack, or have only in the fallback tag with a type that hides them."""
     present = {each.digest: each for each in referrers}
 
     def is_read(digest: Digest, places: frozenset[Place | DocumentPlace]) -> bool:
