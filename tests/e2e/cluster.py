@@ -62,7 +62,7 @@ class Cluster:
             text=True,
             check=False,
             timeout=_KUBECTL,
-            env={"PATH": os.environ["PATH"], "HOME": str(self.folder)},
+            env={"PATH": os.environ["PATH"], "HOME": str(self.folder), **tools.GO_RUNTIME},
         )
         if check and done.returncode != 0:
             raise AssertionError(f"kubectl {' '.join(arguments)}: {done.stderr}")
@@ -182,7 +182,7 @@ def _start_etcd(stack: ExitStack, folder: Path) -> str:
     client, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
     command = [_program("etcd"), "--data-dir", str(folder / "etcd"), "--listen-client-urls", client]
     command += ["--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
-    command += ["--initial-cluster", f"default={peer}"]
+    command += ["--initial-cluster", f"default={peer}", "--unsafe-no-fsync"]  # its data ends with the test
     stack.enter_context(running(command, folder / "etcd.log"))
     return client
 
@@ -220,7 +220,7 @@ def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "ku
     if name == "kube-apiserver":
         flags["feature-gates"] = "ImageVolume=true"  # on by default from Kubernetes 1.35
     command = [_program(name), *(f"--{flag}={value}" for flag, value in flags.items())]
-    program = stack.enter_context(Program(command, folder / "kube-apiserver.log"))
+    program = stack.enter_context(Program(command, folder / "kube-apiserver.log", {**os.environ, **tools.GO_RUNTIME}))
     until(lambda: _is_ready(server, certificate), "kube-apiserver", folder / "kube-apiserver.log", _STARTING)
     return Own(server, etcd, folder / "audit.log", _ADMIN, certificate, program)
 

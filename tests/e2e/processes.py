@@ -86,9 +86,17 @@ def stop(process: "subprocess.Popen[bytes]", seconds: float = _STOP) -> None:
 
 def until(condition: Callable[[], bool], description: str, log: Path | None = None, seconds: float = PATIENCE) -> None:
     """Wait until `condition` holds; else fail with the end of `log`."""
-    ends = time.monotonic() + seconds
+    began = time.monotonic()
     while not condition():
-        if time.monotonic() > ends:
+        if time.monotonic() > began + seconds:
             message = log.read_text(encoding="utf-8", errors="replace")[-3000:] if log and log.exists() else ""
             raise AssertionError(f"{description}: not within {seconds:.0f} s\n{message}")
-        time.sleep(0.05)
+        pause(began)
+
+
+def pause(began: float) -> None:
+    """Sleep between two attempts of a wait that began at this monotonic time.
+
+    The pause grows, because most attempts start kubectl, which takes the CPU from the process that the test waits for.
+    """
+    time.sleep(min(0.05 + (time.monotonic() - began) / 5, 1.0))

@@ -10,7 +10,7 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.e2e.cluster import Cluster
 from tests.e2e.objects import Document, pod
-from tests.e2e.processes import PATIENCE, until
+from tests.e2e.processes import PATIENCE, pause, until
 from tests.support.drivers.gates import authority, policy
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
@@ -78,13 +78,14 @@ class Shop:
 
         With `at_once` the first Pod must have this result.
         """
-        ends = time.monotonic() + (0 if at_once else PATIENCE)
+        first = time.monotonic()
         while True:
             began = time.monotonic()
             done = self.create("probe", image, "--dry-run=server")
             if (done.returncode == 0) is admitted and saying in done.stderr:
                 return done.stderr
-            assert began < ends, done.stderr or "still admitted"
+            assert began < first + (0 if at_once else PATIENCE), done.stderr or "still admitted"
+            pause(first)
 
     def image_of(self, name: str) -> str:
         """The first image of the stored Pod."""
