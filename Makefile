@@ -16,10 +16,10 @@ PARALLEL = -n $(WORKERS) --dist worksteal
 SHORT_WORKERS ?= $(shell expr $(WORKERS) / 3 | sed 's/^1$$/0/')
 SHORT_SUITES  := tests/unit tests/conformance
 OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repository tests/simulation
-QUICK_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
+LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 
 .DEFAULT_GOAL := help
-.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-unit test-pythons test-image-python test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -46,34 +46,37 @@ $(VENV)/.dev: requirements-dev.lock $(VENV)/.runtime
 	@echo "Installing what the tests need, this once: another minute or two."
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements-dev.lock
 	@# Compile the tests once, instead of in every worker. `make test` reports their errors.
-	@echo $(QUICK_SUITES) | xargs -n 1 -P $(WORKERS) $(PYTEST) --collect-only -p no:cacheprovider > /dev/null 2>&1 || true
+	@echo $(LOCAL_SUITES) | xargs -n 1 -P $(WORKERS) $(PYTEST) --collect-only -p no:cacheprovider > /dev/null 2>&1 || true
 	@touch $@
 
 demo: env ## Send signed and unsigned images through the real webhook, and explain the verdicts
 	@$(BIN)/sigward demo $(DEMO_FLAGS)
 
 # The tests write about 17,000 files. On a disk, deleting them can take longer than 15 seconds.
-test test-long test-unit test-package: export SIGWARD_FILES_IN_MEMORY := 1
+test test-slow test-long test-unit test-package: export SIGWARD_FILES_IN_MEMORY := 1
 
-test: dev ## Run all tests that need no other program
+test: dev ## Run the quick tests that need no other program
 	@$(MAKE) --no-print-directory --keep-going --jobs=2 test-short-suites test-other-suites
 
 # The output appears at the end, so that the two runs do not write into each other's lines.
 test-short-suites:
-	@output=$$(MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -n $(SHORT_WORKERS) --dist worksteal $(SHORT_SUITES) 2>&1); status=$$?; \
+	@output=$$(MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -n $(SHORT_WORKERS) --dist worksteal -m 'not slow' $(SHORT_SUITES) 2>&1); status=$$?; \
 	  printf '\n%s\n%s\n' "$(SHORT_SUITES):" "$$output"; exit $$status
 
 # Some tests start `make`, which must not inherit the flags of this one.
 test-other-suites:
-	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) $(OTHER_SUITES)
+	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) -m 'not slow' $(OTHER_SUITES)
 
-test-long: dev ## Run the same tests with longer searches
-	SIGWARD_LONG=1 $(PYTEST) $(PARALLEL) $(QUICK_SUITES)
+test-slow: dev ## Run the slow tests that need no other program
+	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) -m slow $(LOCAL_SUITES)
+
+test-long: dev ## Run the quick and the slow tests, with longer searches
+	SIGWARD_LONG=1 $(PYTEST) $(PARALLEL) $(LOCAL_SUITES)
 
 test-unit: dev
-	MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -p no:cacheprovider tests/unit
+	MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -p no:cacheprovider -m 'not slow' tests/unit
 
-test-pythons: ## Run the unit tests on the oldest and the newest Python (needs micromamba)
+test-pythons: ## Run the quick unit tests on the oldest and the newest Python (needs micromamba)
 	.ci/with-python 3.11 test-unit
 	.ci/with-python 3.14 test-unit
 
@@ -173,15 +176,15 @@ interop: dev ## Run the tests with real signers, registries, Sigstore servers an
 e2e: dev ## Run the tests with a real API server
 	$(PYTEST) tests/e2e
 
-# The same tests in two parts, each with an API server of its own, so that .ci/run can run them side by side.
-LATE_E2E := $(wildcard tests/e2e/test_runbook*.py tests/e2e/test_[s-z]*.py)
-.PHONY: e2e-early e2e-late
+# The same tests in three parts, each with an API server of its own, so that .ci/run can run them side by side.
+E2E_FILES := $(sort $(wildcard tests/e2e/test_*.py))
+e2e-1_FILES := $(sort $(wildcard tests/e2e/test_[a-h]*.py))
+e2e-3_FILES := $(sort $(wildcard tests/e2e/test_runbook*.py tests/e2e/test_[s-z]*.py))
+e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES),$(E2E_FILES))
+.PHONY: e2e-1 e2e-2 e2e-3
 
-e2e-early: dev
-	$(PYTEST) $(filter-out $(LATE_E2E),$(sort $(wildcard tests/e2e/test_*.py)))
-
-e2e-late: dev
-	$(PYTEST) $(sort $(LATE_E2E))
+e2e-1 e2e-2 e2e-3: dev
+	$(PYTEST) $($@_FILES)
 
 # As root, the suite starts its own nodes and needs the image as an archive. With kind it builds the image itself.
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)

@@ -238,7 +238,6 @@ def _originals(kind: str, name: str) -> Iterator[Any]:
         yield image_policy(name, match=[pods | {"selector": {"matchLabels": {"tier": tier}}} for tier in "ab"])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ClusterPolicy", "ImageValidatingPolicy", "ClusterImagePolicy"])
 def test_separate_imports_of_originals_with_different_names_share_no_name(world: Signers, kind: str) -> None:
     endings = ("", "-b", "-2", "-digest", "-enforced", "-required")

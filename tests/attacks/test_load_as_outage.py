@@ -42,7 +42,6 @@ from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer
 from tests.support.signers.pki import signer as issue_signer
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("request_time", "read_timeout"), [("3s", 60.0), ("30s", 1.0)], ids=["deadline", "read timeout"])
 async def test_a_timeout_while_the_replica_stands_still_is_busy(
     faulty_registry: FaultyRegistry, tmp_path: Path, request_time: str, read_timeout: float
@@ -61,7 +60,6 @@ async def test_a_timeout_while_the_replica_stands_still_is_busy(
     assert "try again" in answer.message
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("revocation", "awaited"),
     [("Soft", "/ocsp"), ("Soft", "/list"), ("Strict", "/list")],  # before the list, OCSP has given no usable answer
@@ -88,7 +86,6 @@ async def test_a_status_that_a_slow_replica_has_not_read_is_not_tolerated_as_unk
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])
 
 
-@pytest.mark.slow
 async def test_a_status_that_waits_for_a_thread_is_no_outage_of_its_server(registry: EmbeddedRegistry) -> None:
     image, others_done = ImageBuilder(registry).image("shop/web", "1"), threading.Event()
     async with Responder() as responder:
@@ -104,7 +101,6 @@ async def test_a_status_that_waits_for_a_thread_is_no_outage_of_its_server(regis
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])
 
 
-@pytest.mark.slow
 async def test_a_status_server_that_is_asked_late_has_no_outage(faulty_registry: FaultyRegistry) -> None:
     """A tenant can use up the time with a slow rule. Here the registry does it."""
     image = ImageBuilder(faulty_registry).image("shop/web", "1")
@@ -140,7 +136,6 @@ class NamesOfSlowReplica(Names):
         return await super().resolve(host, port, family)
 
 
-@pytest.mark.slow
 async def test_a_name_that_a_slow_replica_has_not_resolved_for_the_proxy_is_busy() -> None:
     settings = Settings(proxy=ProxySettings(https_proxy="http://127.0.0.1:1"), limits=Limits(connect_timeout=0.5))
     with measuring_load():
@@ -151,7 +146,6 @@ async def test_a_name_that_a_slow_replica_has_not_resolved_for_the_proxy_is_busy
     assert raised.value.reason.code is Code.BUSY
 
 
-@pytest.mark.slow
 async def test_a_name_that_does_not_exist_is_an_outage_for_a_slow_replica_too() -> None:
     """A cluster behind a proxy often resolves no outside names. The proxy then gets the name of a trusted registry."""
     proxy = ProxySettings(https_proxy="http://127.0.0.1:1", trusted_registries=("registry.example.com",))
@@ -165,7 +159,6 @@ async def test_a_name_that_does_not_exist_is_an_outage_for_a_slow_replica_too() 
         assert failed_host in str(raised.value.reason)
 
 
-@pytest.mark.slow
 async def test_a_refusal_by_the_last_address_does_not_hide_the_timeout_of_the_first() -> None:
     async def stand_still() -> None:
         await asyncio.sleep(0.05)
@@ -184,7 +177,6 @@ async def test_a_refusal_by_the_last_address_does_not_hide_the_timeout_of_the_fi
     assert raised.value.reason.code is Code.BUSY
 
 
-@pytest.mark.slow
 async def test_a_status_server_whose_name_a_slow_replica_has_not_resolved_is_busy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("controller.registry.certificate_status.SystemResolver", lambda *_, **__: NamesOfSlowReplica())
     client = StatusClient(Settings(revocation_hosts=("pki.test",), limits=Limits(connect_timeout=0.5, crl_timeout=60)))
@@ -195,7 +187,6 @@ async def test_a_status_server_whose_name_a_slow_replica_has_not_resolved_is_bus
     assert raised.value.reason.code is Code.BUSY
 
 
-@pytest.mark.slow
 async def test_a_registry_with_tls_answers_a_patient_probe_however_long_the_turns_are(tmp_path: Path) -> None:
     """The simulation has no handshakes. Here the server needs turns of the same loop, too."""
     ca, load = Authority.create(tmp_path), Load()
@@ -216,7 +207,6 @@ async def test_a_registry_with_tls_answers_a_patient_probe_however_long_the_turn
     assert not is_silent
 
 
-@pytest.mark.slow
 async def test_a_probe_that_waits_for_a_resolver_thread_is_no_silence(monkeypatch: pytest.MonkeyPatch) -> None:
     """The name of a tenant's host does not resolve, and holds the threads of a domain that it shares with a registry."""
     resolving, is_over = [], threading.Event()

@@ -99,7 +99,6 @@ async def test_an_outage_after_a_rejected_login_brings_no_evidence_back() -> Non
             assert (report.verdict, codes(report)) == (Verdict.DENY, [code])
 
 
-@pytest.mark.slow
 async def test_a_tenant_gains_nothing_by_using_up_the_time_in_its_own_queue() -> None:
     limits = Limits(lookups_in_flight=32, retries=0)
     async with FaultyRegistry() as registry, RunningGate(local(registry.host, limits=limits)) as gate:

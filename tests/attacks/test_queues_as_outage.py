@@ -55,7 +55,6 @@ async def meanwhile(work: Coroutine[Any, Any, object]) -> AsyncIterator[None]:
         await asyncio.wait([task])
 
 
-@pytest.mark.slow
 async def test_a_token_that_waits_in_the_queue() -> None:
     """The namespace's requests to one repository hang. The token service and `shop/web` would answer at once."""
     async with FaultyRegistry(authentication=TokenAuthentication(Account("", ""))) as registry:
@@ -72,7 +71,6 @@ async def test_a_token_that_waits_in_the_queue() -> None:
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])
 
 
-@pytest.mark.slow
 async def test_a_status_that_waits_for_a_connection(registry: EmbeddedRegistry) -> None:
     builder, policies, are_sent = ImageBuilder(registry), lenient_pki("Soft"), threading.Event()
     async with Responder() as responder:

@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.compatibility import corrections, interface
 
 
@@ -28,6 +30,7 @@ def test_each_difference_belongs_to_a_section() -> None:
     assert [line for line in corrections.differences() if line.partition(": ")[0] not in interface.SECTIONS] == []
 
 
+@pytest.mark.slow
 def test_each_named_test_exists() -> None:
     file = "tests/compatibility/test_corrections.py"
     absent = [f"{file}::test_each_named", f"{file}::missing", file, "tests/absent.py::test_absent"]

@@ -26,6 +26,7 @@ def resources_of(release: Release) -> Items:
     return dict(json.loads((release.folder / "resources.json").read_text(encoding="utf-8")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES, ids=str)
 def test_no_released_kind_has_a_new_default(release: Release) -> None:
     assert new_defaults(resources_of(release), interface.resources()) == [], "give these fields the default None"

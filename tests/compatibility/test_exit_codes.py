@@ -19,6 +19,8 @@ from tests.support.drivers.commandline import sigward
 from tests.support.servers.apiserver import ApiServer
 from tests.support.signers.keys import signing_key
 
+pytestmark = pytest.mark.slow
+
 _EXITS: Final[Mapping[str, int]] = json.loads(Path(__file__).with_name("exits.json").read_text(encoding="utf-8"))
 _COMMAND: Final = Path(sys.executable).with_name("sigward")
 _COMPANY: Final = RELEASED / "policies" / "company-key"

@@ -20,6 +20,7 @@ def compare(section: str, release: Release) -> list[str]:
     return list(differences(section, released, json.loads(interface.text(items)), written=section in _WRITTEN))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("section", interface.SECTIONS)
 def test_nothing_released_is_removed_renamed_or_narrowed(section: str) -> None:
     found = dict.fromkeys(line for release in RELEASES for line in compare(section, release))

@@ -27,12 +27,14 @@ def test_a_settings_file_is_read_as_before(release: Release) -> None:
     assert present.read_settings(document) == json.loads((release.folder / "settings.read.json").read_text(encoding="utf-8"))
 
 
+@pytest.mark.slow
 async def test_policies_have_the_same_verdicts_on_recorded_evidence(release: Release) -> None:
     ran = await sigward("test", release.folder / "policies", "--output", "json")
     assert [test for test in ran.document["tests"] if test["ended"] != "Passed"] == []
     assert ran.document["total"] == 20
 
 
+@pytest.mark.slow
 async def test_the_certificates_in_the_secrets_stay_in_use(release: Release, api: ApiServer, tmp_path: Path) -> None:
     secrets: dict[str, dict[str, Any]] = json.loads((release.folder / "secrets.json").read_text(encoding="utf-8"))
     for made in secrets.values():

@@ -28,6 +28,7 @@ def data(request: pytest.FixtureRequest) -> dict[str, Any]:
     return stored.read(request.param.folder)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("with_secrets", [True, False])
 async def test_stored_evidence_admits_in_an_outage(
     data: dict[str, Any], api: ApiServer, tmp_path: Path, *, with_secrets: bool

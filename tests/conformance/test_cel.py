@@ -82,6 +82,7 @@ def test_the_suite_is_complete() -> None:
     assert set(OMITTED) <= {case["expression"] for case in CASES}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", sorted({case["file"] for case in CASES} - NOT_IN_KUBERNETES))
 def test_each_case_has_the_value_and_type_of_the_suite(part: str) -> None:
     assert [case for case in CASES if case["file"] == part and not passes(case)] == []

@@ -95,6 +95,7 @@ def test_both_verifiers_accept_bundles_of_the_private_sigstore(shape: str, oracl
     assert sigward_accepts(document)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
 def test_sigward_accepts_no_changed_bundle_that_the_oracle_refuses(shape: str, oracle: Verifier) -> None:
     """The test changes every value. Both verifiers may accept changes of values that no signature covers."""
@@ -136,6 +137,7 @@ def variants(document: dict[str, Any], choose: random.Random) -> Iterator[tuple[
             yield path, changed(document, path, lambda old: [*old, *old[:1]] if isinstance(old, list) else old)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
 def test_sigward_accepts_no_malformed_bundle_that_the_oracle_refuses(shape: str, oracle: Verifier) -> None:
     document = make_bundle(shape)
@@ -187,6 +189,7 @@ def generated(shape: str, choose: random.Random) -> tuple[dict[str, Any], str]:
     return document, f"{odd}; {where}; {replaced_part} of another; about the image: {about}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
 def test_both_verifiers_agree_on_generated_bundles(shape: str, oracle: Verifier) -> None:
     """The known differences are `ONLY_SIGWARD` and `ONLY_ORACLE`."""

@@ -296,6 +296,7 @@ def test_in_an_outage_a_replica_that_is_never_idle_admits_all_pods_of_a_running_
     assert {admission.report.verdict for admission in trace.admissions} == {Verdict.ALLOW}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("turn_seconds", [0.06, 0.2, 0.3])
 @pytest.mark.parametrize("ask", [Ask(), Ask(("tag",)), Ask(process="second")], ids=["digest", "tag", "stored evidence"])
 @pytest.mark.parametrize("outage", [Fail("hang"), Fail("refuse"), Fail("no route"), Fail("no name")], ids=lambda f: f.how)
@@ -379,6 +380,7 @@ OLDER_BLOB = blob_of(OLDER_SBOM)
 ATT_FAILS = Fail(path=Path(".att"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [503, 429, "hang"])
 @pytest.mark.parametrize("has_lost_layers", [False, True])
 @pytest.mark.parametrize("reader", ["first", "operator"])
@@ -397,6 +399,7 @@ def test_an_interrupted_round_alone_is_no_outage() -> None:
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_short_rounds", [False, True])
 @pytest.mark.parametrize(("reader", "witness"), [("first", "first"), ("operator", "first"), ("operator", "operator")])
 def test_a_login_that_is_rejected_for_a_blob_ends_earlier_evidence_until_it_works_again(
@@ -735,6 +738,7 @@ def test_the_operator_stores_an_image_again_that_the_secrets_have_dropped(policy
     assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", READ_MANIFESTS)
 def test_the_operator_keeps_a_running_image_stored_without_reading_its_platforms_again(policy: Policy) -> None:
     rounds = ROUND * 25
@@ -748,6 +752,7 @@ def test_the_operator_keeps_a_running_image_stored_without_reading_its_platforms
     assert trace.admissions[-1].report.verdict is Verdict.ALLOW
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", READ_MANIFESTS)
 def test_the_operator_stores_the_platforms_again_after_a_rejected_login(policy: Policy) -> None:
     rejected = (Fail(401), Wait(MAX_STALE / 4), RECHECK, Wait(1), Heal())
@@ -930,6 +935,7 @@ def test_a_late_answer_does_not_store_the_earlier_digest_of_a_tag_again() -> Non
     assert answer(*stored, *late, *moved, Fail(), Ask(("tag",)), setup=Setup(has_operator=True)).digest is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("later", [(), (Heal(), EXPIRY, Fail(), Ask())], ids=["at once", "in an outage"])
 @pytest.mark.parametrize("process", ["first", "operator"])
 def test_a_rejected_older_entry_does_not_count_from_a_first_round_of_the_past(
@@ -959,6 +965,7 @@ def test_a_slow_registry_gets_the_whole_time_for_a_further_round() -> None:
     assert answer(*pushed, *interrupted, Fail("late"), Ask(), setup=SHORT_ROUNDS).verdict is Verdict.ALLOW
 
 
+@pytest.mark.slow
 def test_a_rejected_older_entry_does_not_count_from_secrets_that_a_neighbour_has_just_read() -> None:
     policies = (Apply(Policy("corp", ("sbom",))), Apply(Policy("scans", ("all-scans",), mode="Audit")))
     stored = (Push(OLDER_SBOM), Ask(process="operator"))
@@ -981,6 +988,7 @@ def test_a_ping_does_not_turn_an_unread_older_entry_into_an_outage(fault: Fail) 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_shared_cache", [False, True], ids=["alone", "shared cache"])
 @pytest.mark.parametrize("reader", ["first", "operator"])
 def test_a_login_that_is_rejected_for_a_tag_ends_its_earlier_digest_until_it_works_again(

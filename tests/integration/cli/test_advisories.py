@@ -116,6 +116,7 @@ async def test_a_feed_of_withdrawn_records_is_written_with_a_warning() -> None:
     assert "the feed is empty" in ran.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "content",
     [GOOD[:-9], b"", b"\xff\xfe\xfd", b"[" * 10**5, b"7", b'{"name": "a"}', GOOD.replace(b'"id"', b'"id": "B", "id"')],
@@ -176,6 +177,7 @@ async def test_odd_files_in_a_folder_do_not_stop_the_command() -> None:
     assert "\x1b" not in ran.out
 
 
+@pytest.mark.slow
 async def test_archives_are_unpacked_within_limits() -> None:
     padded = GOOD + b" " * (MAX_RECORD_BYTES // 2)
     assert "unpacks to more than 100 times" in await error("--osv", archive({"a.json": padded, "b.json": padded}))

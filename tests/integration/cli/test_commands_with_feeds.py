@@ -142,6 +142,7 @@ async def test_a_command_that_gives_no_verdict_fetches_no_feed(
     assert not [request for request in folder.registry.requests if FEED_PATH in request.path]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_feed", [True, False])
 async def test_nothing_is_ready_to_enforce_without_its_feed(folder: Folder, api: ApiServer, *, has_feed: bool) -> None:
     if has_feed:

@@ -75,6 +75,7 @@ def pods_of(path: Path, images: list[str]) -> Path:
     return save(path, yaml.safe_dump_all(pods))
 
 
+@pytest.mark.slow
 async def test_many_workloads_fit_a_screen_also_in_a_log(world: QuickstartCluster, tmp_path: Path) -> None:
     unsigned = [str(ImageBuilder(world.registry).image(f"shop/app-{number}", "1").reference) for number in range(20)]
     manifests = pods_of(tmp_path / "pods.yaml", unsigned * 10 + [world.name("shop/web:1")] * 90)

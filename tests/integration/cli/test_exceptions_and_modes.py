@@ -110,6 +110,7 @@ async def test_the_exception_of_the_guide_fails_no_check_before_or_after_its_exp
     assert (verified.code, "invalid" in verified.err) == (0, False)
 
 
+@pytest.mark.slow
 async def test_the_report_names_the_namespaces_that_are_ready_to_enforce(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:
@@ -127,6 +128,7 @@ async def test_the_report_names_the_namespaces_that_are_ready_to_enforce(
         assert "ready to enforce in shop" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("spec", "remark"),
     [
@@ -173,6 +175,7 @@ async def test_the_report_does_not_advise_to_enforce_a_revoked_key(tmp_path: Pat
     assert ("leaked" in text, "Enforce policy" in text, "ready to enforce" in text) == (True, False, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sboms", "named"),
     [

@@ -21,6 +21,8 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
+pytestmark = pytest.mark.slow
+
 COLUMNS = 80
 NAMES = ("checkout-frontend", "inventory-reservation-worker", "web")
 

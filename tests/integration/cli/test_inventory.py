@@ -77,6 +77,7 @@ async def test_an_unreadable_entry_is_an_error(name: str, target: str, tmp_path:
     assert (ran.code, f"{name} cannot be read" in ran.out) == (2, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 async def test_every_workload_of_a_cluster_is_read_or_its_kind_is_named(seed: int, api: ApiServer, tmp_path: Path) -> None:
     chance = random.Random(seed)

@@ -59,6 +59,7 @@ class TestCluster:
         assert "the policies admit 0 and deny 1 in their current modes" in page
         assert 'id="limits"' not in page
 
+    @pytest.mark.slow
     async def test_every_format_says_first_that_no_webhook_exists(self) -> None:
         self.api.delete(VALIDATING, "sigward")
         words = "o webhook enforces the policies"
@@ -181,6 +182,7 @@ async def test_a_misspelt_entry_of_image_paths_makes_a_search_incomplete(scene: 
     assert (ran.code, row["result"], 'expected "Rollout"' in row["detail"]) == (3, "LeftOut", True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nested", "code"), [("matching", 3), ("broken", 3), ("other images", 0), ("copy", 0)])
 async def test_a_policy_in_a_subfolder(scene: SearchScene, nested: str, code: int) -> None:
     (scene.folder / "policies" / "team").mkdir(parents=True)

@@ -18,6 +18,8 @@ from tests.support.scenes.suggest import SuggestScene
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 
+pytestmark = pytest.mark.slow
+
 SBOM = policy(authorities=[authority("release", RELEASE)], require=[{"name": "sbom", "onMissing": "Deny", "sbom": DENY}])
 
 

@@ -90,6 +90,7 @@ def test_the_first_example_of_the_testing_guide_passes(suite: Suite, monkeypatch
     assert (ran.code, ran.lines[-1]) == (0, "2 tests: 2 passed; 2 of 2 requirements covered")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("wrong", "message"),
     [

@@ -38,6 +38,7 @@ def verify(folder: Path, objects: list[Any], *flags: object) -> CommandResult:
     return run("verify", "-f", folder / "objects.yaml", "--policy", folder / "policy.yaml", "--unmatched=allow", *flags)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "container",
     [
@@ -86,6 +87,7 @@ _SPECS: st.SearchStrategy[Any] = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=25)
 @given(specs=st.lists(_SPECS, max_size=3), has_pod=st.booleans())
 def test_the_advised_paths_read_the_same_objects(

@@ -158,6 +158,7 @@ class TestReplaying:
         one_missing = await replay(tmp_path / "r", settings, index.reference, snapshot(each))
         assert outcome(one_missing) == (Verdict.DENY, ["NoEvidence"])
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("shape", SHAPES)
     async def test_each_keyless_format_is_verified_from_the_record(
         self, registry: EmbeddedRegistry, images: ImageBuilder, tmp_path: Path, shape: str

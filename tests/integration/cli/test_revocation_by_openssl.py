@@ -21,7 +21,7 @@ from tests.support.signers.notation import EnvelopeSpec, envelope
 from tests.support.signers.opensslca import RESPONDER, SIGNER, OpensslCa, needs_openssl
 from tests.support.signers.pki import Issued, Responder
 
-pytestmark = needs_openssl
+pytestmark = [pytest.mark.slow, needs_openssl]
 DELTA = "2.5.29.27 = critical, DER:02:01:01"
 """A delta list since list 1; openssl has no name for it."""
 

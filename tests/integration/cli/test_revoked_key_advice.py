@@ -22,6 +22,8 @@ from tests.support.signers.keys import signing_key
 from tests.support.tables.advice.outputs import outputs, targets
 from tests.support.tables.advice.scenario import Scenario
 
+pytestmark = pytest.mark.slow
+
 BUILD_AGAIN = "build the image again, and have it signed by a trusted signer that is not revoked"
 NAMES_REVOKED = "names a signer that is revoked by policy leaked"
 

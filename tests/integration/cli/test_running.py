@@ -64,6 +64,7 @@ async def world(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path)
     return World(api, faulty_registry, tmp_path, good, bad)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["verify", "explain", "batch"])
 async def test_refused_workloads_are_listed_by_owner_before_the_installation(world: World, command: str) -> None:
     world.api.unknown |= {"clustertrustpolicies", "trustpolicies", "trustroots", "trustexceptions"}
@@ -118,6 +119,7 @@ async def test_excluded_namespaces_count_only_by_name(world: World) -> None:
     assert await world.results(*flags, "-n", "shop") == {"web": "Refused"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unavailable", ["Deny", "Warn"])
 async def test_an_outage_is_no_pass(world: World, unavailable: str) -> None:
     world.registry.inject(faults.status(503))
@@ -184,6 +186,7 @@ async def test_idle_workloads_are_named_if_nothing_runs(world: World) -> None:
     assert "no workload runs in namespace night" in ran.err
 
 
+@pytest.mark.slow
 async def test_an_idle_workload_counts_in_report_find_and_suggest(world: World) -> None:
     document = workload("Deployment", pod_spec(str(world.bad.reference)), namespace="lab")
     world.api.put("deployments", document | {"spec": document["spec"] | {"replicas": 0}})

@@ -34,6 +34,7 @@ def logins(host: str) -> str:
     return json.dumps({"auths": {"no host": {"username": "x"}, f"{host}/shop": {"auth": "!"}, **auths}})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be"])
 async def test_files_from_windows_are_read(tmp_path: Path, encoding: str) -> None:
     def save(name: str, text: str) -> Path:

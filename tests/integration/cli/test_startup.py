@@ -21,6 +21,8 @@ from controller.webhook.tls import CertificateFiles
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[3]
 FOR_OTHER_POLICIES = (
     "controller.policy.cel.functions",

@@ -173,6 +173,7 @@ async def test_an_invalid_policy_after_the_first_page_is_found(api: ApiServer, t
     assert (done.code, "InvalidPolicy" in done.out) == (1, True)
 
 
+@pytest.mark.slow
 async def test_a_replica_that_lacks_processor_time_gets_a_warning(
     api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

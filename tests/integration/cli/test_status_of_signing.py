@@ -47,6 +47,7 @@ async def test_a_waiting_request_is_listed_and_is_no_problem(api: ApiServer, tmp
     assert (request["name"], request["image"]) == ("open", IMAGE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "text"),
     [

@@ -81,6 +81,7 @@ def words(text: str) -> str:
     return " ".join(text.replace("│", " ").split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(24))
 async def test_the_text_says_what_the_json_says(
     api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int

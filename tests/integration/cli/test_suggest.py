@@ -39,6 +39,7 @@ def at(ref: str, workflow: str = WORKFLOW) -> Identity:
     return Identity(f"{workflow}@refs/{ref}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("attach", SHAPES.values(), ids=SHAPES)
 async def test_the_policy_admits_the_signer_and_no_other(world: SuggestScene, attach: Attach) -> None:
     signed, unsigned = world.image(CI, attach=attach), world.image()
@@ -77,6 +78,7 @@ async def test_an_image_with_an_unknown_key_is_not_called_unsigned(world: Sugges
     assert ("0 (at least 0%)" in ran.err, "sign an image" in ran.err, "1 with evidence" in ran.err) == (True, False, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rival", [UNTRUSTED, at("pull/7/merge")])
 async def test_a_rival_does_not_win_by_signing_more_images(world: SuggestScene, rival: Identity) -> None:
     both, only_rival = world.image(CI, rival), world.image(rival)
@@ -127,6 +129,7 @@ async def test_a_key_that_only_attests_cannot_sign(world: SuggestScene) -> None:
     assert await world.admits(ran, good, by_scanner, without_sbom) == [True, False, False]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tags", [["v1.0"], ["v1.0", "v1.1"]])
 async def test_only_several_version_tags_become_a_pattern(world: SuggestScene, tags: list[str]) -> None:
     for each in (CI, *(at(f"tags/{tag}") for tag in tags)):
@@ -211,6 +214,7 @@ async def test_wrong_input_is_named(world: SuggestScene) -> None:
     assert "images.txt:3" in ran.err
 
 
+@pytest.mark.slow
 async def test_a_terminal_shows_progress_and_ctrl_c_prints_no_policy(world: SuggestScene) -> None:
     listed = world.write("list", str(world.image().reference))
     world.registry.inject(faults.hang())

@@ -54,6 +54,7 @@ async def test_a_rival_does_not_win_by_signing_more_platforms(world: SuggestScen
     assert (ran.code, yaml.safe_load(ran.out)) == (1, None)
 
 
+@pytest.mark.slow
 async def test_documents_of_buildkit_need_a_signed_index(world: SuggestScene) -> None:
     builder = DocumentBuilder(world.registry)
     built, _ = builder.built("a", "b", tag="1")
@@ -67,6 +68,7 @@ async def test_documents_of_buildkit_need_a_signed_index(world: SuggestScene) ->
     assert await world.admits(ran, built, bare) == [True, False]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("key", "expected"), [("release", [(None, ["SignedManifest"])]), ("other", [])])
 async def test_a_referrer_counts_if_the_same_signer_has_signed_it(
     world: SuggestScene, key: str, expected: list[object]

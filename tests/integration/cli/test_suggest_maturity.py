@@ -44,6 +44,7 @@ async def test_nothing_read_gives_no_grade_and_one_line_with_the_flag(world: Sug
         assert grade not in ran.err
 
 
+@pytest.mark.slow
 async def test_images_that_were_not_read_or_verified_count_neither_way(world: SuggestScene) -> None:
     world.image(run_of())
     world.names.append(f"{world.registry.host}/shop/absent:1")
@@ -61,6 +62,7 @@ async def test_the_first_levels_depend_on_signatures_and_pipelines(world: Sugges
     assert await bounds(world) == (1, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("signers", "spec", "level"),
     [
@@ -90,6 +92,7 @@ async def test_the_higher_levels_need_the_policies_of_a_cluster(
     assert maturity["atMost"] == min(level, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("setting", "expected"), [("Deny", "WARNING"), (None, "Check the settings"), ("Allow", "Covers")])
 async def test_policies_state_their_effect_on_unmatched_images(
     world: SuggestScene, setting: str | None, expected: str
@@ -101,6 +104,7 @@ async def test_policies_state_their_effect_on_unmatched_images(
     assert ("unmatchedImages" in ran.out) is (setting != "Allow")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["trusted", "revoked", "for other images"])
 async def test_the_keys_of_the_cluster_are_tried(world: SuggestScene, api: ApiServer, case: str) -> None:
     image, key = world.image(), signing_key("release")

@@ -48,6 +48,7 @@ async def test_a_documented_signer_is_marked_only_for_the_publishers_images(worl
     assert "WARNING" not in ran.out + ran.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("signers", "changes"),
     [

@@ -130,6 +130,7 @@ async def test_a_record_has_the_configuration_only_with_such_a_policy(
     assert ran.code == 0, ran.out + ran.err
 
 
+@pytest.mark.slow
 async def test_stored_configurations_outlast_an_outage_without_any_evidence(
     api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path
 ) -> None:

@@ -72,6 +72,7 @@ def downloads(scene: DocumentScene, *kinds: Kind) -> set[Digest]:
     return {Digest.parse(path.rpartition("/")[2]) for path in sent if "/sha256:" in path}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 async def test_a_repeated_lookup_downloads_nothing_and_answers_like_a_new_process(
     scene: DocumentScene, image: Image, seed: int

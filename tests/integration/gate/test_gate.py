@@ -166,6 +166,7 @@ class TestCaches:
         assert (await gate.evaluate(image.reference, both)).verdict is Verdict.ALLOW
         assert len(registry.requests) == 0
 
+    @pytest.mark.slow
     async def test_cached_verdicts_do_not_keep_a_replaced_policy_in_memory(
         self, gate: RunningGate, images: ImageBuilder, signer: Signer
     ) -> None:
@@ -179,6 +180,7 @@ class TestCaches:
         alive = [thing for thing in gc.get_objects() if isinstance(thing, CompiledPolicy) and thing.id.name == "short-lived"]
         assert alive == []
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
     async def test_a_finished_search_is_freed_without_a_garbage_collection(
         self, gate: RunningGate, images: ImageBuilder, signer: Signer, style: Style
@@ -257,6 +259,7 @@ class TestRequests:
         assert report.verdict is Verdict.ALLOW
         assert len(registry.requests.counted) <= most
 
+    @pytest.mark.slow
     async def test_a_thousand_simultaneous_evaluations_need_the_requests_of_a_single_evaluation(
         self, gate: RunningGate, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
     ) -> None:

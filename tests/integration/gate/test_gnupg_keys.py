@@ -61,6 +61,7 @@ async def test_the_webhook_admits_a_signature_from_before_an_extension(
                 assert (answer.allowed, reasons(webhook, answer)) == (not expected, expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changed", ["primary key", "subkey"])
 @pytest.mark.parametrize(("before", "after"), [("1y", "2y"), ("1y", "never"), ("2y", "1d"), ("never", "1d")])
 def test_the_newest_expiry_counts(gpg: Gpg, changed: str, before: str, after: str) -> None:

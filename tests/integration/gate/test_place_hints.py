@@ -96,6 +96,7 @@ IN_BOTH = [Piece("first", Style.TAG), Piece("second", Style.BUNDLE)]
 SBOMS = [Piece("first", Style.TAG, package="pkg:npm/left-pad@1.3.0"), Piece("first", Style.BUNDLE, package=DENIED)]
 
 
+@pytest.mark.slow
 @given(STYLES, st.lists(PIECES, max_size=5), st.lists(st.sampled_from(POLICIES), min_size=1, max_size=3))
 @example(Style.TAG, IN_BOTH, POLICIES[:4])
 @example(Style.BUNDLE, IN_BOTH, POLICIES[:4])

@@ -87,6 +87,7 @@ async def site(faulty_registry: FaultyRegistry) -> AsyncIterator[Site]:
 
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach"])
 class TestDocumentsForTheIndex:
+    @pytest.mark.slow
     @pytest.mark.parametrize("by", ["manifest", "config", "image ID"])
     async def test_a_clean_platform_does_not_stand_in_for_another(self, site: Site, platforms: str, by: str) -> None:
         def about(platform: Image, package: str) -> dict[str, Any]:
@@ -147,6 +148,7 @@ class TestDocumentsForTheIndex:
         report = await site.evaluate(platforms, {"attestation": {"predicateType": "cyclonedx", "validations": validations}})
         assert lines(report) == [(AMD, "Pass"), (ARM, "ValidationFailed")]
 
+    @pytest.mark.slow
     async def test_a_buried_document_is_found(self, site: Site, platforms: str) -> None:
         site.attest(site.index, platform_cyclonedx(DENIED, site.arm.digest))
         for number in range(3 * site.gate.settings.limits.attestations_per_image):

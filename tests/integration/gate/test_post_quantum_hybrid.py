@@ -29,6 +29,7 @@ def example(*keys: SigningKey) -> dict[str, Any]:
     return document
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
 async def test_both_signers_are_required(

@@ -117,6 +117,7 @@ def test_a_function_that_cannot_be_sent_runs_in_the_replica(worker: offloading.S
     assert isinstance(parse_in(worker, {}), RemotePredicate), "the worker is still in use"
 
 
+@pytest.mark.slow
 def test_a_slow_statement_does_not_hold_up_another(worker: offloading.StatementOffloading) -> None:
     payload = evidence.statement("https://example.com/note", {})
 

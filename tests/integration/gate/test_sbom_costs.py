@@ -21,6 +21,8 @@ from tests.support.servers.faults import Behaviour, Call
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
+pytestmark = pytest.mark.slow
+
 KEY = signing_key()
 SIGNED = {"name": "signed", "signature": {"of": ["release"]}}
 

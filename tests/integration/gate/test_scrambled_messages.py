@@ -48,6 +48,7 @@ def test_the_fields_of_policies() -> None:
     assert changed == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", REAL_CASES, ids=[case.name for case in REAL_CASES])
 async def test_the_documents_of_real_tools(case: Case, faulty_registry: FaultyRegistry, tmp_path: Path) -> None:
     (image,) = (await verify(case, faulty_registry, tmp_path)).document["images"]

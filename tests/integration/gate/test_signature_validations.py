@@ -88,6 +88,7 @@ async def test_two_names_in_one_request_are_evaluated_separately(shop: Shop) -> 
     assert [report.passed for report in await shop.gate.evaluate_all(names, requiring(OWN_TAG))] == [False, True, False]
 
 
+@pytest.mark.slow
 async def test_earlier_evidence_admits_in_an_outage_only_under_the_signed_name(shop: Shop) -> None:
     shop.sign(tag="v1")
     shop.sign(tag="v1.0")

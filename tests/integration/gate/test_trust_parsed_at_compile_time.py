@@ -8,6 +8,8 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, Final
 
+import pytest
+
 from controller.base.settings import CacheSettings, Limits, RootSettings
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
@@ -60,6 +62,7 @@ def calls() -> Iterator[list[tuple[str, str]]]:
             places.setprofile(None)
 
 
+@pytest.mark.slow
 async def test_a_request_does_not_parse_keys_or_certificates_of_policies(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder
 ) -> None:

@@ -130,6 +130,7 @@ async def test_a_record_tells_an_artifact_from_an_image(faulty_registry: FaultyR
     assert ran.code == 0, ran.out + ran.err
 
 
+@pytest.mark.slow
 async def test_stored_evidence_tells_an_artifact_from_an_image(
     api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path
 ) -> None:

@@ -195,6 +195,7 @@ def _seen(report: Report) -> tuple[Verdict, list[str]]:
     return report.verdict, codes(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
 async def test_cached_verdicts_equal_those_of_a_new_process(
     case: Case, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer

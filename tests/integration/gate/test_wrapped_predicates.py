@@ -42,6 +42,7 @@ async def test_data_beside_other_members_is_no_wrapper() -> None:
     assert await _result(ALIASES["custom"], "has(predicate.ok)", {"Data": {"ok": True}, "other": 1}) == FAILED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("data", ['{"veto": 1,}', '{"veto": 1, "veto": 2}', '{}\n{"veto": 1}', "\ufffd\ufffd{\0"])
 async def test_unreadable_json_does_not_look_like_an_empty_document(data: str) -> None:
     for expression in ("!has(predicate.veto)", "predicate.?veto.orValue(0) == 0", "!('veto' in predicate)"):

@@ -51,6 +51,7 @@ def read(api: ApiServer, plural: str) -> list[str]:
     return [each.path.removeprefix("/api/v1/namespaces/") for each in api.asked(plural)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 async def test_a_pull_secret_of_the_workload_is_used(
     api: ApiServer, tmp_path: Path, closed: EmbeddedRegistry, kind: str
@@ -145,6 +146,7 @@ async def test_a_rotated_pull_secret_replaces_the_old_login(
         assert await workload_verdict(webhook, made, imagePullSecrets=of("mine")) == (True, [])
 
 
+@pytest.mark.slow
 async def test_an_unreadable_pull_secret_is_undecided_and_not_cached(
     api: ApiServer, tmp_path: Path, closed: EmbeddedRegistry
 ) -> None:
@@ -195,6 +197,7 @@ async def test_without_permission_to_read_secrets_the_controllers_login_is_used(
         assert "Secret shop/mine may not be read by Sigward (rbac.secrets)" in json.dumps(webhook.audit_lines[-1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "broken",
     [
@@ -222,6 +225,7 @@ async def test_an_invalid_entry_does_not_hide_the_other_logins(
         assert await workload_verdict(webhook, image(closed), imagePullSecrets=of("mine")) == (True, [])
 
 
+@pytest.mark.slow
 async def test_each_pull_secret_is_read_once_up_to_the_limit(
     api: ApiServer, tmp_path: Path, closed: EmbeddedRegistry
 ) -> None:

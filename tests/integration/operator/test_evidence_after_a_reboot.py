@@ -12,6 +12,7 @@ from tests.support.servers.apiserver import ApiServer, ResourcePath
 from tests.support.servers.registry import FaultyRegistry
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["slow", "error"])
 async def test_a_running_image_is_admitted_at_the_first_request(
     api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trouble: str

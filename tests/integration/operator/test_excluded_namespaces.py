@@ -3,6 +3,8 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from controller.base.settings.operator import ReverificationSettings
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
@@ -13,6 +15,7 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.signers.keys import signing_key
 
 
+@pytest.mark.slow
 async def test_a_new_pod_in_an_excluded_namespace_is_not_verified(
     api: ApiServer, tmp_path: Path, images: ImageBuilder, signed: Image, registry: EmbeddedRegistry
 ) -> None:

@@ -41,6 +41,7 @@ def bad(images: ImageBuilder) -> Image:
     return images.image("shop/bad", "1")
 
 
+@pytest.mark.slow
 async def test_an_excluded_namespace_gets_no_all_clear(
     api: ApiServer, tmp_path: Path, settings: Settings, bad: Image
 ) -> None:
@@ -60,6 +61,7 @@ async def test_an_excluded_namespace_gets_no_all_clear(
         assert (await sigward("status", "--failing", "pay")).code == 0
 
 
+@pytest.mark.slow
 async def test_audit_names_the_workloads_that_enforce_would_refuse(
     api: ApiServer, tmp_path: Path, settings: Settings, bad: Image, signed: Image
 ) -> None:
@@ -104,6 +106,7 @@ async def test_a_new_or_changed_policy_has_no_count_until_its_round(
         assert (await sigward("status", "--failing")).code == 3
 
 
+@pytest.mark.slow
 async def test_an_undecided_image_is_not_shown_as_zero_failures(
     api: ApiServer, tmp_path: Path, settings: Settings, bad: Image, registry: EmbeddedRegistry
 ) -> None:
@@ -116,6 +119,7 @@ async def test_an_undecided_image_is_not_shown_as_zero_failures(
         assert (status_of(api).get("failing"), status_of(api)["images"]["undecided"]) == (None, 1)
 
 
+@pytest.mark.slow
 async def test_a_workload_still_fails_after_its_last_pod_has_gone(
     api: ApiServer, tmp_path: Path, settings: Settings, bad: Image
 ) -> None:
@@ -137,6 +141,7 @@ async def test_a_workload_still_fails_after_its_last_pod_has_gone(
         await listed()
 
 
+@pytest.mark.slow
 async def test_every_kind_cannot_start_only_while_it_lacks_refused_pods(
     api: ApiServer, tmp_path: Path, settings: Settings, bad: Image, signed: Image
 ) -> None:
@@ -160,6 +165,7 @@ async def test_every_kind_cannot_start_only_while_it_lacks_refused_pods(
     assert names == {"Deployment/web", *(f"{kind}/lacking" for kind in kinds)}
 
 
+@pytest.mark.slow
 async def test_a_namespace_cannot_displace_another_from_the_list(
     api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry, bad: Image
 ) -> None:

@@ -42,6 +42,8 @@ from tests.support.signers.notation import EnvelopeSpec
 from tests.support.signers.sigstore import PrivateSigstore
 from tests.support.signers.timestamps import TimestampSpec
 
+pytestmark = pytest.mark.slow
+
 DENIED: Final = (False, ["AdvisoryMatch"])
 WITHOUT_FEED: Final = (True, ["FeedStale"])
 NEVER: Final = 3600.0
@@ -199,7 +201,6 @@ async def settled(replica: Webhook) -> None:
     await replica.app._apply_new_roots()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("signers", SIGNERS.values(), ids=SIGNERS)
 async def test_a_command_takes_only_the_feed_of_the_authority_and_a_record_holds_it(site: Site, signers: Signers) -> None:
     site.trust(signers.authority, trust_root_of(NEW))
@@ -223,7 +224,6 @@ async def test_a_command_takes_only_the_feed_of_the_authority_and_a_record_holds
     assert replayed.code == 0, replayed.out + replayed.err
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("signers", SIGNERS.values(), ids=SIGNERS)
 async def test_a_cluster_starts_with_the_feed_of_the_authority_and_takes_no_other(site: Site, signers: Signers) -> None:
     site.trust(signers.authority, trust_root_of(NEW))
@@ -242,7 +242,6 @@ async def test_a_cluster_starts_with_the_feed_of_the_authority_and_takes_no_othe
     await becomes(replica, site.image, (True, []))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", COSIGN_FORMS)
 async def test_a_feed_follows_its_trust_root(site: Site, form: str) -> None:
     site.trust(keyless())
@@ -280,7 +279,6 @@ def trusts_a_root(replica: Webhook) -> bool:
     return bool(snapshot and not first_fault(snapshot.feed_signers["daily"]))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", COSIGN_FORMS)
 async def test_a_feed_follows_its_key_in_a_kms(site: Site, form: str) -> None:
     site.trust(KMS)
@@ -306,7 +304,6 @@ async def test_a_feed_follows_its_key_in_a_kms(site: Site, form: str) -> None:
     await becomes(replica, site.image, WITHOUT_FEED)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("root", ["public-good", "own"])
 async def test_a_new_replica_waits_for_a_feed_that_only_the_fetched_root_verifies(
     site: Site, mirror: Mirror, root: str

@@ -122,6 +122,7 @@ async def applied(replica: Webhook) -> None:
     await replica.app._engine.recompile_if_roots_changed(replica.app.policies)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", list(Style))
 async def test_an_unchanged_feed_costs_no_pull_and_a_deleted_signature_is_noticed(site: Site, style: Style) -> None:
     feed = push_feed(site.registry, naming("a"), key=None)
@@ -193,6 +194,7 @@ async def test_a_bad_feed_changes_nothing_and_status_and_metrics_say_why(site: S
     assert (site.reason("Refreshed"), sample(replica, "refresh_failing", code="WrongFormat")) == ("Verified", None)
 
 
+@pytest.mark.slow
 async def test_no_file_is_downloaded_twice(site: Site) -> None:
     files = [naming("a", hours_old=1), naming("b")[:-9], naming("b", hours_old=2), naming("b", hours_old=-1)]
     for content in files:
@@ -203,6 +205,7 @@ async def test_no_file_is_downloaded_twice(site: Site) -> None:
     assert [site.downloads(content) for content in files] == [1, 1, 1, 1]
 
 
+@pytest.mark.slow
 async def test_the_file_of_an_unsigned_feed_is_not_downloaded_and_counts_once_it_is_signed(site: Site) -> None:
     content = naming("a")
     image = push_feed(site.registry, content, None)
@@ -212,6 +215,7 @@ async def test_the_file_of_an_unsigned_feed_is_not_downloaded_and_counts_once_it
     await until(lambda: in_use(replica) == image.digest)
 
 
+@pytest.mark.slow
 async def test_a_file_with_another_digest_is_refused_and_tried_again(site: Site) -> None:
     content = naming("a")
     image = push_feed(site.registry, content)
@@ -239,6 +243,7 @@ async def test_a_new_replica_accepts_nothing_older_than_the_recorded_build(site:
     assert site.status()["builtAt"] == recorded, "an operator without a feed keeps the record"
 
 
+@pytest.mark.slow
 async def test_replicas_follow_the_operator_and_recheck_refreshes_at_once(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -254,6 +259,7 @@ async def test_replicas_follow_the_operator_and_recheck_refreshes_at_once(
     assert replica.app.telemetry.registry.get_sample_value("sigward_policy_snapshot_hash") == policies_hash
 
 
+@pytest.mark.slow
 async def test_in_an_outage_a_changed_authority_keeps_only_a_feed_that_it_has_signed(site: Site) -> None:
     image = push_feed(site.registry, naming("a"))
     replica = await site.replica()
@@ -282,6 +288,7 @@ async def test_a_replaced_key_in_a_secret_discards_the_feed_and_a_deleted_secret
     await until(lambda: in_use(replica) is None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changed", ["image", "authority"])
 async def test_a_changed_source_starts_afresh(site: Site, changed: str) -> None:
     first = push_feed(site.registry, naming("a"))
@@ -297,6 +304,7 @@ async def test_a_changed_source_starts_afresh(site: Site, changed: str) -> None:
     await until(lambda: in_use(replica) == older.digest and site.status().get("digest") == str(older.digest))
 
 
+@pytest.mark.slow
 async def test_the_status_shows_a_stale_and_an_invalid_feed_and_a_deleted_one_has_no_metrics(site: Site) -> None:
     image = push_feed(site.registry, naming("a", hours_old=2))
     replica, _ = await site.replica(), await site.operator()
@@ -312,6 +320,7 @@ async def test_the_status_shows_a_stale_and_an_invalid_feed_and_a_deleted_one_ha
     await until(lambda: b"daily" not in replica.app.telemetry.render())
 
 
+@pytest.mark.slow
 async def test_a_new_replica_waits_for_its_feed_but_not_for_ever(site: Site) -> None:
     image, released = push_feed(site.registry, naming("a")), asyncio.Event()
     site.registry.inject(faults.held_until(released))
@@ -323,6 +332,7 @@ async def test_a_new_replica_waits_for_its_feed_but_not_for_ever(site: Site) -> 
     assert in_use(patient) == image.digest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("obstacle", ["definition", "permission"])
 async def test_without_the_kind_or_its_permission_everything_else_works(site: Site, obstacle: str) -> None:
     image = push_feed(site.registry, naming("a"))
@@ -343,6 +353,7 @@ async def test_without_the_kind_or_its_permission_everything_else_works(site: Si
     await until(lambda: in_use(replica) == image.digest)
 
 
+@pytest.mark.slow
 async def test_a_keyless_feed_in_a_folder_of_policies_counts_only_with_the_right_identity(site: Site) -> None:
     sigstore, image = PrivateSigstore(), push_feed(site.registry, naming("a"), None)
     bundle = sigstore.sign_statement(content=statement(COSIGN_SIGN, None, image.digest))
@@ -393,6 +404,7 @@ async def test_a_new_feed_does_not_bring_back_the_policies_of_an_abandoned_compi
     assert len(in_force.current.policies) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", ["feed", "policy", "policy file"])
 async def test_a_compilation_that_fails_once_is_counted_and_repeated(
     site: Site, monkeypatch: pytest.MonkeyPatch, cause: str
@@ -450,6 +462,7 @@ async def test_an_error_of_the_api_server_is_not_taken_for_an_absence_of_feeds(s
     await until(lambda: f"{FEEDS}: " in replica.app.not_ready() and "500" in replica.app.not_ready())
 
 
+@pytest.mark.slow
 async def test_the_webhook_checks_a_feed_when_it_is_applied(site: Site) -> None:
     replica = await site.replica()
     answer = await replica.apply(review(advisory_feed(site.registry, name="second"), namespace=""))
@@ -478,6 +491,7 @@ def revoking(key: str, **more: Any) -> dict[str, Any]:
     return policy(f"leaked-{key}", mode="Audit", revoked={"keys": [signing_key(key).fingerprint], **more})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
 @pytest.mark.parametrize(("first", "second"), [("security", "next"), ("next", "security")])
 async def test_in_an_outage_a_feed_stays_until_its_last_signer_is_revoked(

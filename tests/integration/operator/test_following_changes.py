@@ -90,6 +90,7 @@ def cluster(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path) -> 
     return Cluster(api, faulty_registry, tmp_path)
 
 
+@pytest.mark.slow
 async def test_each_change_fetches_only_the_images_that_it_can_affect(cluster: Cluster, api: ApiServer) -> None:
     cluster.run("web")
     cluster.run("till", namespace="pay")
@@ -114,6 +115,7 @@ async def test_each_change_fetches_only_the_images_that_it_can_affect(cluster: C
     assert len([each for each in api.asked("pods", watch=False) if "phase" in each.query]) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["revoked key", "removed key", "revoked digest", "feed"])
 async def test_likely_failures_and_new_pods_overtake_work_that_hangs(cluster: Cluster, api: ApiServer, change: str) -> None:
     images = {name: cluster.run(name) for name in ("a-1", "a-2", "a-3")} | {"zebra": cluster.run("zebra", LEAKED)}
@@ -147,6 +149,7 @@ async def test_likely_failures_and_new_pods_overtake_work_that_hangs(cluster: Cl
         await cluster.settled(rounds=3)
 
 
+@pytest.mark.slow
 async def test_pods_are_evaluated_together_until_a_policy_reads_their_difference(
     cluster: Cluster, api: ApiServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -167,6 +170,7 @@ async def test_pods_are_evaluated_together_until_a_policy_reads_their_difference
     assert not [each for each in api.requests if "/replicasets/" in each.path or "/pods/" in each.path]
 
 
+@pytest.mark.slow
 async def test_a_failed_page_is_requested_again_and_not_the_whole_list(cluster: Cluster, api: ApiServer) -> None:
     for name in "abc":
         cluster.run(name)
@@ -184,6 +188,7 @@ async def test_a_failed_page_is_requested_again_and_not_the_whole_list(cluster: 
     assert [tokens.count(token) for token in dict.fromkeys(tokens)] == [1, 3, 1]
 
 
+@pytest.mark.slow
 async def test_every_workload_is_reported_under_its_known_name_even_above_the_rate_limit(
     cluster: Cluster, api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -205,6 +210,7 @@ async def test_every_workload_is_reported_under_its_known_name_even_above_the_ra
     assert sorted(each["object"] for each in receiver.documents) == ["CronJob/nightly", "Deployment/web", "ReplicaSet/zebra"]
 
 
+@pytest.mark.slow
 async def test_a_new_leader_reports_what_began_to_fail_without_one(cluster: Cluster, api: ApiServer) -> None:
     cluster.run("always", None)
     cluster.run("meanwhile", LEAKED)
@@ -261,6 +267,7 @@ async def test_an_internal_error_holds_up_no_round(cluster: Cluster, monkeypatch
         await until(lambda: cluster.rounds() == 1 and cluster.unknown_namespaces() == ("shop",))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["rejected credentials", "unreadable pull secret", "internal error"])
 async def test_a_result_that_is_not_definite_is_retried_whatever_has_queued_it(
     cluster: Cluster, api: ApiServer, monkeypatch: pytest.MonkeyPatch, fault: str
@@ -294,6 +301,7 @@ async def test_a_refused_watch_is_tried_again(cluster: Cluster, api: ApiServer) 
         await until(cluster.warned)
 
 
+@pytest.mark.slow
 async def test_a_cron_job_is_evaluated_again_when_it_runs(cluster: Cluster, api: ApiServer) -> None:
     image = ImageBuilder(cluster.registry).image("shop/report", "1")
     put_workload(api, "CronJob", "report", image)
@@ -305,6 +313,7 @@ async def test_a_cron_job_is_evaluated_again_when_it_runs(cluster: Cluster, api:
         await until(lambda: status_of(api).get("failing") == 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_other_led", "rounds"), [(False, 1), (True, 2)])
 async def test_a_paused_operator_keeps_its_table_unless_another_has_led(
     cluster: Cluster, api: ApiServer, rounds: int, *, has_other_led: bool

@@ -65,6 +65,7 @@ def failure(namespace: str, image: str) -> FailingImage:
     return FailingImage(namespace, "Deployment/web", image, "WouldBeRefused", "", "NoSignature", "unsigned")
 
 
+@pytest.mark.slow
 async def test_a_change_that_the_operator_has_not_noticed_makes_its_scope_unknown(api: ApiServer, tmp_path: Path) -> None:
     api.put(CTP, AUDIT)
     api.put("trustexceptions", {"metadata": {"name": "urgent"}, "spec": {}})
@@ -82,6 +83,7 @@ async def test_a_change_that_the_operator_has_not_noticed_makes_its_scope_unknow
         assert await codes() == [3, 3, 3]
 
 
+@pytest.mark.slow
 async def test_there_is_no_all_clear_without_an_operator_or_a_namespace(api: ApiServer, tmp_path: Path) -> None:
     async with operating(api, tmp_path):
         await listed()
@@ -158,6 +160,7 @@ async def publishing(api: ApiServer, folder: Path, **results: Any) -> AsyncItera
             await watch.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lacks", ["nothing", "workloads", "an image"])
 async def test_the_last_list_survives_restarts_until_its_namespace_is_finished(
     api: ApiServer, tmp_path: Path, lacks: str

@@ -23,6 +23,8 @@ from tests.support.drivers.cluster import NAMESPACE, QUICK, operating
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers.apiserver import ApiServer, ResourcePath, cut_off
 
+pytestmark = pytest.mark.slow
+
 CTP = "clustertrustpolicies"
 
 
@@ -45,7 +47,6 @@ def of_kopf(request: web.Request) -> bool:
     return request.query.get("watch") == "true"
 
 
-@pytest.mark.slow
 async def test_watches_continue_after_token_rotation_and_disconnects(
     api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -66,7 +67,6 @@ async def test_watches_continue_after_token_rotation_and_disconnects(
             await until(written(api, f"after-{number}"))
 
 
-@pytest.mark.slow
 async def test_kopf_is_restarted_after_a_watcher_stopped(api: ApiServer, tmp_path: Path) -> None:
     """An answer that kopf cannot handle stops its watcher and kopf. The thread of kopf must stop, too."""
     refused: list[float] = []
@@ -86,7 +86,6 @@ async def test_kopf_is_restarted_after_a_watcher_stopped(api: ApiServer, tmp_pat
         await until(written(api, "second"))
 
 
-@pytest.mark.slow
 async def test_the_age_metric_grows_while_kopf_misses_an_object(api: ApiServer, tmp_path: Path) -> None:
     def age(operator: OperatorProcess) -> float:
         return operator.telemetry.registry.get_sample_value("sigward_policy_age_seconds") or 0.0
@@ -110,7 +109,6 @@ async def test_the_age_metric_grows_while_kopf_misses_an_object(api: ApiServer, 
         await until(lambda: age(operator) < 1.5)
 
 
-@pytest.mark.slow
 async def test_the_age_metric_grows_while_the_api_server_is_unavailable(api: ApiServer, tmp_path: Path) -> None:
     async with operating(api, tmp_path) as operator:
         await until(written(api, "first"))
@@ -121,7 +119,6 @@ async def test_the_age_metric_grows_while_the_api_server_is_unavailable(api: Api
         await until(written(api, "second"))
 
 
-@pytest.mark.slow
 async def test_kopf_is_restarted_if_it_shows_no_objects_of_a_kind(
     api: ApiServer, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -140,7 +137,6 @@ async def test_kopf_is_restarted_if_it_shows_no_objects_of_a_kind(
     assert "kopf has not shown an object for" in caplog.text
 
 
-@pytest.mark.slow
 async def test_kopf_is_not_restarted_while_it_still_shows_objects(
     api: ApiServer, tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

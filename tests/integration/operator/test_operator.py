@@ -98,6 +98,7 @@ class TestCertificates:
         assert {each.method for each in written} == {"PATCH"}
         assert all("fieldManager=sigward-operator" in each.query for each in written)
 
+    @pytest.mark.slow
     async def test_a_new_ca_signs_only_after_its_bundle_has_propagated(self, api: ApiServer, tmp_path: Path) -> None:
         # The lease does not expire when the clock is set forward.
         leads = QUICK.model_copy(update={"lease_renew_deadline": 1e6, "lease_duration": 2e6})
@@ -182,6 +183,7 @@ class TestCertificates:
                 assert bundled_everywhere(api, old)
                 assert all(len(marks(each)) == 2 for each in bundles(api))
 
+    @pytest.mark.slow
     async def test_the_ca_of_a_new_certificate_stays_trusted_when_the_watch_is_late(
         self, api: ApiServer, tmp_path: Path
     ) -> None:
@@ -292,6 +294,7 @@ class TestWebhooks:
             gap = {**gap, "what": "matchConditions", "repair": "kubectl sigward status prints the command"}
             assert shown(operator, "sigward_webhook_repair_info", **gap) == 1
 
+    @pytest.mark.slow
     async def test_drift_that_keeps_moving_between_fields_is_reported(self, api: ApiServer, tmp_path: Path) -> None:
         """Otherwise an attacker could keep a drift open by moving it before the grace period ends."""
         quick = Settings(limits=QUICK.model_copy(update={"webhook_grace": 0.6}))
@@ -487,6 +490,7 @@ class TestStatus:
             api.put("secrets", policies.secret("keys", pub=signing_key("release").public_pem).value)
             await until(lambda: condition(api, CTP, "keyless").get("status") == "True")
 
+    @pytest.mark.slow
     async def test_an_exception_is_active_and_then_expired(self, api: ApiServer, tmp_path: Path) -> None:
         later = [0.0]
         api.put("namespaces", {"metadata": {"name": "shop"}})

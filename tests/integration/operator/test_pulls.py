@@ -15,6 +15,7 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("referrers_api", [True, False])
 async def test_unchanged_images_cost_no_pull_after_the_first_round(
     api: ApiServer, tmp_path: Path, *, referrers_api: bool

@@ -37,6 +37,7 @@ def lease(api: ApiServer) -> dict[str, Any]:
     return api.get("leases", "sigward-operator", NAMESPACE) or {}
 
 
+@pytest.mark.slow
 async def test_a_new_signature_counts_at_once(
     api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, settings: Settings
 ) -> None:

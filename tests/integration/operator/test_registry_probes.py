@@ -63,6 +63,7 @@ async def test_undecided_images_are_verified_again_when_the_registry_answers(
         assert operator.telemetry.registry.get_sample_value("sigward_reverification_rounds_total", {"outcome": "done"}) == 1
 
 
+@pytest.mark.slow
 async def test_status_names_an_outage_before_the_first_round_has_ended(
     api: ApiServer, faulty_registry: FaultyRegistry, settings: Settings, tmp_path: Path
 ) -> None:
@@ -76,6 +77,7 @@ async def test_status_names_an_outage_before_the_first_round_has_ended(
         assert (done.code, "policies with an unavailable registry (1)" in done.lines[-1]) == (1, True)
 
 
+@pytest.mark.slow
 async def test_status_names_a_registry_that_fails_between_two_rounds(
     api: ApiServer, faulty_registry: FaultyRegistry, settings: Settings, tmp_path: Path
 ) -> None:

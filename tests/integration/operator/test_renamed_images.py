@@ -49,6 +49,7 @@ async def notices() -> list[str]:
     return [warning for warning in warnings if "no policy checks" in warning]
 
 
+@pytest.mark.slow
 async def test_status_prints_the_settings_that_cure_it(
     api: ApiServer, tmp_path: Path, settings: Settings, signed: Image, unsigned_copy: str
 ) -> None:
@@ -86,6 +87,7 @@ async def test_commands_print_the_settings_without_an_operator(
         assert sum(f"`remap: {{{host}/cache: {host}}}`" in entry["message"] for entry in left_out) == count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "label", "metadata", "status"),
     [
@@ -121,6 +123,7 @@ async def test_a_pod_of_an_older_revision_is_not_renamed(
     assert f"the Pods of {kind} shop/rewritten: " in notice
 
 
+@pytest.mark.slow
 async def test_sidecars_and_copies_with_a_policy_are_not_reported(
     api: ApiServer, tmp_path: Path, settings: Settings, signed: Image, unsigned_copy: str
 ) -> None:

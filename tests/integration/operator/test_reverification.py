@@ -23,6 +23,8 @@ from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers.apiserver import ApiServer, cut_off
 from tests.support.signers.keys import signing_key
 
+pytestmark = pytest.mark.slow
+
 CTP, REPORTS, OPEN = "clustertrustpolicies", "policyreports", "reports"
 RELEASE, OTHER = signing_key("release"), signing_key("other")
 _OURS = {"app.kubernetes.io/managed-by": "sigward-operator"}
@@ -214,7 +216,6 @@ class TestPodWatch:
             api.put("pods", running_pod("web-1-a", str(bad.reference)))
             await until(lambda: images_of(api) == {"passing": 0, "failing": 1, "undecided": 0})
 
-    @pytest.mark.slow
     async def test_all_pods_are_listed_again_after_missed_watch_events(
         self, api: ApiServer, tmp_path: Path, signed: Image, settings: Settings
     ) -> None:

@@ -37,13 +37,14 @@ from tests.support.servers.lookaside import LookasideServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers import openpgp
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def site(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path) -> Installation:
     return Installation(api, faulty_registry, tmp_path)
 
 
-@pytest.mark.slow
 async def test_running_images_start_after_every_process_was_replaced(site: Installation) -> None:
     unsigned, bundled = site.run("unsigned"), site.run("bundled")
     Signer(site.registry).sign(bundled, RELEASE, style=Style.BUNDLE)
@@ -82,7 +83,6 @@ async def test_a_silent_registry_leaves_time_for_the_stored_evidence(site: Insta
         assert replica.audit_lines[-1]["allowed"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_down", [True, False])
 async def test_a_full_queue_is_an_outage_only_if_the_registry_is_down(site: Installation, *, is_down: bool) -> None:
     await site.operate()
@@ -172,7 +172,6 @@ async def test_only_equal_pull_secrets_share_evidence(site: Installation) -> Non
         assert await pullsecrets.workload_verdict(replica, site.image, namespace="bank") == UNKNOWN
 
 
-@pytest.mark.slow
 async def test_a_rejected_login_is_no_outage_and_ends_the_stored_evidence(site: Installation) -> None:
     await site.operate()
     site.fail(status=401)
@@ -207,7 +206,6 @@ async def test_a_statement_that_only_the_operator_saw_overrules_the_memory_of_a_
         assert await asked(replica, site.image) == UNKNOWN, "as for a replica without memory"
 
 
-@pytest.mark.slow
 async def test_a_failing_statement_that_is_too_large_to_store_is_not_left_out(site: Installation) -> None:
     put(site.api, ATTESTED)
     site.attest(good=True)
@@ -219,7 +217,6 @@ async def test_a_failing_statement_that_is_too_large_to_store_is_not_left_out(si
     assert await site.verdict() == UNKNOWN
 
 
-@pytest.mark.slow
 async def test_a_namespace_that_fills_the_storage_loses_only_its_own_evidence(site: Installation) -> None:
     put(site.api, ATTESTED)
     site.attest(good=True)
@@ -235,7 +232,6 @@ async def test_a_namespace_that_fills_the_storage_loses_only_its_own_evidence(si
     assert await site.verdict() == ADMITTED
 
 
-@pytest.mark.slow
 async def test_changed_and_damaged_secrets_admit_nothing_and_are_repaired(site: Installation) -> None:
     await site.operate()
     site.fail()

@@ -18,6 +18,8 @@ from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def site(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path) -> Installation:

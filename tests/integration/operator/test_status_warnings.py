@@ -42,6 +42,7 @@ def settings(api: ApiServer, registry: EmbeddedRegistry) -> Settings:
     return local(registry.host, limits=QUICK, reverification=ReverificationSettings(delay=0.1, follow=0.1))
 
 
+@pytest.mark.slow
 async def test_a_policy_that_matches_no_image_gets_a_warning(
     api: ApiServer, tmp_path: Path, settings: Settings, signed: Image
 ) -> None:
@@ -55,6 +56,7 @@ async def test_a_policy_that_matches_no_image_gets_a_warning(
     assert (status_of(api, "typo")["matched"], condition(api, CTP, "typo", "Warning")["reason"]) == (0, "NoImages")
 
 
+@pytest.mark.slow
 async def test_a_policy_is_not_ready_while_the_api_server_skips_the_webhook(
     api: ApiServer, tmp_path: Path, settings: Settings, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -133,6 +135,7 @@ def test_a_full_backlog_drops_from_the_largest_namespace() -> None:
     assert (len(backlog), backlog.namespaces()) == (0, [])
 
 
+@pytest.mark.slow
 async def test_a_misspelt_name_in_namespace_modes_gets_a_warning(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
     corp = policy(mode="Warn", authorities=TRUSTED, namespaceModes=[{"namespaces": ["biling", "shop"], "mode": "Enforce"}])
     api.put(CTP, corp)
@@ -146,6 +149,7 @@ async def test_a_misspelt_name_in_namespace_modes_gets_a_warning(api: ApiServer,
         await until(lambda: condition(api, CTP, "corp", "Warning").get("reason") != "UnknownNamespace")
 
 
+@pytest.mark.slow
 async def test_status_names_a_policy_that_a_revocation_misses(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
     def is_named() -> bool:
         return "revoked by leaked" in condition(api, CTP, "corp", "LintPassed").get("message", "")

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from controller.tools.demo.signer import Signer
 from tests.support.builders.indexes import CLEAN
 from tests.support.builders.stored_documents import DocumentBuilder, scanned
@@ -13,6 +15,7 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 
 
+@pytest.mark.slow
 async def test_a_new_replica_admits_them_in_an_outage(
     api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path
 ) -> None:

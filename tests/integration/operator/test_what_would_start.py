@@ -60,6 +60,7 @@ def reported(api: ApiServer) -> list[tuple[str, str, str]]:
     return sorted((each["resources"][0]["kind"], each["resources"][0]["name"], each["result"]) for each in results)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["ReplicaSet", "StatefulSet", "DaemonSet", "Job", "ReplicationController"])
 async def test_a_workload_cannot_restart_after_its_tag_has_moved(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image, kind: str
@@ -84,6 +85,7 @@ async def test_a_workload_cannot_restart_after_its_tag_has_moved(
         await until(lambda: reported(api) == [(*workload, "fail"), (*workload, "pass")])
 
 
+@pytest.mark.slow
 async def test_a_template_counts_as_long_as_it_has_pods_to_replace(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image
 ) -> None:
@@ -97,6 +99,7 @@ async def test_a_template_counts_as_long_as_it_has_pods_to_replace(
         await listed()
 
 
+@pytest.mark.slow
 async def test_the_tag_beside_a_digest_in_a_template_does_not_count(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image
 ) -> None:
@@ -110,6 +113,7 @@ async def test_the_tag_beside_a_digest_in_a_template_does_not_count(
         await listed()
 
 
+@pytest.mark.slow
 async def test_a_tag_that_is_not_resolved_is_not_said_to_name_another_image(
     api: ApiServer, tmp_path: Path, settings: Settings, signed: Image
 ) -> None:
@@ -121,6 +125,7 @@ async def test_a_tag_that_is_not_resolved_is_not_said_to_name_another_image(
     assert (image["code"], "another one" in image["reason"]) == ("NotFound", False)
 
 
+@pytest.mark.slow
 async def test_expressions_read_the_pod_that_a_running_workload_would_create(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder
 ) -> None:
@@ -132,6 +137,7 @@ async def test_expressions_read_the_pod_that_a_running_workload_would_create(
         assert status_of(api)["conditions"][0]["reason"] == "InForce"
 
 
+@pytest.mark.slow
 async def test_a_failing_digest_stays_listed_after_its_tag_has_moved_to_a_signed_image(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image
 ) -> None:
@@ -144,6 +150,7 @@ async def test_a_failing_digest_stays_listed_after_its_tag_has_moved_to_a_signed
     assert image["reason"].endswith("(the image that runs; new Pods would get another one, which is admitted)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("metadata", [{}, MIRROR], ids=["ordinary", "mirror"])
 @pytest.mark.parametrize("is_pinned", [False, True])
 async def test_the_digest_of_a_platform_stands_for_its_signed_index(
@@ -164,6 +171,7 @@ async def test_the_digest_of_a_platform_stands_for_its_signed_index(
         await until(lambda: status_of(api).get("images") == {"passing": 1, "failing": 0, "undecided": 0})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mounts_signed", [False, True])
 async def test_an_image_volume_is_verified_with_the_digest_that_is_mounted(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signer: Signer, *, mounts_signed: bool
@@ -182,6 +190,7 @@ async def test_an_image_volume_is_verified_with_the_digest_that_is_mounted(
         await until(lambda: status_of(api).get("images") == expected | {"undecided": 0})
 
 
+@pytest.mark.slow
 async def test_a_revoked_digest_is_listed_even_if_a_signed_index_has_the_same_content(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signer: Signer
 ) -> None:
@@ -195,6 +204,7 @@ async def test_a_revoked_digest_is_listed_even_if_a_signed_index_has_the_same_co
         assert [each["code"] for each in (await listed(cannotRestart=1))["images"]] == ["Revoked"]
 
 
+@pytest.mark.slow
 async def test_a_pinned_pod_may_report_its_index_or_a_deleted_manifest(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signer: Signer
 ) -> None:
@@ -208,6 +218,7 @@ async def test_a_pinned_pod_may_report_its_index_or_a_deleted_manifest(
         await listed(cannotRestart=1)  # the node may run the other platform
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("metadata", [{}, MIRROR], ids=["ordinary", "mirror"])
 async def test_a_pinned_pod_fails_if_its_node_runs_another_image(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image, metadata: dict[str, Any]
@@ -221,6 +232,7 @@ async def test_a_pinned_pod_fails_if_its_node_runs_another_image(
         await listed()
 
 
+@pytest.mark.slow
 async def test_a_static_pod_passes_only_with_the_digest_that_its_node_reports(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image, registry: EmbeddedRegistry
 ) -> None:
@@ -242,6 +254,7 @@ async def test_a_static_pod_passes_only_with_the_digest_that_its_node_reports(
             await listed(**counts)
 
 
+@pytest.mark.slow
 async def test_an_unpinned_pod_is_verified_again_when_its_node_reports_the_digest(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image
 ) -> None:
@@ -253,6 +266,7 @@ async def test_an_unpinned_pod_is_verified_again_when_its_node_reports_the_diges
         await listed(wouldBeRefused=1)
 
 
+@pytest.mark.slow
 async def test_reports_and_counts_have_the_workloads_of_the_list(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image
 ) -> None:

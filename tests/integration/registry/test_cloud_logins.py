@@ -91,6 +91,7 @@ async def shop(kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> As
         yield Shop(cloud, image, {"registries": {cloud.host: own}, "limits": limits, "roots": {"refresh": 0}}, tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", SERVICES)
 async def test_the_command_reads_a_private_image(shop: Shop, kind: str) -> None:
     ran = await shop.verify()
@@ -173,6 +174,7 @@ async def test_a_refusal_with_400_does_not_mean_that_there_is_no_referrers_api(s
     assert "NoEvidence" not in ran.out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "service", "advice"),
     [
@@ -258,6 +260,7 @@ async def test_an_unreadable_token_file_is_named(shop: Shop) -> None:
     assert "AWS_WEB_IDENTITY_TOKEN_FILE cannot be read" in (await shop.verify()).out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["aws pod"])
 async def test_the_operator_reads_the_evidence_of_running_images(shop: Shop, api: ApiServer) -> None:
     api.put("namespaces", {"metadata": {"name": "shop"}})

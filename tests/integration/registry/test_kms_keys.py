@@ -61,6 +61,7 @@ async def test_a_disabled_key_leaves_the_other_keys_in_use(scene: CloudScene, si
     assert (await scene.run("verify", signed, document)).code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("uri", "failure", "words"),
     [
@@ -125,6 +126,7 @@ async def test_the_last_answer_outlasts_failures_for_a_limited_time(scene: Cloud
     await keys.close()
 
 
+@pytest.mark.slow
 async def test_a_replica_waits_for_its_key_and_follows_it(scene: CloudScene, signed: Image) -> None:
     settings, request = scene.settings(kms={"refresh": 1}), review(pod(str(signed.pinned)))
     async with Webhook(scene.folder / "webhook", {"corp": trusting(AWS)}, settings) as webhook:

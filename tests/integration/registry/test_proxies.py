@@ -186,6 +186,7 @@ async def test_a_replica_notifies_and_refreshes_roots(through: dict[str, Any], c
         await until(lambda: {"/hook", "/moved", "/tuf/timestamp.json"} <= paths)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_settings", [True, False])
 async def test_the_operator_reaches_the_api_server(
     proxy: Proxy, api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, by_settings: bool

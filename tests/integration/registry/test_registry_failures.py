@@ -428,6 +428,7 @@ async def test_a_lookup_needs_a_limited_number_of_sequential_requests(
         assert rounds.count == trips
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach"])
 @pytest.mark.parametrize("select", [None, "Any", "All"])
 async def test_seven_scans_add_no_sequential_request_to_a_pass(select: str | None, platforms: str) -> None:

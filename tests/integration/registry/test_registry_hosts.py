@@ -27,6 +27,7 @@ POLICIES = {"corp": policy(authorities=[authority("release", KEY)])}
 FORWARDING = Profile("forwarding", 404, (Oddity.FORWARDS_MANIFESTS,), storage="another registry")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["shop/web", "private/web"])
 async def test_the_setting_in_the_refusals_leads_to_the_admission(tmp_path: Path, path: str) -> None:
     login = tmp_path if path == "private/web" else None

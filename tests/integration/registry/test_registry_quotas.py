@@ -26,6 +26,7 @@ KEY = signing_key("release")
 POLICIES = {"corp": policy(authorities=[authority("release", KEY)])}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
 async def test_two_replicas_need_two_pulls_in_six_hours(tmp_path: Path, style: Style) -> None:
     """Every admission finds the tag expired, and every second admission also the evidence."""

@@ -75,6 +75,7 @@ def push_images(registry: ZooRegistry) -> None:
     registry.unlisted.add(stored.digest)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", PROFILES, ids=lambda profile: profile.name)
 async def test_the_verdicts_are_the_same(profile: Profile, tmp_path: Path) -> None:
     expected = EXPECTED | ({"forbidden/web:1": ADMITTED} if profile.login == "none" else {})

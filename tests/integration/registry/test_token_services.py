@@ -32,6 +32,7 @@ class ServicePerProject(TokenAuthentication):
         return await super().token(request)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("projects", [("broken", "shop", "bank"), ("shop", "bank", "broken")])
 async def test_each_repository_is_read_with_its_own_token_service(tmp_path: Path, projects: tuple[str, ...]) -> None:
     corp = policy(authorities=[authority("release", signing_key())])

@@ -49,6 +49,7 @@ async def test_no_command_signs_an_image_with_a_rejected_configuration(scenario:
     assert unsafe(await outputs(scenario), scenario.image, next_build(scenario)) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["Enforce", "Warn"])
 @pytest.mark.parametrize("code", FAULTS)
 async def test_pasting_the_advice_admits_only_the_next_build(code: Code, mode: str, scenario: Scenario) -> None:
@@ -71,6 +72,7 @@ async def test_pasting_the_advice_admits_only_the_next_build(code: Code, mode: s
         assert (await scenario.ask()).admitted
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.code}-{row.steps.__name__}")
 async def test_the_advice_for_another_reason_does_not_admit_a_bad_image(row: AdviceRow, scenario: Scenario) -> None:
     """Every reason code, beside a policy that denies a package of the image."""
@@ -90,6 +92,7 @@ async def test_the_advice_for_another_reason_does_not_admit_a_bad_image(row: Adv
     assert not any("cosign copy" in text for text in texts.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach", "Each"])
 async def test_no_command_names_a_part_of_an_index_with_a_bad_platform(platforms: str, scenario: Scenario) -> None:
     """The second platform has no SBOM, and the index has no signature."""
@@ -103,6 +106,7 @@ async def test_no_command_names_a_part_of_an_index_with_a_bad_platform(platforms
     assert unsafe(texts, index, next_build(scenario)) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", [Code.PACKAGE_DENIED, Code.VULNERABLE])
 async def test_the_statement_that_reports_a_fault_is_not_to_be_deleted(code: Code, scenario: Scenario) -> None:
     fault = FAULTS[code]
@@ -142,6 +146,7 @@ async def test_a_warning_has_the_step_of_the_refusal_in_every_output(scenario: S
     assert f'cosign attest --key KEY --type cyclonedx --predicate "$f" {scenario.image.pinned}' in texts["explain text"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", ["shop", "a b; $(id) 'x'", "IMAGE", "my IMAGE here"])
 async def test_the_command_has_the_annotations_of_the_policy(scenario: Scenario, value: str) -> None:
     scenario.require(signature={"annotations": {"team": value, "stage": "prod"}})
@@ -171,6 +176,7 @@ async def test_a_quorum_of_identities_signs_without_a_key(scenario: Scenario) ->
     assert f": {keyless.SIGN}" in (await scenario.ask()).text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("label", ["https://sigstore.dev/cosign/sign/v1", "https://example.com/other"])
 async def test_explain_shows_the_evidence_of_a_pass_whatever_its_label(scenario: Scenario, label: str) -> None:
     scenario.require(sbom={})
@@ -184,6 +190,7 @@ async def test_explain_shows_the_evidence_of_a_pass_whatever_its_label(scenario:
     assert [check["format"] for check in result["checks"] if check["proved"]] == ["sigstore bundle"]
 
 
+@pytest.mark.slow
 async def test_a_bundle_of_a_private_github_repository_names_its_root(scenario: Scenario) -> None:
     ci = keyless.Pipeline(scenario)
     keyless.name_ca_as_github(ci)

@@ -35,6 +35,7 @@ def test_every_reason_code_has_a_row() -> None:
     assert {row.code for row in ROWS} == set(Code)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.code}-{row.steps.__name__}")
 @pytest.mark.usefixtures("without_lag")
 async def test_following_the_advice_gets_the_image_admitted(row: AdviceRow, scenario: Scenario) -> None:
@@ -112,6 +113,7 @@ async def test_one_signed_platform_is_not_enough(scenario: Scenario) -> None:
     assert f"--predicate FILE {second.pinned} " in (await scenario.ask()).text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("regex", "subject", "advice"),
     [

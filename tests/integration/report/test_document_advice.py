@@ -40,12 +40,14 @@ def attested(texts: Mapping[str, str]) -> set[str]:
     return {image for text in texts.values() for image in _CREATES.findall(text)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", RULES, ids=str)
 async def test_the_command_for_a_single_image_creates_the_document(scenario: Scenario, rule: dict[str, Any]) -> None:
     scenario.require(**rule, onMissing="Deny")
     assert attested(await outputs(scenario)) == {"IMAGE", str(scenario.image.pinned)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", RULES, ids=str)
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach", "Each"])
 async def test_no_command_attests_a_document_for_an_index(scenario: Scenario, platforms: str, rule: dict[str, Any]) -> None:
@@ -64,6 +66,7 @@ async def test_a_warning_has_no_command_while_the_digest_may_be_an_index(scenari
     assert "sigward explain prints the command" in texts["webhook"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach"])
 async def test_the_next_build_of_an_index_needs_a_document_for_each_platform(scenario: Scenario, platforms: str) -> None:
     scenario.image = scenario.images.index("shop/web", "1")
@@ -74,6 +77,7 @@ async def test_the_next_build_of_an_index_needs_a_document_for_each_platform(sce
     assert not any(DELETION.search(text) for text in texts.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach"])
 async def test_a_failing_document_of_an_index_is_not_replaced_for_the_index(scenario: Scenario, platforms: str) -> None:
     scenario.image = index = scenario.images.index("shop/web", "1")

@@ -137,6 +137,7 @@ def test_a_receiver_needs_an_https_url_without_a_user(url: str, tmp_path: Path) 
         NotificationSettings(url=url, secret_file=tmp_path)
 
 
+@pytest.mark.slow
 async def test_a_running_workload_that_starts_to_fail_is_sent(
     receiver: Receiver, tmp_path: Path, images: ImageBuilder, signer: Signer, registry: EmbeddedRegistry
 ) -> None:

@@ -34,6 +34,7 @@ def company() -> dict[str, Any]:
     return {"name": "company", "x509": {"stores": stores, "identities": ["C=DE, ST=Berlin, O=Acme"]}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("authorities", "requirement", "ending"),
     [

@@ -42,6 +42,7 @@ def run_command(scenario: Scenario, image: Image, verb: str, type_name: str) -> 
     scenario.signer.attest(image, RELEASE, predicate_type=kind, predicate=predicate, style=Style.BUNDLE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("select", ["Any", "All", "Newest"])
 async def test_following_all_steps_once_ends_the_refusal_and_admits_no_bad_image(scenario: Scenario, select: str) -> None:
     """Keys prove no time, so under `Newest` nothing passes here. Then the refusal must say what else is needed."""
@@ -173,6 +174,7 @@ async def test_a_blocked_attestation_tag_leads_to_bundles(scenario: Scenario) ->
     assert await refusal(scenario) == ""
 
 
+@pytest.mark.slow
 async def test_an_open_vex_statement_needs_another_status_and_not_another_product(scenario: Scenario) -> None:
     fault = FAULTS[Code.VULNERABLE]
     scenario.require(vulnerabilities={**fault.rule, "vex": {"of": ["release"]}})

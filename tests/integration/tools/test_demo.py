@@ -137,6 +137,7 @@ def test_the_command_prints_each_scenario(any_port: None) -> None:
     assert ran.err == ""
 
 
+@pytest.mark.slow
 def test_the_command_tells_one_story_and_lists_all_verdicts(any_port: None) -> None:
     ran = run("demo")
     assert (ran.code, len(ran.lines) <= 90) == (0, True), ran.out
@@ -146,6 +147,7 @@ def test_the_command_tells_one_story_and_lists_all_verdicts(any_port: None) -> N
     assert ran.lines[-3].startswith(f"{ran.lines[-1].split()[0]}. denied ")  # the list has as many entries as the sum says
 
 
+@pytest.mark.slow
 def test_all_tells_every_scenario_and_json_keeps_its_list(any_port: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(demo, "SCENARIOS", tuple(each for each in SCENARIOS if each.name in {"keyless", "a denied package"}))
     assert "policy platform (ClusterTrustPolicy, Enforce)" in run("demo", "--all").out
@@ -161,6 +163,7 @@ def test_the_command_writes_the_documented_json(any_port: None) -> None:
     assert scenario["images"][0]["policies"][0]["name"] == "corp"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -205,6 +208,7 @@ def test_an_unknown_scenario_is_a_usage_error(any_port: None) -> None:
     assert "found 'nonsense'" in ran.err
 
 
+@pytest.mark.slow
 async def test_with_keep_the_printed_commands_work_until_a_signal_stops_the_demo(tmp_path: Path) -> None:
     where = {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}", "TMPDIR": str(tmp_path)}
     given = ("-m", "controller", "demo", "--keep", "--only", "cosign 2", "--only", "unsigned")

@@ -12,6 +12,7 @@ from tests.support.drivers.commandline import sigward
 _OPTED_IN = {"policy.sigstore.dev/include": "true", "securesystemsengineering.connaisseur/webhook": "validate"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=str)
 async def test_verdicts_of_the_imported_policies(case: MigrationCase, tmp_path: Path) -> None:
     async with ExtensionRegistry() as registry:

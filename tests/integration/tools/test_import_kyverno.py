@@ -150,6 +150,7 @@ async def test_no_other_rule_about_the_workload_is_left_out(migration: Migration
     assert not await migration.admits_new("shop/web alice")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rule", "passing", "failing"),
     [
@@ -368,6 +369,7 @@ _NGINX = [f"{host}{path}" for host in _HUB for path in ("nginx", "library/nginx"
 _REDIS = [f"{host}bitnami/redis" for host in _HUB]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reference", "spellings"),
     [

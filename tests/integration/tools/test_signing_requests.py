@@ -40,6 +40,7 @@ def example(kind: str, host: str = "") -> Any:
     return yaml.safe_load(next(each for each in blocks if f"kind: {kind}\n" in each).replace("registry.example.com", host))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("referrers_api", [True, False])
 async def test_the_guides_policy_admits_an_image_after_two_approvals(tmp_path: Path, *, referrers_api: bool) -> None:
     async with FaultyRegistry(referrers_api=referrers_api) as registry:
@@ -115,6 +116,7 @@ class WithoutScope(TokenAuthentication):
         return challenge and re.sub(r',scope="[^"]*"', "", challenge)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scheme", [BasicAuthentication, TokenAuthentication, WithoutScope])
 async def test_the_signers_secret_must_allow_pushing(scheme: type[BasicAuthentication | TokenAuthentication]) -> None:
     async with FaultyRegistry(authentication=scheme(Account("reader", "pw", push=()), Account("writer", "pw"))) as registry:

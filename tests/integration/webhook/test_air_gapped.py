@@ -82,6 +82,7 @@ def notarize(registry: EmbeddedRegistry, image: Any) -> None:
     Signer(registry).refer(image, notation.ARTIFACT, raw, {}, layer_type=notation.JWS)
 
 
+@pytest.mark.slow
 async def test_every_signature_format_is_verified_with_connections_only_to_the_registry(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, outgoing: set[str]
 ) -> None:

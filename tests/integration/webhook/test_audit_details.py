@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from controller.base.model.reference import Digest
 from controller.base.model.validity import format_time
 from controller.gate.admission.subject import Workload
@@ -21,6 +23,8 @@ from tests.support.drivers.gates import START, RunningGate, authority, local, po
 from tests.support.servers import faults
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
+
+pytestmark = pytest.mark.slow
 
 RELEASE, OTHER = signing_key("release"), signing_key("other")
 

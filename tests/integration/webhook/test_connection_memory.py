@@ -3,10 +3,13 @@
 import socket
 from contextlib import ExitStack
 
+import pytest
+
 from bench.cluster import running_cluster
 from bench.processes import resident
 
 
+@pytest.mark.slow
 async def test_a_connection_takes_less_than_128_kib() -> None:
     async with running_cluster() as cluster, cluster.replica(connections=2) as client:
         server, image = client.server, cluster.push(cluster.key)

@@ -59,6 +59,7 @@ async def test_lint_names_the_copy(tmp_path: Path, policies: list[dict[str, Any]
     assert await lint(tmp_path, policies, matchOriginalNames=True) == []
 
 
+@pytest.mark.slow
 async def test_kubectl_apply_and_status_name_the_copy(api: ApiServer, tmp_path: Path) -> None:
     settings = SETTINGS.model_copy(update={"remap": REMAP})
     async with webhook_in_cluster(api, tmp_path, settings) as webhook:

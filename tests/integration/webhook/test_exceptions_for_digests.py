@@ -45,6 +45,7 @@ async def test_only_the_listed_digest_is_admitted(tmp_path: Path, legacy: Image,
         assert "policy corp, signed" in (await webhook.validate(review(elsewhere, namespace="pay"))).message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", [{}, {"unsafeKeepTag": {"reason": "preloaded"}}], ids=["pins", "keeps"])
 @pytest.mark.parametrize("settings", [{"unpinned": "Deny"}, {"unpinned": "Warn"}, {"mutate": False}], ids=str)
 async def test_a_pod_that_keeps_its_tag_is_denied(tmp_path: Path, legacy: Image, spec: Document, settings: Document) -> None:

@@ -6,6 +6,8 @@ import time
 from asyncio.sslproto import SSLProtocol
 from pathlib import Path
 
+import pytest
+
 from bench.pauses import admit
 from controller.base.settings import Settings
 from controller.base.telemetry import Telemetry
@@ -13,6 +15,8 @@ from controller.gate.engine import Engine
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.shared_evidence import SIGNED
+
+pytestmark = pytest.mark.slow
 
 
 def tracked_objects() -> int:

@@ -86,6 +86,7 @@ async def test_an_unsigned_image_is_refused_at_every_path(webhook: Webhook, conf
         assert (code, pointer in text) == (1, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", [{}, {"workers": []}, {"workers": None}, {"workers": [{}]}, {"autoscaler": {"image": ""}}])
 async def test_a_missing_optional_member_is_absent(webhook: Webhook, config: Document, good: str, spec: Document) -> None:
     assert (await webhook.validate(review(ray(good, **spec)))).allowed

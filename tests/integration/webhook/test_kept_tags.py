@@ -89,6 +89,7 @@ PINNED: dict[str, list[Document]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", STAYS)
 async def test_the_tag_stays_and_the_pod_is_admitted(tmp_path: Path, signed: Image, case: str) -> None:
     request = review(pod(str(signed.reference)))
@@ -99,6 +100,7 @@ async def test_the_tag_stays_and_the_pod_is_admitted(tmp_path: Path, signed: Ima
     assert bool(answer.warnings) is case.startswith("kept")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", PINNED)
 async def test_the_pod_is_pinned_and_needs_the_digest(tmp_path: Path, signed: Image, case: str) -> None:
     request = review(pod(str(signed.reference)))
@@ -123,6 +125,7 @@ async def test_audit_changes_no_pod_and_asks_no_registry_to_mutate(
     assert methods == {"HEAD"}, "a GET would use up the pulls that Docker Hub grants to the nodes"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keeps", [{}, KEEP], ids=["pins", "keeps"])
 @pytest.mark.parametrize(
     "expression",
@@ -204,6 +207,7 @@ async def test_an_announced_digest_does_not_admit_a_kept_tag(
         assert not (await webhook.validate(review(workload(kind, pod_spec(str(other.reference)))))).allowed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Pod", "Deployment"])
 async def test_the_last_digest_of_a_kept_tag_does_not_count_in_an_outage(
     tmp_path: Path, registry: FaultyRegistry, signed: Image, kind: str

@@ -79,9 +79,11 @@ in_each_format = pytest.mark.parametrize("attach", [*SHAPES.values(), *ATTESTATI
 
 @in_each_format
 class TestLogged:
+    @pytest.mark.slow
     async def test_admitted(self, cluster: Cluster, attach: Attach) -> None:
         assert await cluster.evaluate(cluster.image(attach)) == (True, [])
 
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("changes", "code"),
         [
@@ -95,6 +97,7 @@ class TestLogged:
     async def test_another_identity(self, cluster: Cluster, attach: Attach, changes: dict[str, Any], code: str) -> None:
         assert await cluster.evaluate(cluster.image(attach), trusting(**changes)) == (False, [code])
 
+    @pytest.mark.slow
     async def test_signed_after_the_certificate_expired(self, cluster: Cluster, attach: Attach) -> None:
         holder = PRIVATE.holder(time=T0 - 86400)
         assert await cluster.evaluate(cluster.image(attach, holder=holder)) == (False, ["OutsideValidity"])
@@ -104,6 +107,7 @@ class TestLogged:
         Signer(cluster.registry).copy(good, bad)
         assert await cluster.evaluate(bad) == (False, ["WrongDigest"])
 
+    @pytest.mark.slow
     async def test_logged_in_an_untrusted_log(self, cluster: Cluster, attach: Attach) -> None:
         image = cluster.image(attach, with_logs_of(SPARE))
         assert await cluster.evaluate(image) == (False, ["LogUntrusted"])

@@ -151,6 +151,7 @@ class TestCertificates:
         expires = x509.load_pem_x509_certificate(webhook.certificate.read_bytes()).not_valid_after_utc.timestamp()
         assert await metric_is(webhook, "sigward_certificate_expiry_timestamp_seconds", expires)
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("part", ["certificate", "key", "both", "mismatch", "gone"])
     async def test_an_invalid_certificate_keeps_the_old_one_and_sets_a_metric(
         self, signed: tuple[Webhook, dict[str, Any]], part: str

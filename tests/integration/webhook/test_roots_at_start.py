@@ -28,6 +28,7 @@ def starting(cluster: Cluster, kind: str, **roots: Any) -> Webhook:
     return Webhook(cluster.folder / "app", documents, cluster.settings(refresh=USUAL, **roots))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["own", "built-in"])
 async def test_a_replica_is_ready_only_with_its_root(cluster: Cluster, kind: str, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO, "sigward")

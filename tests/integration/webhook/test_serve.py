@@ -62,6 +62,7 @@ async def running(arguments: list[str]) -> AsyncIterator[tuple[asyncio.subproces
         await process.communicate()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 async def test_the_process_serves_until_a_signal_stops_it(arguments: list[str], number: signal.Signals) -> None:
     async with running(arguments) as (process, line):

@@ -91,6 +91,7 @@ async def scene(tmp_path: Path, registry: EmbeddedRegistry, monkeypatch: pytest.
     assert [worker.poll() is None for worker in scene.workers] == [False] * len(scene.workers), "a worker has survived"
 
 
+@pytest.mark.slow
 async def test_a_burst_is_parsed_in_the_worker(scene: Scene) -> None:
     await scene.expect_right_answers()
     assert scene.workers == [], "two SBOMs are no burst"
@@ -110,6 +111,7 @@ async def test_a_burst_is_parsed_in_the_worker(scene: Scene) -> None:
     assert (scene.parsed_in_replica, len(scene.workers)) == (before + 1, 1), "only the invalid statement is parsed again"
 
 
+@pytest.mark.slow
 async def test_a_killed_worker_changes_no_answer(scene: Scene) -> None:
     worker = await scene.start_worker()
     worker.kill()
@@ -117,6 +119,7 @@ async def test_a_killed_worker_changes_no_answer(scene: Scene) -> None:
     assert scene.workers == [worker], "it is not started again at once"
 
 
+@pytest.mark.slow
 async def test_a_worker_that_has_ended_is_collected_without_a_further_statement(scene: Scene) -> None:
     worker = await scene.start_worker()
     os.kill(worker.pid, signal.SIGTERM)  # `Popen.poll` and `Popen.terminate` would collect it themselves
@@ -133,6 +136,7 @@ async def test_a_hanging_worker_is_killed_and_replaced(scene: Scene, monkeypatch
     assert (worker.returncode, len(scene.workers)) == (-signal.SIGKILL, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["/bin/false", "/missing/python"])
 async def test_a_worker_that_cannot_start_changes_no_answer(
     scene: Scene, monkeypatch: pytest.MonkeyPatch, program: str

@@ -61,6 +61,7 @@ async def test_an_unchanged_trusted_root_does_not_recompile_policies(cluster: Cl
         assert metric(webhook, "sigward_trusted_root_age_seconds") == 0
 
 
+@pytest.mark.slow
 async def test_a_failing_mirror_keeps_the_last_valid_root(cluster: Cluster, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO, "sigward.roots")
     cluster.mirror.repository.publish(root_json(NEW))
@@ -165,6 +166,7 @@ def test_an_invalid_mirror_is_a_settings_error(tmp_path: Path, mirrors: dict[str
     assert (caught.value.reason.code, caught.value.field) == (Code.INVALID_SETTINGS, f"roots.mirrors.{next(iter(mirrors))}")
 
 
+@pytest.mark.slow
 def test_the_tuf_library_is_not_loaded_at_start() -> None:
     code = "import sys, controller.webhook.process; print(sorted(n for n in sys.modules if n.partition('.')[0] == 'tuf'))"
     ran = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, timeout=300)
@@ -217,6 +219,7 @@ def sample(webhook: Webhook, name: str) -> float | None:
     return webhook.app.telemetry.registry.get_sample_value(name, {"root": "own"})
 
 
+@pytest.mark.slow
 async def test_the_last_valid_root_is_used_after_a_restart(cluster: Cluster, tmp_path: Path) -> None:
     repository, kept = cluster.mirror.repository, tmp_path / "kept"
     repository.publish(root_json(NEW))

@@ -69,6 +69,7 @@ def notarize(signer: Signer, image: Image, form: str, by: Issued, wanted: Envelo
 
 @pytest.mark.parametrize("form", FORMATS)
 class TestNotaryProject:
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("by", "wanted", "expected", "words"),
         [
@@ -110,6 +111,7 @@ class TestNotaryProject:
         answer = await validated(webhook, bad)
         assert (answer.allowed, reasons(webhook, answer)) == (False, ["WrongDigest"])
 
+    @pytest.mark.slow
     @pytest.mark.parametrize(
         ("stamped_by", "at", "expected"),
         [(CLOCK, NOW - DAY, []), (UNTRUSTED, NOW - DAY, ["TimestampUntrusted"]), (CLOCK, NOW, ["OutsideValidity"])],

@@ -27,6 +27,8 @@ from tests.support.signers.pki import ca_spec as company
 from tests.support.signers.pki import signer as holder
 from tests.support.signers.sigstore import PrivateSigstore, written
 
+pytestmark = pytest.mark.slow
+
 PRIVATE, SPARE = PrivateSigstore("private"), PrivateSigstore("spare")
 RELEASE, OTHER = signing_key("release"), signing_key("other")
 SIGNED_AT: Final = NOW - DAY

@@ -72,6 +72,7 @@ async def test_an_openpgp_signature_is_required_and_admitted(
     assert (await validated(webhook, image.reference)).allowed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "code", "word"),
     [

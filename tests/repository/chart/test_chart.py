@@ -48,6 +48,7 @@ def excluded(webhook: dict[str, Any]) -> set[str]:
     return set(names["values"])
 
 
+@pytest.mark.slow
 def test_the_chart_has_the_products_version_and_passes_lint() -> None:
     about = yaml.safe_load((chart.CHART / "Chart.yaml").read_text(encoding="utf-8"))
     assert about["appVersion"] == __version__
@@ -100,6 +101,7 @@ class TestWebhooks:
         assert webhooks({"webhook": {"failurePolicy": "Ignore"}})["policies.sigward.dev"]["failurePolicy"] == "Fail"
         assert set(webhooks({"pinning": {"enabled": False}})) == {"validate.sigward.dev", "policies.sigward.dev"}
 
+    @pytest.mark.slow
     def test_the_chart_sets_the_ca_bundle_only_from_values(self) -> None:
         for values in ({}, EVERYTHING, {"certManager": {"enabled": True}}):
             assert all("caBundle" not in webhook["clientConfig"] for webhook in webhooks(values).values())
@@ -189,6 +191,7 @@ def test_the_install_notes_warn_while_webhook_clients_are_not_authenticated(valu
     assert warning in notes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seconds", "pins", "warns"), [(30, True, True), (17, True, True), (15, True, False), (30, False, False)]
 )
@@ -198,6 +201,7 @@ def test_the_install_notes_warn_of_timeouts_that_the_api_server_cuts(seconds: in
     assert (f"only {34 - seconds} seconds remain" in chart.texts(values)["NOTES.txt"]) is warns
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_link", [False, True])
 @pytest.mark.parametrize("has_explainers", [False, True])
 def test_the_install_notes_name_the_help_for_developers_that_is_missing(*, has_link: bool, has_explainers: bool) -> None:
@@ -424,6 +428,7 @@ class TestValues:
         own = set(leaves(settings(EVERYTHING))) - set(leaves(EVERYTHING["settings"]))
         assert own - named == set()
 
+    @pytest.mark.slow
     def test_a_misspelt_value_fails_at_every_level(self) -> None:
         values = yaml.safe_load((chart.CHART / "values.yaml").read_text(encoding="utf-8"))
         groups = [
@@ -441,6 +446,7 @@ class TestValues:
             with pytest.raises(HelmValuesError, match="additional properties 'enabledd' not allowed"):
                 chart.texts(wrong)
 
+    @pytest.mark.slow
     def test_a_value_of_the_wrong_shape_fails(self) -> None:
         wrong: list[dict[str, Any]] = [
             {"replicaCount": 0},

@@ -33,6 +33,7 @@ async def check(webhook: Webhook, ca: Path, *, given: bool = False) -> tuple[int
     return process.returncode or 0, (output + failed).decode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("given", [False, True])
 async def test_the_check_passes_if_the_webhook_gives_verdicts(
     tmp_path: Path, registry: EmbeddedRegistry, *, given: bool

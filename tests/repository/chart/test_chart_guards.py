@@ -9,6 +9,7 @@ from tests.support.drivers import chart
 from tests.support.scenes.chart import BY_LABEL, GIVEN, ROLLOUT, ROLLOUTS, settings, webhooks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("values", "message"),
     [
@@ -58,6 +59,7 @@ def test_values_that_cannot_work_are_refused_at_rendering(values: dict[str, Any]
         chart.texts(values, "v1.29.0")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("resources", "kind"),
     [
@@ -82,6 +84,7 @@ def conditions(expression: str) -> dict[str, Any]:
     return {"webhook": {"matchConditions": [{"name": "x", "expression": expression}]}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "expression",
     [

@@ -18,6 +18,7 @@ def templates(values: dict[str, Any], kube: str = chart.NEWEST) -> list[dict[str
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "added"),
     [

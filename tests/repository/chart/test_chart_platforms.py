@@ -26,6 +26,7 @@ def pods(values: dict[str, Any], groups: list[str] | None = None) -> dict[str, A
     return {each["metadata"]["labels"]["app.kubernetes.io/component"]: each for each in found}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platform", ["", "generic", *PRESETS])
 def test_all_pods_meet_the_rules_of_the_platform(platform: str) -> None:
     rules = {"openshift": restricted_scc, "gke-autopilot": autopilot}.get(platform, restricted)
@@ -46,6 +47,7 @@ def test_openshift_is_detected_and_own_values_stay() -> None:
     assert sized["containers"][0]["resources"]["requests"]["cpu"] == "1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("values", "groups", "port"),
     [
@@ -80,6 +82,7 @@ def test_replicas_on_the_host_network_can_be_replaced() -> None:
     assert chart.one("Deployment", values=values)["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("values", "message"),
     [
@@ -95,6 +98,7 @@ def test_values_that_cannot_work_are_refused(values: dict[str, Any], message: st
         chart.texts(values)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platform", PRESETS)
 def test_without_a_cluster_namespaces_are_excluded_only_on_request_and_by_name(platform: str) -> None:
     listed, extended = PRESETS[platform]["namespaces"], PRESETS[platform].get("extended", [])
@@ -147,6 +151,7 @@ def test_every_process_gets_a_token_for_vault_only_with_its_setting() -> None:
     assert "kms-token" not in str(pods({}))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("platform", "peer", "destination"),
     [
@@ -182,6 +187,7 @@ def test_nothing_that_a_sync_applies_opens_an_installation() -> None:
     assert {hook["failurePolicy"] for hook in chart.one(VALIDATING)["webhooks"]} == {"Fail"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("values", "kube", "opens"),
     [
@@ -216,6 +222,7 @@ def test_the_errors_of_platforms_have_their_cause(error: str, cause: str) -> Non
     assert cause in likely_cause(f'Post "https://sigward.sigward-system.svc:443/policies?timeout=10s": {error}')
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("platform", ["eks", "gke", "aks", "openshift"])
 def test_the_page_of_a_platform_is_short_and_its_values_render(platform: str) -> None:
     page = (chart.CHART.parents[1] / "docs/guides/operations/platforms" / f"{platform}.md").read_text(encoding="utf-8")

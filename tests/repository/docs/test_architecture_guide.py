@@ -38,6 +38,7 @@ def missing(page: str) -> list[str]:
     return wrong
 
 
+@pytest.mark.slow
 def test_each_file_and_function_exists() -> None:
     assert not missing(PAGE)
 
@@ -53,6 +54,7 @@ def test_each_decision_is_listed() -> None:
     assert listed == [path.name for path in DECISIONS]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "wrong"),
     [

@@ -51,6 +51,7 @@ def ran() -> Run:
     return policy_test_run.run([policy_test_file.read(path, LIMITS) for path in policy_test_file.find([ROOT])])
 
 
+@pytest.mark.slow
 def test_every_test_passes_and_every_requirement_refuses_an_image(ran: Run) -> None:
     assert [(str(one.file), one.case.name, one.problems) for one in ran.results if one.status != "Passed"] == []
     assert ran.uncovered == ()

@@ -86,6 +86,7 @@ def test_every_link_has_a_target() -> None:
     assert broken == []
 
 
+@pytest.mark.slow
 def test_every_path_of_the_manual_in_any_file_exists() -> None:
     """Docstrings, the chart, its alerts, the Makefile and the workflows name pages by their path."""
     named = {str(file.relative_to(ROOT)): manual_paths(text(file)) for file in repository_files()}
@@ -108,6 +109,7 @@ def messages(module: Path) -> list[str]:
     return [node.value for node in literals if isinstance(node.value, str)]
 
 
+@pytest.mark.slow
 def test_messages_name_pages_by_their_titles() -> None:
     """An installed wheel has no folder `docs`."""
     written = [message for module in ROOT.glob("controller/**/*.py") for message in messages(module)]

@@ -21,6 +21,7 @@ def compare(*arguments: str) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(command, cwd=Path(__file__).parents[3], capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 def test_sigward_is_compared_with_itself() -> None:
     done = compare("--baseline", ".", "--rows", "cold", "burst", "warm", "cpu", "sbom", "memory", "keyless")
 
@@ -38,6 +39,7 @@ def test_sigward_is_compared_with_itself() -> None:
     assert all(float(value) > 10 for value in rows["resident memory after the start, MiB"][:2])
 
 
+@pytest.mark.slow
 async def test_a_peer_that_admits_everything_gets_no_figures(tmp_path: Path) -> None:
     async def admit(request: web.BaseRequest) -> web.Response:
         answer = web.json_response({"response": {"uid": (await request.json())["request"]["uid"], "allowed": True}})
@@ -56,6 +58,7 @@ async def test_a_peer_that_admits_everything_gets_no_figures(tmp_path: Path) -> 
     assert "/unsigned/" in done.stderr
 
 
+@pytest.mark.slow
 def test_a_baseline_whose_command_accepts_everything_gets_no_figures(tmp_path: Path) -> None:
     (tmp_path / "controller").mkdir()
     for name in ("__init__.py", "__main__.py"):

@@ -162,6 +162,7 @@ async def test_a_redirect_leads_to_the_same_path_elsewhere(
         assert not seen.authorized
 
 
+@pytest.mark.slow
 async def test_connections_can_be_reset_or_silent(faulty_registry: FaultyRegistry, client: aiohttp.ClientSession) -> None:
     # aiohttp retries once on a new connection.
     faulty_registry.inject(faults.reset(), times=2)

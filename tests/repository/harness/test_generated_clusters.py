@@ -17,6 +17,7 @@ def test_an_sbom_compresses_as_badly_as_one_by_syft() -> None:
     assert sizes == pytest.approx([1_180_000, 101_000, 178_000], rel=0.15)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [ORDINARY.with_images(2), LARGE.with_images(13)])
 async def test_a_model_has_its_size(size: Size) -> None:
     async with EmbeddedRegistry() as registry, EmbeddedRegistry() as feed_registry:

@@ -2,11 +2,14 @@
 
 import time
 
+import pytest
+
 from bench.cluster import running_cluster
 from bench.soak.results import Miss
 from bench.soak.traffic import Replica, Traffic
 
 
+@pytest.mark.slow
 async def test_wrong_late_and_missing_answers_are_noticed() -> None:
     due = time.monotonic() + 3600  # a busy machine misses no deadline
     async with running_cluster() as cluster:

@@ -73,6 +73,7 @@ def _searching_functions(source: str, *, with_parameters: bool) -> Iterator[str]
             yield function.name
 
 
+@pytest.mark.slow
 def test_no_function_searches_the_text_of_a_reason() -> None:
     package = Path(controller.__file__).parent
     searching = {

@@ -41,6 +41,7 @@ def test_a_document_is_read_up_to_exactly_its_depth(value: Any, ascii_only: bool
         assert refused(raw, found - 1) is Code.LIMIT_EXCEEDED
 
 
+@pytest.mark.slow
 @settings(max_examples=120)
 @given(st.dictionaries(TEXTS, JSON, min_size=1, max_size=3), st.data())
 def test_a_duplicate_name_is_refused(document: dict[str, Any], data: st.DataObject) -> None:

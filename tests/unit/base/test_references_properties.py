@@ -92,6 +92,7 @@ def test_a_name_without_wildcards_matches_itself_only(repository: Repository) ->
     assert not pattern.matches(Repository(f"x.{repository.registry}", repository.path))
 
 
+@pytest.mark.slow
 @given(_HOSTS, _PATHS, _PATHS)
 def test_a_registry_name_inside_another_name_never_matches(host: str, path: str, foreign: str) -> None:
     """`evil.io/icr.io/x` and `icr.io.evil.io/x` are not images of `icr.io` (Portieris before 0.14.2)."""
@@ -113,6 +114,7 @@ def test_every_image_is_matched_by_the_pattern_for_all(reference: Reference) -> 
     assert ImagePattern("*/**").matches(reference.repository)
 
 
+@pytest.mark.slow
 @given(_PATHS, _PATHS)
 def test_a_single_star_matches_one_path_segment(left: str, right: str) -> None:
     pattern = ImagePattern("registry.example.com/*")

@@ -56,6 +56,7 @@ def test_invalid_settings_prevent_the_start(
         Engine(parse(document), Telemetry(), time.time, is_replica=True)
 
 
+@pytest.mark.slow
 def test_only_the_setting_needs_the_library() -> None:
     script = """
 import asyncio, sys

@@ -5,6 +5,7 @@ from collections import Counter
 from dataclasses import dataclass
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -96,6 +97,7 @@ class _Requests:
         assert (self.budget.held, self.budget.waiting_namespace_count) == (0, 0)
 
 
+@pytest.mark.slow
 @settings(max_examples=80)
 @given(st.randoms(use_true_random=False), st.lists(st.integers(0, 9), max_size=60))
 def test_reservations_stay_within_limits_and_every_request_is_served(random: Random, steps: list[int]) -> None:

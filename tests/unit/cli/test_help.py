@@ -127,6 +127,7 @@ def test_the_dashboard_shows_what_enforce_would_deny() -> None:
 
 
 class TestLintReadsFolders:
+    @pytest.mark.slow
     def test_the_examples(self) -> None:
         assert run("lint", ROOT / "policies", "--within", "0s").code == 0
 

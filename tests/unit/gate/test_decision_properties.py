@@ -30,6 +30,8 @@ from tests.support.builders.evidence_sets import (
 )
 from tests.support.builders.policies import policy_document, snapshot_of, verdict
 
+pytestmark = pytest.mark.slow
+
 MODES = ("Enforce", "Enforce", "Enforce", "Warn", "Audit")
 RANDOM = st.randoms(use_true_random=True)
 
@@ -55,7 +57,6 @@ def renamed(document: Document, name: str) -> Document:
     return Document({**document.value, "metadata": {**document.value["metadata"], "name": name}})
 
 
-@pytest.mark.slow
 def test_the_order_of_policies_and_evidence_never_changes_the_verdict() -> None:
     """This covers the order of the cluster's list, of the policy names, of the evaluation and of the evidence."""
     counted: Counter[bool] = Counter()
@@ -81,7 +82,6 @@ def results(report: Report) -> Counter[tuple[Outcome, int, int]]:
     return Counter((each.outcome, each.effect, each.enforced) for each in report.policies)
 
 
-@pytest.mark.slow
 def test_a_namespaced_policy_never_weakens_cluster_policies() -> None:
     """The cluster verdict comes from matching policies or, without a match, from `unmatchedImages`."""
     counted: Counter[bool] = Counter()
@@ -106,7 +106,6 @@ def test_a_namespaced_policy_never_weakens_cluster_policies() -> None:
     assert_both_ways(admitted_by_tenant)
 
 
-@pytest.mark.slow
 @given(RANDOM)
 def test_a_further_policy_only_tightens(random: Random) -> None:
     """Another policy already matches the image."""
@@ -117,7 +116,6 @@ def test_a_further_policy_only_tightens(random: Random) -> None:
     assert STRICTNESS.index(second.verdict) >= STRICTNESS.index(first.verdict)
 
 
-@pytest.mark.slow
 def test_a_failure_has_a_reason_and_a_pass_has_evidence() -> None:
     """The generator makes each kind of requirement both pass and fail."""
     counted: Counter[tuple[str, bool]] = Counter()
@@ -142,7 +140,6 @@ def test_a_failure_has_a_reason_and_a_pass_has_evidence() -> None:
     assert not {(kind, passed) for kind in kinds for passed in (True, False)} - set(counted)
 
 
-@pytest.mark.slow
 @given(RANDOM)
 def test_warn_and_audit_policies_report_the_verdict_of_enforce_mode(random: Random) -> None:
     def enforcing(document: Document) -> Document:

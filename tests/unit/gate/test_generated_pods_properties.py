@@ -2,6 +2,7 @@
 
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -55,6 +56,7 @@ def parsed(document: Any, **request: Any) -> Review:
     return read_review(raw, read_header(raw), Limits())
 
 
+@pytest.mark.slow
 @given(st.sampled_from(sorted(KINDS)), specs(), JUNK)
 def test_each_image_is_found_exactly_once_and_its_pointer_leads_to_it(
     kind: str, generated: tuple[dict[str, Any], set[str]], junk: Any
@@ -67,6 +69,7 @@ def test_each_image_is_found_exactly_once_and_its_pointer_leads_to_it(
     assert len({subject.pointer for subject in subjects}) == len(subjects)
 
 
+@pytest.mark.slow
 @given(st.sampled_from(sorted(KINDS)), specs(), specs())
 def test_an_update_evaluates_exactly_the_new_images(
     kind: str, new: tuple[dict[str, Any], set[str]], old: tuple[dict[str, Any], set[str]]

@@ -90,6 +90,7 @@ def test_a_steady_rate_of_refusals_is_reported_only_at_its_start() -> None:
     assert sum(bool(rise.add("shop", 10_000)) for _ in range(400)) == 1
 
 
+@pytest.mark.slow
 def test_a_small_simulated_year_has_few_needless_reports_and_finds_other_branches() -> None:
     year = simulate(0, 30)
     assert 0 < year.needless.total() < 30

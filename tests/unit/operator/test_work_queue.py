@@ -3,6 +3,7 @@
 import math
 from functools import partial
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -62,6 +63,7 @@ def test_work_that_never_ends_leaves_room_for_other_tenants_registries_and_prior
     assert {work.group for work in take_all(queue)} == {each for each, _ in others}
 
 
+@pytest.mark.slow
 @given(st.integers(1, 12), st.booleans())
 def test_a_slow_registry_with_sidecars_delays_no_other_workload(sidecars: int, is_first: bool) -> None:  # noqa: FBT001 - generated
     queue = WorkQueue(16, lambda: 0)

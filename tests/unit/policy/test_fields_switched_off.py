@@ -190,6 +190,7 @@ def reports(of: Subject, case: FieldCase, folder: Path) -> tuple[Report, Report]
     return of.evaluate(case, case.before, folder / "before"), of.evaluate(case, case.after, folder / "after")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "path"), CASES)
 def test_the_case_of_a_field_fails_while_the_field_is_disabled(
     kind: str, path: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -3,6 +3,7 @@
 import hashlib
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -35,6 +36,7 @@ def named(*documents: dict[str, Any]) -> list[str]:
     return [each.resource for each in findings if each.rule in {"revoked-key-still-counts", "invalid"}]
 
 
+@pytest.mark.slow
 @given(MATCHES, st.lists(MATCHES, min_size=1, max_size=2))
 def test_a_policy_is_named_if_it_matches_anything_without_a_revocation(trusting: Any, revoking: list[Any]) -> None:
     documents = [policy(match=trusting, authorities=[authority("release", KEY)])]

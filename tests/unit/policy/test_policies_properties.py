@@ -3,6 +3,7 @@
 import copy
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -76,6 +77,7 @@ def test_the_unchanged_policy_compiles() -> None:
     assert compiled(FULL).invalid_reason is None
 
 
+@pytest.mark.slow
 @settings(max_examples=250)
 @given(st.sampled_from(PLACES), VALUES)
 def test_a_policy_with_any_value_in_any_field_compiles_or_is_invalid(place: tuple[Any, ...], value: Any) -> None:

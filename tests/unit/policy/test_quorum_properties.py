@@ -3,6 +3,7 @@
 from itertools import combinations, permutations
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -36,6 +37,7 @@ def quorum_cases(draw: st.DrawFn) -> QuorumCase:
     return signers, roles, draw(st.integers(1, size)), per_role
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(quorum_cases())
 def test_quorum_equals_an_exhaustive_search(
@@ -68,6 +70,7 @@ holders = st.builds(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.lists(holders, max_size=7))
 def test_signers_are_unified_exactly_if_they_share_a_key_or_id(signers: list[Signer]) -> None:

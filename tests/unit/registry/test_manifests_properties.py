@@ -153,6 +153,7 @@ _AMBIGUITIES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("add_ambiguity", _AMBIGUITIES)
 @given(document=_DOCUMENTS, data=st.data())
 def test_an_ambiguous_document_is_refused(
@@ -177,6 +178,7 @@ def test_without_a_media_type_member_the_content_type_must_match_the_members(doc
             assert caught.value.reason.code is Code.AMBIGUOUS
 
 
+@pytest.mark.slow
 @given(_DOCUMENTS, st.sampled_from(sorted(media_types.IMAGES | media_types.INDEXES | media_types.SCHEMA1)))
 def test_the_media_type_member_overrides_the_content_type(document: Members, content_type: str) -> None:
     assume(document.value("mediaType"))

@@ -49,6 +49,7 @@ REPORTS = st.builds(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(st.lists(REPORTS, max_size=3))
 def test_an_answer_is_bounded_printable_and_denies_exactly_when_an_image_is_denied(reports: list[Report]) -> None:
@@ -87,12 +88,14 @@ def test_a_refusal_points_at_every_denied_image(reports: list[Report]) -> None:
     assert all(f"/spec/containers/{n}/image" in message for n in range(len(denied)))
 
 
+@pytest.mark.slow
 @given(REPORTS, st.booleans())
 def test_a_tree_has_printable_lines_only(report: Report, brief: bool) -> None:  # noqa: FBT001 - hypothesis passes it
     for line in explanation(report, TerminalStyle(), brief=brief).split("\n"):
         assert line.isprintable()
 
 
+@pytest.mark.slow
 @given(REPORTS)
 def test_every_report_can_be_written_as_json(report: Report) -> None:
     image = json.image(report)

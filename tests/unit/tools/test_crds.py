@@ -282,6 +282,7 @@ def test_written_definitions_pass_the_check(tmp_path: Path, capsys: pytest.Captu
     assert capsys.readouterr() == ("", "")
 
 
+@pytest.mark.slow
 def test_changed_files_are_named_and_writing_repairs_them(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     main(["crds", "--write", str(tmp_path)])
     changed, gone = tmp_path / "clustertrustpolicies.yaml", tmp_path / "trustpolicies.yaml"
@@ -300,6 +301,7 @@ def test_changed_files_are_named_and_writing_repairs_them(tmp_path: Path, capsys
     assert other.exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("head", [HEAD, "# Made from the models by `make crds`; changes here are lost.\n"])
 def test_old_definitions_of_any_release_are_removed(tmp_path: Path, capsys: pytest.CaptureFixture[str], head: str) -> None:
     old, foreign = tmp_path / "oldpolicies.yaml", tmp_path / "foreign.yaml"

@@ -96,6 +96,7 @@ def test_the_table_of_verdicts_is_up_to_date() -> None:
     assert page.read_text(encoding="utf-8") == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("glob", [*_GLOBS, *(f"a.example/{glob}" for glob in _GLOBS_OF_HOST)])
 def test_a_glob_checks_at_least_and_skips_exactly_its_images(world: Signers, glob: str) -> None:
     original = {name for name in _NAMES if fnmatchcase(name, glob)}
@@ -139,6 +140,7 @@ def _mappings(value: Any) -> Iterator[dict[str, Any]]:
         yield from _mappings(item)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", _FIRST.values(), ids=str)
 def test_a_note_covers_an_unknown_field_in_any_place(world: Signers, case: MigrationCase) -> None:
     document = json.loads(json.dumps(case.documents[0]))

@@ -329,6 +329,7 @@ def same_facts(one: Outcome, other: Outcome) -> bool:
     return all(getattr(one, part) == getattr(other, part) for part in parts)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SPECIMENS)
 def test_every_element_is_mutated_and_only_the_signed_facts_are_verified(name: str) -> None:
     specimen = SPECIMENS[name]

@@ -25,7 +25,7 @@ from tests.support.signers.authorities import T0, b64
 from tests.support.signers.sigstore import ENTRY, NOW, PrivateSigstore, attestation_layer, signature_layer
 from tests.support.signers.timestamps import TimestampSpec
 
-pytestmark = pytest.mark.filterwarnings("ignore:.*:cryptography.utils.CryptographyDeprecationWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore:.*:cryptography.utils.CryptographyDeprecationWarning")]
 
 ROUNDS: Final = 20_000 if os.environ.get("SIGWARD_LONG") else 300
 SIGSTORE: Final = PrivateSigstore()

@@ -169,6 +169,7 @@ class TestCbor:
 class TestDer:
     """JWS and COSE embed the same DER bytes, so a test needs only a single encoding."""
 
+    @pytest.mark.slow
     def test_every_element_of_every_certificate(self) -> None:
         original = envelope(notation.JWS, signer())
         chain = [one.der for one in signer().chain]
@@ -181,6 +182,7 @@ class TestDer:
                 hit += 1
         assert hit > 300
 
+    @pytest.mark.slow
     def test_every_element_of_a_timestamp(self) -> None:
         tokens: list[bytes] = []
 
@@ -204,12 +206,14 @@ class TestRevocationResponses:
         answer = ocsp_answer(by, status_spec) if place == "ocsp" else revocation_list(by, status_spec)
         return wrapped(notation.JWS, envelope(notation.JWS, by, stamped())), answer
 
+    @pytest.mark.slow
     def test_no_changed_response_makes_a_revoked_certificate_good(self, place: str) -> None:
         found, answer = self.fixture(place, "revoked")
         assert verify(found, answer) is Code.CERTIFICATE_REVOKED
         for at in range(len(answer)):
             assert isinstance(verify(found, flipped(answer, at, 1 << at % 8)), Code)
 
+    @pytest.mark.slow
     def test_a_changed_good_response_verifies_only_where_no_signature_covers_it(self, place: str) -> None:
         found, answer = self.fixture(place, "good")
         assert isinstance(verify(found, answer), Verified)
@@ -217,6 +221,7 @@ class TestRevocationResponses:
         assert len(verified) <= 12, "the signature covers everything except the name of its algorithm"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMATS)
 @settings(max_examples=150)
 @given(data=st.data())
@@ -237,6 +242,7 @@ def test_arbitrary_bytes_raise_no_unexpected_exception(form: str, raw: bytes) ->
     assert isinstance(verify(wrapped(form, raw)), Code)
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(
     value=st.recursive(

@@ -155,6 +155,7 @@ _VALUES = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(_COMPONENTS, max_size=6), _COMPONENTS, _VALUES, st.sampled_from([0, 20]))
 def test_a_list_answers_as_its_sbom(components: list[Any], subject: Any, value: str, further_values: int) -> None:
     sbom = {"bomFormat": "CycloneDX", "specVersion": "1.6", "metadata": {"component": subject}, "components": components}

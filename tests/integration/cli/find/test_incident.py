@@ -30,6 +30,7 @@ CVE = f"CVE-{datetime.now(UTC).year}-7001"
 NOW = datetime.now(UTC).isoformat()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("value", "found"),
     [
@@ -80,6 +81,7 @@ async def test_a_value_that_names_no_package_shows_the_right_form(value: str, ri
     assert (ran.code, right_form in ran.err) == (2, True), ran.err
 
 
+@pytest.mark.slow
 async def test_a_file_with_thousands_of_packages(scene: SearchScene) -> None:
     scene.image("java", LOG4J)
     scene.image("node", DemoComponent("@acme/hijacked-77", "1.0.77"))
@@ -147,6 +149,7 @@ async def test_an_empty_search_lists_similar_names_that_occur(scene: SearchScene
     assert await scene.answer(*shlex.split(hint)) == (1, ["web"], [])
 
 
+@pytest.mark.slow
 async def test_images_by_name_and_digest(scene: SearchScene) -> None:
     web, index = scene.image("web"), scene.index("multi")
     scene.deployments["pinned"] = str(web.pinned)
@@ -267,6 +270,7 @@ WORKFLOW = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "document", "flag", "present", "absent"),
     [

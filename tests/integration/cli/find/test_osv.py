@@ -4,6 +4,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.predicates import DemoComponent
 from tests.support.advisories import INEFFECTIVE_RECORDS, osv_record
@@ -77,6 +79,7 @@ async def test_records_that_can_match_nothing_are_an_error(scene: SearchScene) -
     assert not scene.registry.requests
 
 
+@pytest.mark.slow
 async def test_an_own_record_that_cannot_match_proves_no_absence(scene: SearchScene) -> None:
     scene.image("web", CLEAN)
     for record in INEFFECTIVE_RECORDS:

@@ -39,6 +39,7 @@ async def test_the_table_names_the_workload_and_the_match(scene: SearchScene) ->
     assert "Deployment/bare" in (await scene.find(*OLD_LOG4J, "--show-unknown")).out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("question", "found"),
     [
@@ -173,6 +174,7 @@ async def test_a_question_that_could_match_nothing_is_wrong_usage(scene: SearchS
     assert wrong[0] in ran.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("question", [OLD_LOG4J, ("--package", "log4j-core"), ("--license", "AGPL-*")])
 async def test_the_printed_policy_refuses_what_was_found(scene: SearchScene, question: tuple[str, ...]) -> None:
     index = scene.index("web")

@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 import yaml
 
 from controller.tools.demo.images import Image
@@ -25,6 +26,7 @@ def built(scene: SearchScene, name: str, *packages: str, by: str = "release") ->
     return index
 
 
+@pytest.mark.slow
 async def test_documents_in_an_index_count_through_its_signature(scene: SearchScene) -> None:
     built(scene, "clean", "good", "good")
     built(scene, "hit", "good", "evil")

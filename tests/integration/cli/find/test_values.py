@@ -13,6 +13,7 @@ from tests.support.scenes.find import LOG4J, SearchScene
 WIDGET = DemoComponent("@acme/widget", "4.1.1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "row", ["{},{}", "{} {}", "{}\t{}\r", '"{}";"{}"', "| `{}` | {} |\n|---|---|", "{} == {}", "{},= {}"]
 )
@@ -50,6 +51,7 @@ async def test_an_unusual_row_hides_nothing(scene: SearchScene, row: str) -> Non
     assert (await scene.find("--package-file", scene.folder / "list.csv")).code in {1, 2}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "value",
     [
@@ -91,6 +93,7 @@ async def test_a_value_of_another_kind_is_an_error(scene: SearchScene) -> None:
     assert [question for question in questions if (await scene.find(*question)).code != 2] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flag", "value", "name"),
     [
@@ -118,6 +121,7 @@ async def test_a_second_image_needs_its_own_flag(scene: SearchScene) -> None:
     assert await scene.answer(*question, *ran.err.split()[-2:]) == (1, ["web"], [])
 
 
+@pytest.mark.slow
 async def test_a_terminal_shows_a_match_before_the_search_ends(scene: SearchScene) -> None:
     scene.image("api", WIDGET)
     scene.image("web", LOG4J)
@@ -135,6 +139,7 @@ async def test_a_terminal_shows_a_match_before_the_search_ends(scene: SearchScen
     assert shown.index("Deployment shop/api") < shown.index("1/2 images")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "row", ["{}\t{}\t{}", '{},"{}","{}"', "{};{};{}", "| {} | {} | {} |\n|---|---|---|", "{}   {}   {}"]
 )

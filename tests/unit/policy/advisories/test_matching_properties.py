@@ -70,6 +70,7 @@ def random_events(source: random.Random, versions: Sequence[str]) -> list[dict[s
     return [event for group in groups for event in group]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ecosystem", ASCENDING)
 def test_a_feed_agrees_with_the_algorithm_of_the_schema(ecosystem: str) -> None:
     source, versions = random.Random(ecosystem), ASCENDING[ecosystem]
@@ -108,6 +109,7 @@ def test_a_feed_agrees_with_the_algorithm_of_the_schema(ecosystem: str) -> None:
     assert feed_bytes(*records, built_at=NOW) == feed_bytes(*reversed(records), built_at=NOW)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["fixed", "last_affected"])
 def test_adjacent_intervals_may_be_written_in_any_order(end: str) -> None:
     source, versions = random.Random(end), [f"{number}.0.0" for number in range(1, 12)]

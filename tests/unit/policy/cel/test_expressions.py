@@ -177,6 +177,7 @@ def test_steps_grow_with_the_size_of_the_values(text: str) -> None:
     assert (error.reason.code, error.reason.found) == (Code.LIMIT_EXCEEDED, "more")
 
 
+@pytest.mark.slow
 def test_running_out_of_steps_cannot_be_caught() -> None:
     long = "predicate.l.exists(x, x in predicate.l && false)"
     for text in (f"{long} || true", f"!{long}", f"[1].exists(y, {long}) || true", f"true && ({long} ? true : true)"):

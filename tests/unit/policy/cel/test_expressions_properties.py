@@ -4,6 +4,7 @@ import datetime as dt
 import string
 from typing import Any, Final
 
+import pytest
 from cel_expr_python import cel
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -166,6 +167,7 @@ def evaluate_with_library(text: str, values: dict[str, Any]) -> bool | Code:
     return found if isinstance(found, bool) else Code.EXPRESSION_FAILED
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(CONDITIONS, PREDICATES, LABELS)
 def test_our_evaluation_equals_the_librarys(text: str, predicate: Any, labels: dict[str, str]) -> None:

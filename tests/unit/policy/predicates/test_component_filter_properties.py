@@ -203,6 +203,7 @@ def test_the_component_filter_does_not_change_the_result(rule: SbomRule, random:
     )
 
 
+@pytest.mark.slow
 @settings(max_examples=500)
 @given(
     st.lists(

@@ -3,6 +3,7 @@
 import contextlib
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -67,6 +68,7 @@ def test_license_expressions(text: str) -> None:
     LicenseLists(("mit",), ("gpl*",)).problem(text)
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(
     document=json_values(
@@ -79,6 +81,7 @@ def test_sboms(document: Any) -> None:
         SBOM_RULE.problem(document)
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(
     result=json_values(
@@ -93,6 +96,7 @@ def test_scans(result: Any) -> None:
             SCAN_RULE.read(document, ReadContext(IMAGE, kind, 1.0))
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(
     document=json_values(

@@ -148,6 +148,7 @@ SPECIFIERS = st.one_of(
 QUICK = settings(max_examples=300, derandomize=True, deadline=None)
 
 
+@pytest.mark.slow
 @QUICK
 @given(st.lists(SPECIFIERS, min_size=1, max_size=3).map(",".join), releases())
 def test_a_specifier_without_a_mistake_means_the_same_as_for_pip(text: str, version: str) -> None:
@@ -155,6 +156,7 @@ def test_a_specifier_without_a_mistake_means_the_same_as_for_pip(text: str, vers
         assert bool(entry("pypi", text).match_version(version)) == SpecifierSet(text).contains(version)
 
 
+@pytest.mark.slow
 @QUICK
 @given(
     st.sampled_from(KINDS),
@@ -171,6 +173,7 @@ def test_bounds_between_commas_are_valid_and_must_all_hold(kind: str, bounds: li
 PIECES = st.one_of(releases(), st.sampled_from([*"<>=!^~*x.,|- [](+:v", "||", " - ", "rc1", "9" * 30, "\u0663", "\n"]))
 
 
+@pytest.mark.slow
 @QUICK
 @given(st.sampled_from(KINDS), st.lists(PIECES, min_size=1, max_size=7).map("".join))
 def test_any_text_has_readable_bounds_or_a_mistake_and_only_a_comparison_is_invalid(kind: str, text: str) -> None:

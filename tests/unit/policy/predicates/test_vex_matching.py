@@ -78,6 +78,7 @@ def test_the_withdrawal_can_be_withdrawn_under_the_same_name() -> None:
     assert admits(NOT_AFFECTED, affected, about("fixed", GHSA, day=20)) is False
 
 
+@pytest.mark.slow
 def test_a_statement_about_another_cve_withdraws_nothing() -> None:
     own = about("not_affected", "CVE-2026-1", ADVISORY)
     assert admits(own, about("affected", OTHER_CVE, ADVISORY, day=21), found=COVERED) is True
