@@ -80,8 +80,9 @@ test-pythons: ## Run the quick unit tests on the oldest and the newest Python (n
 	.ci/with-python 3.11 test-unit
 	.ci/with-python 3.14 test-unit
 
-test-image-python: ## Run `make test` on the image's version of Python (needs micromamba)
+test-image-python: ## Run `make test test-slow` on the image's version of Python (needs micromamba)
 	.ci/with-python $(IMAGE_PYTHON) test
+	.ci/with-python $(IMAGE_PYTHON) test-slow
 
 # The order of sets must be the same in every run, so that a seed can be repeated.
 simulate: dev ## Check the laws on new generated histories (options: MINUTES=10, ARGS=--help)
@@ -171,10 +172,10 @@ tools: ## Get the real programs for the other suites (needs micromamba, Go and N
 	$(MAKE) -C tests/tools
 
 interop: dev ## Run the tests with real signers, registries, Sigstore servers and BuildKit
-	$(PYTEST) tests/interop
+	$(PYTEST) --durations=10 tests/interop
 
 e2e: dev ## Run the tests with a real API server
-	$(PYTEST) tests/e2e
+	$(PYTEST) --durations=10 tests/e2e
 
 # The same tests in three parts, each with an API server of its own, so that .ci/run can run them side by side.
 E2E_FILES := $(sort $(wildcard tests/e2e/test_*.py))
@@ -184,11 +185,11 @@ e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES),$(E2E_FILES))
 .PHONY: e2e-1 e2e-2 e2e-3
 
 e2e-1 e2e-2 e2e-3: dev
-	$(PYTEST) $($@_FILES)
+	$(PYTEST) --durations=10 $($@_FILES)
 
 # As root, the suite starts its own nodes and needs the image as an archive. With kind it builds the image itself.
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)
-	$(PYTEST) tests/nodes
+	$(PYTEST) --durations=10 tests/nodes
 
 cluster: ## Do the quickstart in a new kind cluster (needs Docker and kind)
 	@for program in docker kind; do command -v $$program >/dev/null || \

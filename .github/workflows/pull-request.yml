@@ -32,6 +32,7 @@ jobs:
       - run: make demo DEMO_FLAGS=--all
       - run: make conformance-data
       - run: make test
+      - run: make test-slow
       - run: .venv/bin/sigward test policies/ --require-coverage
 
   # Builds the image on its real base, and installs it in a kind cluster.

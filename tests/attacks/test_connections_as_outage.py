@@ -23,8 +23,6 @@ from controller.tools.demo.registry import EmbeddedRegistry
 from tests.support.builders.lenient_policies import LENIENT
 from tests.support.builders.reviews import body, pod, review
 
-pytestmark = pytest.mark.slow
-
 FILES = 128
 
 

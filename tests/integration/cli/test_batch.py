@@ -74,6 +74,7 @@ async def test_a_failed_entry_does_not_affect_the_others(bench: Bench) -> None:
     assert ran.document["summary"] == {"total": 16, "passed": 1, "warned": 0, "refused": 15, "undecided": 0}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [KeyType.P384, KeyType.ED25519, KeyType.RSA2048, KeyType.ML_DSA_65])
 async def test_files_are_verified_with_each_key_type(bench: Bench, kind: KeyType) -> None:
     key = SigningKey.generate(kind, Hash.SHA256)

@@ -122,6 +122,7 @@ async def test_the_next_step_for_a_feed_needs_no_cluster(folder: Folder, name: s
     assert "kubectl" not in (await sigward("verify", folder.image, *folder.flags)).out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policies", ["files", "cluster"])
 @pytest.mark.parametrize("command", ["tree", "find in an image", "find in the cluster"])
 async def test_a_command_that_gives_no_verdict_fetches_no_feed(

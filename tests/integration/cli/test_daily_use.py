@@ -201,6 +201,7 @@ def test_an_endless_input_ends_at_its_limit(command: tuple[str, ...]) -> None:
     assert (ran.code, "is too long: expected at most" in ran.err, "found" in ran.err) == (2, True, False), ran.err
 
 
+@pytest.mark.slow
 def test_a_full_disk_and_a_closed_pipe_give_no_traceback() -> None:
     command = [sys.executable, "-m", "controller", "--help"]
     buffered = {name: value for name, value in os.environ.items() if name != "PYTHONUNBUFFERED"}

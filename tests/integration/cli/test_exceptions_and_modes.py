@@ -40,6 +40,7 @@ def pods(**images: Image) -> list[dict[str, Any]]:
     return [workload("Pod", pod_spec(str(image.reference)), namespace=name) for name, image in images.items()]
 
 
+@pytest.mark.slow
 async def test_the_printed_exceptions_admit_only_what_was_refused(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:

@@ -78,6 +78,7 @@ async def world(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path)
     return World(api, faulty_registry, tmp_path, images)
 
 
+@pytest.mark.slow
 async def test_the_report_sums_up_a_cluster(world: World) -> None:
     expiring = {"name": "release", "keys": [{"pem": RELEASE.public_pem, "notAfter": policies.at(10.5 * 86400)}]}
     world.api.put("clustertrustpolicies", world.policy(authorities=[expiring]))

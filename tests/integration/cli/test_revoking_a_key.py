@@ -87,6 +87,7 @@ async def test_no_revocation_is_printed_for_wrong_input(
     assert (ran.code, ran.out, problem.lower() in ran.err.lower()) == (2, "", True), ran.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", [{"pem": RELEASE.public_pem.strip()}, IN_CONFIG_MAP], ids=["inline", "ConfigMap"])
 @pytest.mark.parametrize("hashed", ["", RELEASE.public_pem], ids=["nothing", "file"])
 async def test_the_hash_of_the_wrong_input_is_a_finding_and_stays_valid(

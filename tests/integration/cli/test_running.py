@@ -83,6 +83,7 @@ async def test_without_flags_the_applied_policies_count(world: World) -> None:
     assert await world.results() == {"tool": "Pass", "web": "Refused"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("selector", "labels", "result"),
     [

@@ -50,6 +50,7 @@ async def test_the_policy_admits_the_signer_and_no_other(world: SuggestScene, at
     assert await world.admits(ran, signed, unsigned, world.image(UNTRUSTED)) == [True, False, False]
 
 
+@pytest.mark.slow
 async def test_a_signer_is_trusted_only_where_it_has_signed(world: SuggestScene) -> None:
     seen = [world.image(CI), world.image(CI, path="shop/api"), world.image(UNTRUSTED, path="shop/tool")]
     ran = await world.suggest()
@@ -68,6 +69,7 @@ async def test_copied_and_self_certified_signatures_name_no_signer(world: Sugges
     assert [each["state"] for each in found["images"]] == ["Unverified", "Unverified"]
 
 
+@pytest.mark.slow
 async def test_an_image_with_an_unknown_key_is_not_called_unsigned(world: SuggestScene) -> None:
     Signer(world.registry).sign(world.image(), RELEASE)
     world.image()
@@ -94,6 +96,7 @@ async def test_a_pull_request_is_not_suggested(world: SuggestScene) -> None:
     assert (ran.code, yaml.safe_load(ran.out)) == (1, None)
 
 
+@pytest.mark.slow
 async def test_an_added_identity_does_not_replace_a_key(world: SuggestScene) -> None:
     image = world.image(UNTRUSTED)
     Signer(world.registry).sign(image, RELEASE)
@@ -104,6 +107,7 @@ async def test_an_added_identity_does_not_replace_a_key(world: SuggestScene) -> 
     assert await world.admits(ran, image, world.image(UNTRUSTED)) == [True, False]
 
 
+@pytest.mark.slow
 async def test_attestations_alone_are_required_and_compete_with_a_signature(world: SuggestScene) -> None:
     attested = world.image(CI, attach=SBOM)
     assert await world.admits(await world.suggest(), attested, world.image(UNTRUSTED)) == [True, False]
@@ -140,11 +144,13 @@ async def test_only_several_version_tags_become_a_pattern(world: SuggestScene, t
     assert ("the next release is refused" in ran.out) is (len(tags) == 1)
 
 
+@pytest.mark.slow
 async def test_a_star_in_a_subject_is_no_wildcard(world: SuggestScene) -> None:
     seen = [world.image(at(f"tags/{tag}", WORKFLOW.replace("acme", "*"))) for tag in ("v1", "v2")]
     assert await world.admits(await world.suggest(), *seen, world.image(at("tags/v1"))) == [True, True, False]
 
 
+@pytest.mark.slow
 async def test_a_reusable_workflow_is_bound_to_its_caller(world: SuggestScene) -> None:
     def called(repository: str, branch: str = "main") -> Image:
         claims = {"sourceRepositoryURI": f"https://github.com/{repository}", "sourceRepositoryRef": f"refs/heads/{branch}"}

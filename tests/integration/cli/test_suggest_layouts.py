@@ -40,6 +40,7 @@ async def test_signatures_count_if_every_platform_has_one(world: SuggestScene) -
     assert await world.admits(ran, whole, half) == [True, False]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("owner", ["identity", "unknown key"])
 async def test_a_rival_does_not_win_by_signing_more_platforms(world: SuggestScene, owner: str) -> None:
     index = ImageBuilder(world.registry).index("shop/web", "1")

@@ -55,6 +55,7 @@ async def test_images_that_were_not_read_or_verified_count_neither_way(world: Su
     assert await bounds(world) == (2, 2)
 
 
+@pytest.mark.slow
 async def test_the_first_levels_depend_on_signatures_and_pipelines(world: SuggestScene) -> None:
     world.image()
     assert await bounds(world) == (0, 0)

@@ -76,6 +76,7 @@ async def test_another_signer_is_a_warning_and_gets_no_policy(
     assert unexpected["signer"].startswith(str(signers[-1].subject))
 
 
+@pytest.mark.slow
 async def test_the_user_may_confirm_another_signer(world: SuggestScene) -> None:
     publish(world)
     image = world.image(UNTRUSTED)

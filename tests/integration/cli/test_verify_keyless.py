@@ -99,6 +99,7 @@ async def test_the_default_trusted_root_is_the_public_sigstore(world: World) -> 
     assert (ran.code, codes(ran)) == (1, ["LogUntrusted"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("root", ["--root", "--trusted-root"])
 async def test_a_trusted_root_without_a_log_requires_no_log_entry(world: World, root: str) -> None:
     own = ("--trusted-root", world.write("logless.json", {**PRIVATE.document(), "tlogs": []}))

@@ -220,6 +220,7 @@ class TestRevocation:
         assert (await self.evaluate(checking, self.image(images, signer, by))).verdict is Verdict.ALLOW
         assert responder.asked == ["/ocsp", "/list", "/delta"]
 
+    @pytest.mark.slow
     async def test_simultaneous_checks_share_a_request(
         self, checking: RunningGate, responder: Responder, images: ImageBuilder, signer: Signer
     ) -> None:

@@ -300,6 +300,7 @@ async def test_verify_running_reads_image_ids_like_the_operator(
     assert (await sigward(*command)).code == 1
 
 
+@pytest.mark.slow
 async def test_the_status_shows_the_modes_by_namespace(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder
 ) -> None:

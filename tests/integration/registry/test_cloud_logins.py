@@ -100,6 +100,7 @@ async def test_the_command_reads_a_private_image(shop: Shop, kind: str) -> None:
     assert "NoEvidence" in (await shop.verify("shop/unsigned")).out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["aws irsa", "google", "azure workload"])
 async def test_concurrent_admissions_share_a_login(shop: Shop, kind: str) -> None:
     policies = {"corp": policy(authorities=[authority("release", KEY)])}

@@ -93,6 +93,7 @@ async def test_the_verdicts_are_the_same(profile: Profile, tmp_path: Path) -> No
 _REFUSE_HEAD = {Oddity.BLOB_HEAD_401, Oddity.BLOB_HEAD_403, Oddity.STORAGE_ONLY_FOR_GET}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "profile", [profile for profile in PROFILES if _REFUSE_HEAD & set(profile.oddities)], ids=lambda profile: profile.name
 )

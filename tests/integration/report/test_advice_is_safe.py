@@ -43,6 +43,7 @@ def test_every_fault_of_an_image_has_a_case() -> None:
     assert FAULTS.keys() >= IMAGE_FAULTS - {Code.WRONG_CONFIG}
 
 
+@pytest.mark.slow
 async def test_no_command_signs_an_image_with_a_rejected_configuration(scenario: Scenario) -> None:
     rule = {"validations": [{"expression": "config.user == '1000'"}]}
     scenario.spec["require"] = [{"name": "a", "signature": {}}, {"name": "b", "config": rule}]

@@ -91,6 +91,7 @@ async def test_a_failing_document_of_an_index_is_not_replaced_for_the_index(scen
     assert [name for name, text in texts.items() if expected not in text] == []
 
 
+@pytest.mark.slow
 async def test_every_output_names_the_attestation_to_delete(scenario: Scenario) -> None:
     scenario.require(sbom={"select": "All"})
     for described in (next_build(scenario), scenario.image):

@@ -242,6 +242,7 @@ class TestConnections:
 
 
 class TestStop:
+    @pytest.mark.slow
     async def test_every_request_during_the_stop_gets_its_verdict(
         self, tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
     ) -> None:

@@ -175,6 +175,7 @@ class TestNamespaces:
             await becomes(webhook, signed, (True, []))
             assert not [each for each in api.asked("namespaces") if each.path.endswith("/shop")], "the watch says it"
 
+    @pytest.mark.slow
     @pytest.mark.parametrize(("labels", "wanted"), [({}, (True, [])), ({"tier": "prod"}, (False, ["WrongKey"]))])
     async def test_a_namespace_missing_from_the_watch_is_fetched_once(
         self,

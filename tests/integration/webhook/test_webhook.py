@@ -252,6 +252,7 @@ async def test_the_controllers_login_is_used_for_a_registry_with_authentication(
                 assert (await webhook.validate(review(pod(str(image.reference))))).allowed is allowed
 
 
+@pytest.mark.slow
 async def test_simultaneous_requests_get_their_own_answers(webhook: Webhook, images: ImageBuilder, signer: Signer) -> None:
     good, bad = images.image("shop/good", "1"), images.image("shop/bad", "1")
     signer.sign(good, RELEASE)

@@ -74,6 +74,7 @@ def test_an_index_lists_every_page() -> None:
     assert set(DOCS.rglob("*.md")) - listed - {DOCS / "README.md"} == set()
 
 
+@pytest.mark.slow
 def test_every_link_has_a_target() -> None:
     pages = [file for file in repository_files() if file.suffix == ".md"]
     assert set(PAGES) <= set(pages)

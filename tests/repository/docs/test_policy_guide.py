@@ -32,6 +32,7 @@ EXAMPLES = sorted(path.parent for path in (ROOT / "policies").glob("*/policy.yam
 REFERENCE = ("policy.md", "sbom.md", "provenance.md", "vulnerabilities.md")
 
 
+@pytest.mark.slow
 def test_the_field_tables_match_the_models() -> None:
     text = (ROOT / "docs/reference/policy.md").read_text(encoding="utf-8")
     assert text.endswith(policy_tables()), "make docs"

@@ -37,6 +37,7 @@ def test_loopback_is_allowed() -> None:
     assert take_refusals() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("environment", [None, {"PYTHONPATH": "elsewhere"}])
 @pytest.mark.parametrize(
     "code",

@@ -30,6 +30,7 @@ def refused(raw: bytes, max_depth: int = 64, *, fold_names: bool = False) -> Cod
     return None
 
 
+@pytest.mark.slow
 @settings(max_examples=120)
 @given(JSON, st.booleans(), st.sampled_from([None, 1]))
 def test_a_document_is_read_up_to_exactly_its_depth(value: Any, ascii_only: bool, indent: int | None) -> None:  # noqa: FBT001

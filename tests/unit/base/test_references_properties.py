@@ -109,6 +109,7 @@ def test_a_registry_name_inside_another_name_never_matches(host: str, path: str,
     assert wanted[0].matches(Repository(host, path))
 
 
+@pytest.mark.slow
 @given(_REFERENCES)
 def test_every_image_is_matched_by_the_pattern_for_all(reference: Reference) -> None:
     assert ImagePattern("*/**").matches(reference.repository)

@@ -3,6 +3,7 @@
 from functools import cache
 from typing import Final, NamedTuple
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -87,6 +88,7 @@ def failing(found: Report, outcomes: set[Outcome]) -> set[str]:
     return {name for each in results for name in ((each.platform,) if each.platform else PLATFORMS)}
 
 
+@pytest.mark.slow
 @given(st.lists(DOCUMENTS, max_size=6), DOCUMENTS.filter(lambda each: each.about), SCOPES, SELECTS)
 def test_a_document_never_cures_another_platform(documents: list[Document], new: Document, scope: str, select: str) -> None:
     outcomes = {Outcome.FAILED} if scope == "Index" else {Outcome.FAILED, Outcome.MISSING}  # `Index` only notes the missing

@@ -129,6 +129,7 @@ SETS = st.tuples(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.lists(SETS, min_size=2, max_size=5))
 def test_a_cached_policy_equals_a_freshly_compiled_one(

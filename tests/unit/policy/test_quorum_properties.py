@@ -49,6 +49,7 @@ def test_quorum_equals_an_exhaustive_search(
     assert len(matched_authorities(signers)) == maximum_matching(signers)
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(quorum_cases(), st.randoms(use_true_random=False))
 def test_order_of_authorities_changes_nothing(quorum_case: QuorumCase, random: Random) -> None:

@@ -251,6 +251,7 @@ def test_a_model_without_a_structural_schema_is_refused() -> None:
             structural(model, cluster=True, strict=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("definition", DEFINITIONS, ids=lambda definition: definition.kind)
 def test_the_text_is_small_reproducible_and_committed(definition: Definition) -> None:
     text = definition.text()
@@ -261,6 +262,7 @@ def test_the_text_is_small_reproducible_and_committed(definition: Definition) ->
     assert (WRITTEN / definition.file_name).read_text(encoding="utf-8") == text, "run make crds"
 
 
+@pytest.mark.slow
 def test_the_command_prints_every_definition_as_one_stream(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["crds"]) == 0
     printed = list(yaml.load_all(capsys.readouterr().out, Loader=yaml.CSafeLoader))

@@ -104,6 +104,7 @@ class TestJson:
         assert hit >= 10 * len(ODD_JSON)
         assert verified == len(ODD_JSON) - 1 + 1, "the agent's name is anybody's; half a character is no text"
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("part", ["protected", "payload"])
     def test_mutated_signed_content_needs_a_new_signature(self, part: str) -> None:
         """With the old signature the envelope is refused. With a new signature it is verified or refused."""

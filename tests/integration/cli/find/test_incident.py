@@ -128,6 +128,7 @@ def test_a_long_list_skips_no_value_that_matches() -> None:
     assert matches > 120
 
 
+@pytest.mark.slow
 async def test_an_empty_search_lists_similar_names_that_occur(scene: SearchScene) -> None:
     scene.image("web", DemoComponent("widget.io-client", "4.7.0"), DemoComponent("lodash", "4.17.21"), CLEAN)
 

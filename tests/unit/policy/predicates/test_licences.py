@@ -173,6 +173,7 @@ def test_a_list_of_allowed_licences(licences: list[dict[str, Any]], allow: list[
     assert evaluated(stated(*licences), CYCLONEDX, {"allow": allow}) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["((x) or " * 199 + "x", "(" * 4000, "x or " * 80_000], ids=["nested", "open", "long"])
 def test_a_name_that_is_not_a_valid_expression(name: str) -> None:
     unrecognized = {"deny": ["AGPL-*"], "onUnrecognized": "Deny"}

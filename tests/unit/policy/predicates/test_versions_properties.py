@@ -1,5 +1,6 @@
 """The order of versions is a total order in every ecosystem."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -11,6 +12,7 @@ ECOSYSTEMS = [
 ]
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(st.sampled_from(ECOSYSTEMS), *[st.text("0123.abr-~+:^_vlphdec", max_size=12) for _ in range(3)])
 def test_order_is_antisymmetric_and_transitive(kind: str, one: str, other: str, third: str) -> None:
