@@ -178,12 +178,16 @@ def _program(name: str) -> str:
     return str(tools.find(name))
 
 
+def _go_environment() -> dict[str, str]:
+    return {**os.environ, **tools.GO_RUNTIME}
+
+
 def _start_etcd(stack: ExitStack, folder: Path) -> str:
     client, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
     command = [_program("etcd"), "--data-dir", str(folder / "etcd"), "--listen-client-urls", client]
     command += ["--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
     command += ["--initial-cluster", f"default={peer}", "--unsafe-no-fsync"]  # its data ends with the test
-    stack.enter_context(running(command, folder / "etcd.log"))
+    stack.enter_context(running(command, folder / "etcd.log", env=_go_environment()))
     return client
 
 
@@ -220,7 +224,7 @@ def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "ku
     if name == "kube-apiserver":
         flags["feature-gates"] = "ImageVolume=true"  # on by default from Kubernetes 1.35
     command = [_program(name), *(f"--{flag}={value}" for flag, value in flags.items())]
-    program = stack.enter_context(Program(command, folder / "kube-apiserver.log", {**os.environ, **tools.GO_RUNTIME}))
+    program = stack.enter_context(Program(command, folder / "kube-apiserver.log", _go_environment()))
     until(lambda: _is_ready(server, certificate), "kube-apiserver", folder / "kube-apiserver.log", _STARTING)
     return Own(server, etcd, folder / "audit.log", _ADMIN, certificate, program)
 
@@ -265,4 +269,4 @@ def _start_controllers(stack: ExitStack, folder: Path, kubeconfig: Path) -> None
         "--bind-address=127.0.0.1",
         f"--cert-dir={folder / 'controller-certificates'}",
     )
-    stack.enter_context(running(command, folder / "kube-controller-manager.log"))
+    stack.enter_context(running(command, folder / "kube-controller-manager.log", env=_go_environment()))

@@ -22,7 +22,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -68,14 +68,15 @@ class _Arrivals:
     def clear(self) -> None:
         self.load.admitted, self.load.failed = 0, []
 
-    def wait_for_new_pod(self) -> None:
-        wanted = self.load.answers + 2  # the first may have been under way
-        until(lambda: self.load.answers >= wanted, "the answer for a Pod")
-
     def surprises(self) -> list[str]:
         if self.starts:
             return self.load.failed
         return ["admitted"] * self.load.admitted + [message for message in self.load.failed if DENIED not in message]
+
+
+def _wait_for_new_pods(arrivals: Iterable[_Arrivals]) -> None:
+    wanted = [(each.load, each.load.answers + 2) for each in arrivals]  # the first may have been under way
+    until(lambda: all(load.answers >= answers for load, answers in wanted), "the answer for a Pod of each image")
 
 
 @dataclass
@@ -136,16 +137,16 @@ class Day:
             self.shop.settles(image, admitted=starts, saying="" if starts else DENIED)
             if image not in self._arrivals:
                 assert self.shop.cluster.own
-                load = Load(self.shop.cluster.own, pod("load", self.shop.namespace, image), workers=1, pause=0.2)
+                load = Load(self.shop.cluster.own, pod("load", self.shop.namespace, image), workers=1, pause=0.5)
                 self._stack.enter_context(self._loop.beside(load.run()))
                 self._arrivals[image] = _Arrivals(load)
             self._arrivals[image].starts = starts
             changed.append(self._arrivals[image])
+        _wait_for_new_pods(changed)
         for arrivals in changed:
-            arrivals.wait_for_new_pod()
             arrivals.clear()
+        _wait_for_new_pods(self._arrivals.values())
         for image, arrivals in self._arrivals.items():
-            arrivals.wait_for_new_pod()
             assert not arrivals.surprises(), f"{image}: {arrivals.surprises()[0]}"
 
     def change_scope(self, text: str) -> None:
@@ -155,8 +156,8 @@ class Day:
         """
         self.follow(text)
         self.shop.cluster.catch_up()
+        _wait_for_new_pods(self._arrivals.values())
         for arrivals in self._arrivals.values():
-            arrivals.wait_for_new_pod()
             arrivals.load.failed = [message for message in arrivals.load.failed if "- not pinned: " not in message]
 
     def run(self, command: str) -> "subprocess.CompletedProcess[str]":

@@ -130,7 +130,7 @@ def test_an_upgrade_and_a_ca_rotation_fail_no_admission(
     shop.enforce(policy_of(shop))
     image = shop.signed("shop/loaded")
     shop.settles(image, admitted=True)
-    load = Load(own, pod("load", shop.namespace, image), workers=2)
+    load = Load(own, pod("load", shop.namespace, image), workers=2, pause=0.05)
     with loop.beside(load.run()):
         until(lambda: load.admitted > 20, "load")
         before = release.secret("tls")["tls.crt"]
@@ -401,7 +401,7 @@ def test_another_operator_takes_over_after_a_kill_and_admission_continues(
     image = shop.signed("shop/loaded")
     shop.settles(image, admitted=True)
     until(operator.leads, "the first leads")
-    load = Load(own, pod("load", shop.namespace, image), workers=2)
+    load = Load(own, pod("load", shop.namespace, image), workers=2, pause=0.05)
     with release.operator("second") as second, loop.beside(load.run()):
         assert not second.leads()
         served = release.secret("tls")["tls.crt"]

@@ -15,6 +15,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from controller.base.telemetry import Telemetry
+from tests.interop.tools import environment
 from tests.support.drivers import chart
 from tests.support.drivers.webhook_in_cluster import PATIENCE
 
@@ -86,7 +87,9 @@ class Replay:
         (self.folder / "rules.yaml").write_text(yaml.safe_dump({"groups": [{"name": "one", "rules": [RULES[self.alert]]}]}))
         (self.folder / "replay.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": [test]}))
         command = [self.promtool, "test", "rules", "replay.yaml"]
-        return subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False, timeout=600)
+        return subprocess.run(
+            command, cwd=self.folder, env=environment(self.folder), capture_output=True, text=True, check=False, timeout=600
+        )
 
 
 def _values(series: str, healthy: float | None, present: float | None, *, aging: bool) -> str:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import pytest
 import yaml
 
+from tests.interop.tools import environment
 from tests.support.drivers import chart
 
 pytestmark = pytest.mark.interop
@@ -23,7 +24,9 @@ def run_promtool(promtool: str, folder: Path, rules: str, scenes: str = "") -> "
     scenes = f"rule_files: [rules.yaml]\n{scenes or SCENES.read_text(encoding='utf-8')}"
     (folder / "scenes.yaml").write_text(scenes, encoding="utf-8")
     command = [promtool, "test", "rules", "scenes.yaml"]
-    return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False, timeout=600)
+    return subprocess.run(
+        command, cwd=folder, env=environment(folder), capture_output=True, text=True, check=False, timeout=600
+    )
 
 
 def test_alerts_fire_exactly_when_expected(promtool: str, tmp_path: Path) -> None:

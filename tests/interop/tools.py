@@ -37,8 +37,8 @@ def find(name: str) -> Path:
     return Path(on_path)
 
 
-GO_RUNTIME: Final = {"GOGC": "400"}
-"""Go's programs collect garbage less often. That saves up to a third of the CPU time of kubectl and the API server."""
+GO_RUNTIME: Final = {"GOGC": "400", "GOMAXPROCS": "1"}
+"""Fewer garbage collections and threads save about a third of the CPU time of kubectl, promtool and the API server."""
 
 
 def environment(home: Path, **more: str) -> dict[str, str]:

@@ -16,7 +16,7 @@ def uninstall_under_load(release: Installation, shop: Shop, own: Own, loop: Loop
         release.configure()
         shop.enforce()
         shop.settles(image, admitted=True)
-        load = Load(own, pod("load", shop.namespace, f"{image.reference}@{image.digest}"))
+        load = Load(own, pod("load", shop.namespace, f"{image.reference}@{image.digest}"), pause=0.05)
         with loop.beside(load.run()):
             until(lambda: load.admitted > 10, "admissions")
             release.uninstall()
