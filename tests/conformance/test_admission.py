@@ -26,7 +26,7 @@ KEY = signing_key("release")
 FOLDER = folder("admission")
 FILES = sorted(FOLDER.glob("*.json"))
 
-pytestmark = needs_data("admission")
+pytestmark = [pytest.mark.slow, needs_data("admission")]
 
 
 def content(path: Path) -> bytes:

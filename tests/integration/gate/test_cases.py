@@ -7,6 +7,8 @@ import pytest
 from tests.support.builders.cases import COUNTER, Case, cases, verify
 from tests.support.servers.registry import FaultyRegistry
 
+pytestmark = pytest.mark.slow
+
 CASES = cases()
 
 

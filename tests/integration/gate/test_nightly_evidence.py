@@ -38,6 +38,8 @@ from tests.support.signers.authorities import T0, b64
 from tests.support.signers.keys import signing_key
 from tests.support.signers.sigstore import PrivateSigstore, raw_signature
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def night() -> AsyncIterator[Nightly]:
@@ -150,7 +152,6 @@ async def test_the_work_of_a_request_is_limited(limit: dict[str, int]) -> None:
         assert (await night.result("All"), night.blobs) == ((Verdict.DENY, ["LimitExceeded"]), 8)
 
 
-@pytest.mark.slow
 async def test_tree_record_and_test_read_all_rounds(night: Nightly, tmp_path: Path) -> None:
     night.attest()
     night.attest(65, ok=False)

@@ -24,6 +24,8 @@ from controller.webhook import answer as refusal
 from scripts.examples import EXAMPLES
 from tests.support.builders.policies import LIMITS
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[3] / "policies"
 FOLDERS = sorted(path.parent for path in ROOT.glob("*/policy.yaml"))
 ENDS_BY_NATURE = {"exception-expired", "missing-warns"}
@@ -51,7 +53,6 @@ def ran() -> Run:
     return policy_test_run.run([policy_test_file.read(path, LIMITS) for path in policy_test_file.find([ROOT])])
 
 
-@pytest.mark.slow
 def test_every_test_passes_and_every_requirement_refuses_an_image(ran: Run) -> None:
     assert [(str(one.file), one.case.name, one.problems) for one in ran.results if one.status != "Passed"] == []
     assert ran.uncovered == ()

@@ -11,7 +11,7 @@ from controller.operator.outages.placement import Group, Held, Placement, place
 from controller.registry.replay.answer_format import SharedAnswer
 
 ROOM = 8000
-pytestmark = pytest.mark.parametrize("seed", range(10))
+pytestmark = [pytest.mark.slow, pytest.mark.parametrize("seed", range(10))]
 
 
 class Store:

@@ -34,6 +34,8 @@ from tests.support.builders.evidence import (
 from tests.support.builders.evidence import statement as about
 from tests.support.signers.keys import signing_key, with_cosign_defaults
 
+pytestmark = pytest.mark.slow
+
 T = TypeVar("T")
 KINDS = (KeyType.P256, KeyType.P384, KeyType.P521, KeyType.ED25519, KeyType.RSA2048, KeyType.ML_DSA_44)
 MEDIA_TYPES = (SIMPLE_SIGNING, DSSE, IN_TOTO, SIGSTORE_BUNDLE, "application/vnd.dev.sigstore.bundle+json;version=0.1")
@@ -141,7 +143,6 @@ def test_signed_annotations_round_trip_in_both_styles(annotations: dict[str, str
         assert dict(AUTHORITY.verify(evidence, IMAGE, 0)[0].annotations) == annotations
 
 
-@pytest.mark.slow
 @given(data=st.data())
 @settings(max_examples=120)
 def test_a_signature_never_verifies_after_one_signed_byte_changed(data: st.DataObject) -> None:
@@ -171,7 +172,6 @@ def test_pae_is_injective(kind: str, payload: bytes, other_kind: str, other: byt
     assert dsse.pae(kind, payload) != dsse.pae(other_kind, other)
 
 
-@pytest.mark.slow
 @given(media_type=st.sampled_from(MEDIA_TYPES), payload=st.binary(max_size=300), annotations=hints)
 @settings(max_examples=200)
 def test_readers_refuse_any_bytes_and_never_crash(media_type: str, payload: bytes, annotations: dict[str, str]) -> None:
@@ -203,7 +203,6 @@ BUNDLE: dict[str, Any] = json.loads(
 MESSAGE: dict[str, Any] = json.loads(payloads.bundle(payloads.message_signature(MANIFEST, KEY), KEY.hint))
 
 
-@pytest.mark.slow
 @given(data=st.data(), document=st.sampled_from([BUNDLE, MESSAGE]), value=json_values)
 @settings(max_examples=250, suppress_health_check=[HealthCheck.too_slow])
 def test_a_bundle_with_a_replaced_member_verifies_only_with_the_same_signed_content(

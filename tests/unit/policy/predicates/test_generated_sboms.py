@@ -16,6 +16,8 @@ from tests.support.builders.tool_documents.answers import DOCUMENTS, FOLDER, Doc
 from tests.support.builders.tool_documents.contents import Package, canonical_name
 from tests.support.signers.keys import signing_key
 
+pytestmark = pytest.mark.slow
+
 CYCLONEDX: Final = "https://cyclonedx.org/bom"
 SPDX: Final = "https://spdx.dev/Document"
 RIGHT: Final = {"packages": Code.PACKAGE_DENIED, "licenses": Code.LICENSE_DENIED}
