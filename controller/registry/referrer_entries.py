@@ -3,6 +3,7 @@
 Each of the two can fail while the other shows that an entry was removed. A referrer in both is read once, through the API.
 """
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
@@ -10,7 +11,8 @@ from msgspec import Struct
 from controller.base.errors import Code, SigwardError
 from controller.base.model.attachments import Gap, ListingEntryId
 from controller.base.model.document_places import DocumentPlace
-from controller.base.model.locations import KIND_AT, REFERRERS, EntryKey, Listed, OnListing, Place
+from controller.base.model.locations import KIND_AT, REFERRERS, Listed, OnListing, Place
+from controller.base.model.media_types import OCI_MANIFEST
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Descriptor, MirrorListing, PartialListing, Source
 from controller.base.structs import replace, shared
@@ -49,14 +51,18 @@ async def list_referrer_entries(
         referrers = await source.referrers(repository, digest)
     except MirrorListing as error:
         referrers = error.listed
-        counted: list[tuple[EntryKey, frozenset[Place | DocumentPlace]]] = []
+        counted: defaultdict[Digest, set[Place | DocumentPlace]] = defaultdict(set)
         for in_fallback_tag, listing in names.items():
             has_answered = error.has_half and in_fallback_tag is error.is_from_tag
             known = referrers if has_answered else (*error.stored, *referrers)
             listed = _listed(repository, digest, listing, note, known, in_fallback_tag=in_fallback_tag)
-            counted += (on_listing(replace(listed, lacks_registry=not has_answered)) or listed.entries).items()
+            entries = on_listing(replace(listed, lacks_registry=not has_answered)) or listed.entries
+            for (entry, _), places in entries.items():
+                counted[entry] |= places
+        referrers = tuple(_distrusting_tag(each, counted[each.digest]) for each in referrers)
         # The mirrors stand in for the registry, unless they lack evidence that it has listed before.
-        if missing := _missing(counted, referrers):
+        present = {each.digest for each in referrers}
+        if missing := tuple(each for each, places in counted.items() if places and each not in present):
             if error.reason.code is Code.MALFORMED:  # no outage: a push to the fallback tag can cause this answer
                 gaps.append(Gap(source_name, error.reason, is_final=True, hides_attestations=True))
             else:
@@ -72,17 +78,11 @@ async def list_referrer_entries(
     return Referrers(_with_ids(referrers, names, note), gaps)
 
 
-def _missing(
-    counted: Sequence[tuple[EntryKey, frozenset[Place | DocumentPlace]]], referrers: Sequence[Descriptor]
-) -> tuple[Digest, ...]:
-    """Return the known entries that `referrers` lack, or have only in the fallback tag with a type that hides them."""
-    present = {each.digest: each for each in referrers}
-
-    def is_read(digest: Digest, places: frozenset[Place | DocumentPlace]) -> bool:
-        entry = present.get(digest)
-        return entry is not None and (not entry.in_fallback_tag or places <= _places_of(entry))
-
-    return tuple(dict.fromkeys(digest for (digest, _), places in counted if places and not is_read(digest, places)))
+def _distrusting_tag(referrer: Descriptor, known_places: set[Place | DocumentPlace]) -> Descriptor:
+    """Drop the type that the fallback tag gives a known referrer, if it would hide it. A push can write this tag."""
+    if referrer.in_fallback_tag and not known_places <= _places_of(referrer):
+        return replace(referrer, media_type=OCI_MANIFEST, artifact_type="")
+    return referrer
 
 
 def _listed(

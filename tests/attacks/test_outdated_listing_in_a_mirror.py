@@ -8,10 +8,11 @@ from typing import Any, Final
 
 import pytest
 
-from controller.base.model.media_types import OCI_INDEX
+from controller.base.model.media_types import NOTATION, OCI_INDEX
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.decision.report import Verdict
 from controller.registry.manifests import fallback_tag
+from controller.tools.demo.images import Image
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders.nightly import ADMITTED, FAILED, Nightly
@@ -26,6 +27,14 @@ from tests.support.signers.keys import signing_key
 
 SIGNED: Final[list[dict[str, Any]]] = [{"name": "signed", "signature": {}}]
 FAILURES: Final = pytest.mark.parametrize(("status", "code"), [(503, "RegistryError"), (401, "Unauthorized")])
+UNREAD: Final = {"artifactType": "text/plain"}
+
+
+def list_newest_in_fallback_tag(registry: FaultyRegistry, image: Image, changes: dict[str, str]) -> None:
+    """Write the fallback tag, as anybody can who may push."""
+    entry = {**registry.referrers(image.path, image.digest)[-1].descriptor(), **changes}
+    index = json.dumps({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [entry]}).encode()
+    registry.put_manifest(image.path, index, media_type=OCI_INDEX, tag=fallback_tag(image.digest))
 
 
 def behind(cache: FaultyRegistry, settings: Settings) -> Settings:
@@ -139,10 +148,10 @@ async def test_a_failing_registry_removes_nothing_that_it_has_listed(
         assert await night.result("All") == (Verdict.DENY, [code])
 
 
-@pytest.mark.parametrize("label", ["text/plain", "application/vnd.cncf.notary.signature"])
+@pytest.mark.parametrize("label", [UNREAD, {"artifactType": NOTATION}, {"mediaType": OCI_INDEX}], ids=str)
 @pytest.mark.parametrize("is_in_mirror", [False, True])
 async def test_the_fallback_tag_cannot_give_a_failing_scan_a_type_that_is_not_read(
-    night: Mirrored, label: str, *, is_in_mirror: bool
+    night: Mirrored, label: dict[str, str], *, is_in_mirror: bool
 ) -> None:
     night.attest(style=Style.BUNDLE)
     night.freeze()
@@ -151,15 +160,24 @@ async def test_the_fallback_tag_cannot_give_a_failing_scan_a_type_that_is_not_re
         night.freeze()
     else:
         assert await night.result("All") == FAILED
-    scan = night.registry.referrers(night.image.path, night.image.digest)[-1].descriptor()
-    forged = json.dumps({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": [{**scan, "artifactType": label}]})
-    night.registry.put_manifest(
-        night.image.path, forged.encode(), media_type=OCI_INDEX, tag=fallback_tag(night.image.digest)
-    )
+    list_newest_in_fallback_tag(night.registry, night.image, label)
     night.registry.inject(faults.status(503), Kind.REFERRERS)
     for _ in range(2):
         night.expire()
-        assert await night.result("All") == (FAILED if is_in_mirror else (Verdict.DENY, ["RegistryError"]))
+        assert await night.result("All") == FAILED
+
+
+async def test_a_more_exact_type_in_the_fallback_tag_makes_no_entry_missing(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.freeze()
+    list_newest_in_fallback_tag(night.registry, night.image, {})
+    (entry,) = (each.descriptor() for each in night.registry.referrers(night.image.path, night.image.digest))
+    listing = {"schemaVersion": 2, "manifests": [{**entry, "artifactType": "application/vnd.oci.empty.v1+json"}]}
+    night.registry.inject(faults.content(json.dumps(listing).encode()), Kind.REFERRERS, times=1)
+    night.registry.inject(faults.status(503), Kind.REFERRERS)
+    for _ in range(6):  # longer than earlier evidence counts
+        assert await night.result("All") == ADMITTED
+        night.running_gate.clock.pass_(6 * 3600)
 
 
 async def test_a_listing_that_a_push_has_made_too_long_is_not_replaced_by_the_mirror(night: Mirrored) -> None:
@@ -213,6 +231,25 @@ async def test_a_rejection_does_not_make_the_operator_forget_what_the_mirror_lac
             assert await site.verdict() == (False, ["Unauthorized"])
         site.fail(Kind.REFERRERS)
         assert await site.verdict() == shared_evidence.UNKNOWN, "an outage does not bring back what was rejected"
+
+
+async def test_a_type_in_the_fallback_tag_does_not_make_the_operator_forget_a_failing_statement(tmp_path: Path) -> None:
+    async with ApiServer() as api, FaultyRegistry() as registry, ProxyCache(registry) as cache:
+        site = shared_evidence.Installation(api, registry, tmp_path)
+        site.settings = behind(cache, site.settings)
+        put(api, shared_evidence.ATTESTED)
+        attest = partial(Signer(registry).attest, site.image, shared_evidence.RELEASE, style=Style.BUNDLE)
+        attest(predicate_type=shared_evidence.TYPE, predicate={"good": True})
+        cache.pull_referrers(site.image.path, site.image.digest)
+        attest(predicate_type=shared_evidence.TYPE, predicate={"good": False})
+        await site.operate()
+        list_newest_in_fallback_tag(registry, site.image, UNREAD)
+        # Otherwise the cache would copy the statement, and list it itself.
+        cache.inject(faults.status(404), path=str(registry.referrers(site.image.path, site.image.digest)[-1].digest))
+        site.fail(Kind.REFERRERS, status=401)
+        for _ in range(2):
+            await site.operate()
+            assert await site.verdict() == (False, ["ValidationFailed"])
 
 
 async def test_a_signature_in_the_mirror_counts_if_the_registry_has_a_web_page_in_place_of_the_api(night: Mirrored) -> None:

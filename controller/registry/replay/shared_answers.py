@@ -352,9 +352,11 @@ class ObservedSource(Struct, frozen=True):
         """Forget the listing, so that no outage brings back what the login must not read.
 
         If the mirrors lack entries, the operator forgets their manifests instead. Without the listing, a new replica would
-        take that of the mirrors for the whole.
+        take that of the mirrors for the whole. An entry with another type is lacking, too: a push to the fallback tag can
+        choose a type that is never read.
         """
-        lacking = {entry.digest for entry in listing.stored} - {entry.digest for entry in listing.listed}
+        types = {entry.digest: (entry.media_type, entry.artifact_type) for entry in listing.listed}
+        lacking = [each.digest for each in listing.stored if types.get(each.digest) != (each.media_type, each.artifact_type)]
         if self.writer and lacking:
             for digest in lacking:
                 self._forget(answer_keys(self, "manifest", repository, digest))
