@@ -34,7 +34,7 @@ jobs:
           expect controller/__init__.py "__version__ = \"$version\""
           expect charts/sigward/Chart.yaml "version: $version"
           expect charts/sigward/Chart.yaml "appVersion: \"$version\""
-      - run: make lint test
+      - run: make lint test test-slow
 
   publish:
     needs: test

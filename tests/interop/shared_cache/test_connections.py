@@ -76,7 +76,6 @@ def free_port() -> int:
         return int(probe.getsockname()[1])
 
 
-@pytest.mark.slow
 async def test_entries_are_stored_again_after_a_failover_in_cluster_mode(
     fleet: Fleet, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -99,7 +99,6 @@ def limit_memory(fleet: Fleet, free_bytes: int) -> None:
     fleet.server.call("CONFIG", "SET", "maxmemory", fleet.server.call("INFO", "memory")["used_memory"] + free_bytes)
 
 
-@pytest.mark.slow
 async def test_a_server_that_is_too_small_keeps_whole_images_and_the_counts_are_true(
     site: Installation, fleet: Fleet
 ) -> None:
