@@ -25,6 +25,7 @@ from controller.base.model.source import THE_REGISTRY, Descriptor, Manifest, Mir
 from controller.base.settings import Limits
 from controller.base.structs import replace, shared
 from controller.registry.blocks import is_block
+from controller.registry.evidence_kinds import is_relabelled, without_type
 from controller.registry.http.calls import unreachable
 from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.manifests import over_limit
@@ -173,21 +174,16 @@ def _without_passed_on(of_mirrors: Mapping[str, Referrers], in_registry: Referre
 
 
 def _merge(listings: Mapping[str, Referrers], limits: Limits, what: str) -> Referrers:
-    """Join the listings of hosts. The last host that lists a referrer determines its position, and its listing.
+    """Join the listings of hosts. The last host that lists a referrer describes it, and determines its position.
 
-    The last referrers API that has it describes it. In the fallback tag, a push could give it a type that is never read.
+    A push can write the fallback tag. So its type for a referrer is dropped if another host lists a different one.
     """
-    by_api = {entry.digest: entry for listing in listings.values() for entry in listing if not entry.in_fallback_tag}
     merged: dict[Digest, Descriptor] = {}
     for host, listing in listings.items():
         for entry in listing:
-            earlier_hosts = merged.pop(entry.digest, entry).listed_by
-            merged[entry.digest] = replace(
-                by_api.get(entry.digest, entry),
-                in_fallback_tag=entry.in_fallback_tag,
-                in_both_listings=entry.in_both_listings,
-                listed_by=shared(earlier_hosts | {host}),
-            )
+            earlier = merged.pop(entry.digest, entry)
+            described = without_type(entry) if is_relabelled(earlier, entry) else entry
+            merged[entry.digest] = replace(described, listed_by=shared(earlier.listed_by | {host}))
     if len(merged) > limits.referrer_entries:
         raise over_limit(what, "limits.referrerEntries", limits.referrer_entries, len(merged))
     return tuple(merged.values())

@@ -12,12 +12,11 @@ from controller.base.errors import Code, SigwardError
 from controller.base.model.attachments import Gap, ListingEntryId
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.locations import KIND_AT, REFERRERS, Listed, OnListing, Place
-from controller.base.model.media_types import OCI_MANIFEST
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Descriptor, MirrorListing, PartialListing, Source
 from controller.base.structs import replace, shared
 from controller.registry.document_layers import may_hold_documents
-from controller.registry.evidence_kinds import kinds_in_referrer
+from controller.registry.evidence_kinds import kinds_in_referrer, without_type
 from controller.registry.gaps import gap_for_referrers
 
 
@@ -81,7 +80,7 @@ async def list_referrer_entries(
 def _distrusting_tag(referrer: Descriptor, known_places: set[Place | DocumentPlace]) -> Descriptor:
     """Drop the type that the fallback tag gives a known referrer, if it would hide it. A push can write this tag."""
     if referrer.in_fallback_tag and not known_places <= _places_of(referrer):
-        return replace(referrer, media_type=OCI_MANIFEST, artifact_type="")
+        return without_type(referrer)
     return referrer
 
 

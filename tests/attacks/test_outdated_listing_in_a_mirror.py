@@ -167,6 +167,17 @@ async def test_the_fallback_tag_cannot_give_a_failing_scan_a_type_that_is_not_re
         assert await night.result("All") == FAILED
 
 
+async def test_a_mirror_cannot_give_a_failing_scan_in_the_fallback_tag_a_type_that_is_not_read(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.attest(ok=False, style=Style.BUNDLE)
+    night.freeze()
+    list_newest_in_fallback_tag(night.registry, night.image, {})
+    good, bad = (each.descriptor() for each in night.registry.referrers(night.image.path, night.image.digest))
+    for host, entries in ((night.registry, [good]), (night.cache, [good, bad | UNREAD])):
+        host.inject(faults.content(json.dumps({"schemaVersion": 2, "manifests": entries}).encode()), Kind.REFERRERS)
+    assert await night.result("All") == FAILED
+
+
 async def test_a_more_exact_type_in_the_fallback_tag_makes_no_entry_missing(night: Mirrored) -> None:
     night.attest(style=Style.BUNDLE)
     night.freeze()

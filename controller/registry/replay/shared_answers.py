@@ -37,6 +37,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.registry.blocks import is_block
 from controller.registry.cosign_tags import cosign_tag
+from controller.registry.evidence_kinds import is_relabelled
 from controller.registry.manifests import read_listing, read_manifest
 from controller.registry.replay.answer_format import (
     ABSENT,
@@ -352,11 +353,13 @@ class ObservedSource(Struct, frozen=True):
         """Forget the listing, so that no outage brings back what the login must not read.
 
         If the mirrors lack entries, the operator forgets their manifests instead. Without the listing, a new replica would
-        take that of the mirrors for the whole. An entry with another type is lacking, too: a push to the fallback tag can
-        choose a type that is never read.
+        take that of the mirrors for the whole. An entry that the fallback tag relabels is lacking, too: a push can choose
+        a type that is never read.
         """
-        types = {entry.digest: (entry.media_type, entry.artifact_type) for entry in listing.listed}
-        lacking = [each.digest for each in listing.stored if types.get(each.digest) != (each.media_type, each.artifact_type)]
+        listed = {entry.digest: entry for entry in listing.listed}
+        lacking = [
+            each.digest for each in listing.stored if each.digest not in listed or is_relabelled(each, listed[each.digest])
+        ]
         if self.writer and lacking:
             for digest in lacking:
                 self._forget(answer_keys(self, "manifest", repository, digest))
