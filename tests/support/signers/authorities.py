@@ -80,7 +80,8 @@ def certify(wanted: SigstoreCertificateSpec, key: SigningKey, issuer: CertifiedK
 
 def _builder(wanted: SigstoreCertificateSpec, key: SigningKey, issuer: CertifiedKey | None) -> x509.CertificateBuilder:
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, wanted.name)] if wanted.name else [])
-    serial = int.from_bytes(hashlib.sha256(f"{wanted}{key.fingerprint}".encode()).digest()[:16], "big") >> 1
+    # Always 16 bytes in DER, so that a test can replace one number by another.
+    serial = int.from_bytes(b"\x01" + hashlib.sha256(f"{wanted}{key.fingerprint}".encode()).digest()[:15], "big")
     builder = (
         x509.CertificateBuilder()
         .subject_name(subject)
