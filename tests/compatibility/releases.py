@@ -19,7 +19,8 @@ SECOND: Final = Release("74e3b535bb0dcd2f3cb17d56b15824729d4018d8", Path(__file_
 THIRD: Final = Release("0d3570a6ff37171e5e597c50d755daa4e4d710a3", Path(__file__).parent / "released-0d3570a6")
 FOURTH: Final = Release("7ac8446ee1b36cb4b3a755799e7095d6af42f853", Path(__file__).parent / "released-7ac8446e")
 FIFTH: Final = Release("f88b85185bc9cbb035913b8022f25c08af832108", Path(__file__).parent / "released-f88b8518")
-RELEASES: Final = (FIRST, SECOND, THIRD, FOURTH, FIFTH)
+SIXTH: Final = Release("02c5db72babf870f1068cffb1903f037ac3ce2bd", Path(__file__).parent / "released-02c5db72")
+RELEASES: Final = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH)
 STORING: Final = RELEASES[1:]
 """The releases that store evidence, histories and signing requests."""
 LISTING: Final = RELEASES[RELEASES.index(FIFTH) :]
