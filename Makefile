@@ -94,8 +94,8 @@ conformance: dev ## Run the tests with data of other projects
 conformance-data: dev ## Clone that data into .build/conformance (needs the internet)
 	$(BIN)/python -m tests.conformance.fetch
 
-# `inspection` and `output` are tested through the commands. Without a folder, pytest would start every suite.
-TESTED_AS = $(if $(filter inspection output,$(P)),cli,$(P))
+# `inspection`, `json_models` and `output` are tested through the commands. Without a folder, pytest would start every suite.
+TESTED_AS = $(if $(filter inspection json_models output,$(P)),cli,$(P))
 PACKAGE_TESTS = $(if $(wildcard controller/$(P)/__init__.py),$(if $(P),$(wildcard tests/unit/$(TESTED_AS) tests/integration/$(TESTED_AS))))
 
 test-package: dev ## Run the quick tests of one package, failed ones first (P=verify)
@@ -199,7 +199,7 @@ cluster: ## Do the quickstart in a new kind cluster (needs Docker and kind)
 
 docs: dev ## Generate the tables in docs/ from the code
 	$(BIN)/python -m controller docs --write docs/reference
-	$(BIN)/python -c 'import json; from controller.report.output_schema import schema; print(json.dumps(schema(), indent=2))' \
+	$(BIN)/python -c 'import json; from controller.json_models.output_schema import schema; print(json.dumps(schema(), indent=2))' \
 	  > docs/reference/output.schema.json
 	SIGWARD_SNAPSHOTS=write $(PYTEST) -q -k the_page_has_the_table tests/unit/policy/predicates/test_meanings.py tests/integration/registry/test_registry_zoo.py
 

@@ -25,6 +25,8 @@ from controller.inspection.evaluation import session
 from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.docker_logins import command_credentials
 from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.messages.findings import refusals
+from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output import json as json_output
 from controller.policy.api.field_types import API_VERSION, Mode
@@ -32,8 +34,6 @@ from controller.policy.api.files import TRUST_ROOT, Document
 from controller.registry.client import RegistryClient
 from controller.registry.repository_requests import RepositoryRequests
 from controller.registry.transport import RegistryTransport
-from controller.report.findings import refusals
-from controller.report.sanitize import clean
 from controller.tools.publishers.entries import Publisher, read_publishers
 from controller.tools.publishers.policy import policy_of
 

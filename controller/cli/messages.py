@@ -6,11 +6,11 @@ import sys
 
 from controller.base.errors import API_SERVER, Invalid, SigwardError, Undecided
 from controller.base.parsing.field_errors import MAX_DESCRIBED_PROBLEMS, InvalidFields
+from controller.json_models import output_schema
+from controller.messages.command_advice import cluster_step, command_line_step
 from controller.output import annotations, json
 from controller.output.notes import note
 from controller.output.tree import TerminalStyle, write
-from controller.report import output_schema
-from controller.report.command_advice import cluster_step, command_line_step
 
 
 def print_result(document: output_schema.Document, text: str, arguments: argparse.Namespace) -> None:

@@ -21,6 +21,7 @@ from controller.base.settings.operator import CertificateSource
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
+from controller.json_models.status_models import FailingImage, OutageCoverage
 from controller.kube.client import ClusterClient
 from controller.kube.events import EventRecorder, NewEvent, Regarding, host_name
 from controller.kube.policies import PolicyWatch
@@ -28,6 +29,8 @@ from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.resources import VALIDATING_WEBHOOKS, ApiResource
 from controller.kube.shared_evidence import EvidenceSecrets
 from controller.kube.writer import Writer
+from controller.messages import denial, outage_coverage
+from controller.messages.notifications import Notifier
 from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
@@ -56,9 +59,6 @@ from controller.policy.api.trust_root import Tuf
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.references import ReferencedObjects
 from controller.policy.compile.roots import read_root
-from controller.report import denial, outage_coverage
-from controller.report.notifications import Notifier
-from controller.report.status_models import FailingImage, OutageCoverage
 from controller.verify.roots import TrustedRoot
 
 _ROOT_CHECK: Final = 1.0

@@ -12,10 +12,10 @@ from urllib.parse import quote
 from controller import __version__
 from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.denial import help_texts
+from controller.messages.findings import Finding, findings, pinned_name, refusals, warning_findings
+from controller.messages.sanitize import clean
 from controller.policy.compile.effect import Effect
-from controller.report.denial import help_texts
-from controller.report.findings import Finding, findings, pinned_name, refusals, warning_findings
-from controller.report.sanitize import clean
 
 Level = Literal["error", "warning", "note"]
 

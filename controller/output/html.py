@@ -9,12 +9,12 @@ from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.messages import findings
+from controller.messages.denial import help_texts
 from controller.output import templating
 from controller.output.tables import Table
 from controller.output.text import summary
 from controller.policy.compile.effect import Effect
-from controller.report import findings
-from controller.report.denial import help_texts
 
 
 class Badge(Struct, frozen=True):

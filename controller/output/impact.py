@@ -12,7 +12,10 @@ from msgspec import Struct
 from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
+from controller.json_models import output_models
 from controller.kube.running_images import ONLY_NEW_PODS
+from controller.messages.enforcement import describe_refusal, enforced_refusal
+from controller.messages.findings import has_definite_refusal, short_digests
 from controller.operator.reverification.renamed_images import RenamedImage
 from controller.output import html, json, left_out
 from controller.output.junit import SKIPPED, STATUS_OF_RESULT, JunitCase
@@ -20,9 +23,6 @@ from controller.output.tables import Table
 from controller.output.text import group
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.api.field_types import Mode
-from controller.report import output_models
-from controller.report.enforcement import describe_refusal, enforced_refusal
-from controller.report.findings import has_definite_refusal, short_digests
 
 
 def _enforced_result(report: Report) -> output_models.Result:

@@ -11,10 +11,10 @@ import msgspec
 from controller.base import errors
 from controller.base.json_text import escape_controls
 from controller.gate.decision import report as gate_report
+from controller.json_models import output_models, output_schema
+from controller.messages.findings import format_expiry, has_definite_refusal, leading_finding
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
-from controller.report import output_models, output_schema
-from controller.report.findings import format_expiry, has_definite_refusal, leading_finding
 
 FORMAT_VERSION: Final = 1
 """The field `version` of the published documents."""

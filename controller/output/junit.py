@@ -8,7 +8,7 @@ from xml.sax.saxutils import escape, quoteattr
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
-from controller.report.sanitize import clean
+from controller.messages.sanitize import clean
 
 PASSED: Final = "Passed"
 FAILED: Final = "Failed"

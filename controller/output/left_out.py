@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from controller.json_models.output_models import LeftOut
+from controller.messages.sanitize import clean
 from controller.output import junit
-from controller.report.output_models import LeftOut
-from controller.report.sanitize import clean
 
 _MAX_LINES: Final = 12
 

@@ -8,11 +8,11 @@ from msgspec import Struct, field
 
 from controller.base.wording import counted
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.findings import Finding, findings, refusals, short_digests, warning_findings
 from controller.output import text
 from controller.output.tables import Table
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.compile.effect import Effect
-from controller.report.findings import Finding, findings, refusals, short_digests, warning_findings
 
 MANY: Final = 10
 """With more images than this, their trees do not fit on a screen. So many images with the same problems are listed."""

@@ -2,8 +2,8 @@
 
 import sys
 
+from controller.messages.sanitize import clean
 from controller.output.tree import write
-from controller.report.sanitize import clean
 
 
 def note(text: str) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, TypeVar
 
-from controller.report.sanitize import clean
+from controller.messages.sanitize import clean
 
 _COUNT_STEP: Final = 100
 _BAR_WIDTH: Final = 20

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from controller.base.wording import counted, first_few
+from controller.json_models.suggestion_models import Maturity, Share, Suggestion, SurveyedImage
+from controller.messages.findings import short_digests
 from controller.output import html, left_out
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
-from controller.report.findings import short_digests
-from controller.report.suggestion_models import Maturity, Share, Suggestion, SurveyedImage
 
 _MAX_LISTED_NAMES: Final = 3
 _REACHED_WORDS: Final = {"Reached": "yes", "NotReached": "no", "Unknown": "unknown"}

@@ -16,9 +16,9 @@ from typing import Final
 
 from msgspec import Struct
 
+from controller.messages.findings import short_digests
+from controller.messages.sanitize import clean
 from controller.output.tree import TerminalStyle
-from controller.report.findings import short_digests
-from controller.report.sanitize import clean
 
 _INDENT: Final = "  "
 _GAP: Final = "  "

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from markupsafe import Markup
 
 from controller import __version__
-from controller.report.sanitize import clean
+from controller.messages.sanitize import clean
 
 if TYPE_CHECKING:
     from jinja2 import Environment

@@ -14,10 +14,7 @@ from controller.base.errors import Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
-from controller.policy.compile.compiled import TrustException
-from controller.policy.compile.effect import Effect
-from controller.report.findings import (
+from controller.messages.findings import (
     Finding,
     findings_with_steps,
     format_expiry,
@@ -26,6 +23,9 @@ from controller.report.findings import (
     pinned_name,
     shown_outcome,
 )
+from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
+from controller.policy.compile.compiled import TrustException
+from controller.policy.compile.effect import Effect
 
 _VERDICT_MARKS = {Verdict.ALLOW: Mark.GOOD, Verdict.AUDIT: Mark.GOOD, Verdict.WARN: Mark.WARN, Verdict.DENY: Mark.BAD}
 _EFFECT_WORDS = {Effect.IGNORE: "ignored", Effect.AUDIT: "recorded", Effect.WARN: "warned about", Effect.DENY: "refused"}

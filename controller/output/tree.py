@@ -16,7 +16,7 @@ from typing import Final, TextIO
 
 from msgspec import Struct
 
-from controller.report.sanitize import clean
+from controller.messages.sanitize import clean
 
 WIDTH: Final = 100
 _COMMAND: Final = re.compile(r"`[^`]+`")

@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from controller.report.sanitize import clean
+from controller.messages.sanitize import clean
 
 
 def as_yaml(*documents: Mapping[str, Any]) -> str:

@@ -12,9 +12,9 @@ from controller.gate.admission.review import Review, describe_kind
 from controller.gate.decision.report import Report
 from controller.kube.events import NewEvent, Regarding
 from controller.kube.owners import controller_of
+from controller.messages.denial import in_one_line
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.compile.effect import Effect
-from controller.report.denial import in_one_line
 
 _ACTION: Final = "Admission"
 

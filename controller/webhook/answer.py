@@ -14,13 +14,13 @@ from controller.base.errors import Clue, Code
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_WARNING, MAX_WARNINGS, ReviewAnswer
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.advice import Step
+from controller.messages.denial import message
+from controller.messages.findings import Finding, findings, leading_finding, short_digests
+from controller.messages.lifted import lifted_reasons
+from controller.messages.sanitize import clean, clip, clip_middle
 from controller.policy.compile.compiled import NO_HELP, Help
 from controller.policy.compile.effect import Effect
-from controller.report.advice import Step
-from controller.report.denial import message
-from controller.report.findings import Finding, findings, leading_finding, short_digests
-from controller.report.lifted import lifted_reasons
-from controller.report.sanitize import clean, clip, clip_middle
 
 _ENCODER: Final = msgspec.json.Encoder()
 _WITHOUT_WARNING: Final = frozenset({Verdict.ALLOW, Verdict.AUDIT})

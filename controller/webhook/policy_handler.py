@@ -23,6 +23,7 @@ from controller.base.settings import Limits, Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.review import Operation, Review, ReviewAnswer
 from controller.gate.decision.reasons import shorten
+from controller.messages import unmatched_warning
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.compile.compiled import CompiledPolicy, NamespaceUsage, Snapshot, TrustException
@@ -31,7 +32,6 @@ from controller.policy.compile.feeds import check_feed
 from controller.policy.compile.policy import compile_new_policy, measure_usage, policy_id
 from controller.policy.compile.roots import Roots, check_root
 from controller.policy.compile.snapshot import usage_problem
-from controller.report import unmatched_warning
 
 _KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION, ADVISORY_FEED)
 

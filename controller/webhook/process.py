@@ -25,10 +25,10 @@ from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.gate.root_refresh.start_wait import StartWait
 from controller.kube.options import ClusterOptions
+from controller.messages.enforcement import restart_warnings
+from controller.messages.notifications import Notifier
 from controller.policy.api.files import read_directory
 from controller.policy.compile.compiled import Help, Snapshot
-from controller.report.enforcement import restart_warnings
-from controller.report.notifications import Notifier
 from controller.webhook.answer import answer
 from controller.webhook.evaluator import Evaluator
 from controller.webhook.file_watcher import Files, Watched

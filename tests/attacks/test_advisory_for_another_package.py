@@ -9,6 +9,7 @@ import pytest
 
 from controller.base.model.validity import format_time
 from controller.gate.decision.report import Report
+from controller.messages.denial import message
 from controller.policy.advisories import osv
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed
@@ -16,7 +17,6 @@ from controller.policy.advisories.file_format import CHECKSUM_BYTES
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_lists import PackageList
-from controller.report.denial import message
 from tests.support.advisories import feed_of, osv_record
 from tests.support.builders.evidence import attestation, statement
 from tests.support.builders.feeds import loaded_feed

@@ -17,13 +17,13 @@ from controller.base.settings import CacheSettings
 from controller.base.structs import replace
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.report import Report
+from controller.messages.denial import message
 from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX, SPDX, VULN
 from controller.policy.compile import compile_policies
 from controller.policy.compile.cache import CompilationCache
 from controller.policy.compile.feeds import feed_documents
 from controller.policy.compile.readiness import first_fault
-from controller.report.denial import message
 from controller.tools.demo import predicates
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.predicates import DemoComponent

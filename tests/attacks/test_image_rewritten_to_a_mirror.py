@@ -13,7 +13,7 @@ from controller.base.settings import Settings
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.matching import match_policies
 from controller.gate.decision.report import Verdict
-from controller.report.findings import refusals
+from controller.messages.findings import refusals
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer

@@ -6,9 +6,9 @@ import pytest
 
 from controller.base.settings import Limits
 from controller.gate.decision.report import Outcome
+from controller.messages import denial
 from controller.operator.reverification.image_results import condensed
 from controller.operator.reverification.results import Tally
-from controller.report import denial
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.support.builders.cluster_reports import observed_pod

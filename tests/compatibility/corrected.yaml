@@ -132,7 +132,7 @@
 - reason: A denied digest that does not exist has the code NotFound.
   test: tests/integration/gate/test_absent_image.py::test_a_digest_that_was_never_pushed_is_not_found
 - reason: A warning has a next step, also in the member next of the JSON output.
-  test: tests/integration/report/test_advice_is_safe.py::test_a_warning_has_the_step_of_the_refusal_in_every_output
+  test: tests/integration/messages/test_advice_is_safe.py::test_a_warning_has_the_step_of_the_refusal_in_every_output
 - reason: Provenance that the signer's certificate contradicts is refused.
   test: tests/attacks/test_provenance_contradicts_certificate.py::test_each_claim
 - reason: Each of several licences in one text counts, for allow and deny.
@@ -206,7 +206,7 @@
 - reason: The printed command attested a left-over document of another platform or image.
   test: tests/interop/test_printed_document_commands.py::test_the_successive_commands_describe_each_platform
 - reason: The check of a document about another image was shown as passed.
-  test: tests/integration/report/test_document_advice.py::test_every_output_names_the_attestation_to_delete
+  test: tests/integration/messages/test_document_advice.py::test_every_output_names_the_attestation_to_delete
 - reason: Commands never fetched a TrustRoot with tuf.url, and ended with status 2. They fetch it, and a failure is unknown (3).
   test: tests/integration/cli/test_trusted_roots.py::test_without_any_copy_the_result_is_unknown
 - reason: Commands refused signatures under CAs that are newer than the built-in root, although the cluster admitted them.

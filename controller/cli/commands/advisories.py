@@ -15,13 +15,13 @@ from controller.cli.inputs import options
 from controller.inspection.inputs.advisory_omissions import counted, ineffective_lines, omission_lines, partial_answers
 from controller.inspection.inputs.advisory_sources import AdvisorySources
 from controller.inspection.inputs.files import file_errors
+from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output.notes import note
 from controller.output.tree import write
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE
-from controller.report.sanitize import clean
 
 _EXAMPLES: Final = """\
   sigward advisories --public-osv malicious-packages/osv -o advisories.feed

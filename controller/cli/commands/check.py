@@ -15,8 +15,8 @@ from controller.base.errors import API_SERVER, Code, Undecided
 from controller.base.settings import Limits
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
+from controller.messages.sanitize import clean
 from controller.output import exit_codes
-from controller.report.sanitize import clean
 
 if TYPE_CHECKING:
     from controller.operator.webhooks.first_install import OpenStart

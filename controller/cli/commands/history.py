@@ -13,12 +13,12 @@ from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
 from controller.cli.messages import print_result, style
 from controller.inspection.inputs.settings_file import load
+from controller.json_models.output_models import VERSION
+from controller.json_models.status_models import History, HistoryEntry
 from controller.output import exit_codes
 from controller.output.tree import Branch, Field, draw
 from controller.output.waiting import waiting_notice
 from controller.policy.api.history import HistorySpec
-from controller.report.output_models import VERSION
-from controller.report.status_models import History, HistoryEntry
 
 _EXAMPLES: Final = """\
   kubectl sigward history registry.example.com/shop/web

@@ -13,10 +13,10 @@ from controller.base.settings import Limits
 from controller.cli.inputs import options
 from controller.inspection.inputs.files import STANDARD_INPUT, read_file
 from controller.inspection.inputs.settings_file import load
+from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output.notes import note
 from controller.policy.api.files import SUFFIXES
-from controller.report.sanitize import clean
 from controller.tools.importers import selectors, summary, tools
 from controller.tools.importers.source import Node, read_documents
 from controller.tools.importers.translation import CHECKS, NoteLevel, Translation

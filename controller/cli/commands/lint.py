@@ -13,12 +13,12 @@ from controller.cli.inputs.argument_parser import did_you_mean
 from controller.cli.messages import print_result, style
 from controller.inspection.inputs import policy_folders
 from controller.inspection.inputs.settings_file import load
+from controller.json_models import output_models
 from controller.output import exit_codes, junit
 from controller.output.annotations import Annotation, Level
 from controller.output.tree import Branch, Field, Mark, draw
 from controller.policy import lint
 from controller.policy.lint import EXPIRES_SOON, INVALID, RULES, LintFinding, LintSeverity
-from controller.report import output_models
 
 _EXAMPLES: Final = """\
   sigward lint my-policies/

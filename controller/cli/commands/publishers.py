@@ -11,13 +11,13 @@ from controller.cli.inputs import options
 from controller.cli.inputs.argument_parser import did_you_mean
 from controller.cli.messages import style
 from controller.inspection.inputs.settings_file import load
+from controller.messages import unmatched_warning
 from controller.output import exit_codes
 from controller.output.notes import note
 from controller.output.tables import Table
 from controller.output.tree import write
 from controller.output.yaml import as_comment, as_yaml
 from controller.policy.api.field_types import Mode
-from controller.report import unmatched_warning
 from controller.tools.publishers.entries import Publisher, publisher_of, read_publishers
 from controller.tools.publishers.policy import policy_of
 

@@ -14,10 +14,10 @@ from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
+from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output.tree import write
 from controller.output.waiting import waiting_notice
-from controller.report.sanitize import clean
 
 if TYPE_CHECKING:
     from controller.kube.client import ClusterClient

@@ -15,10 +15,10 @@ from controller.base.model.reference import Reference
 from controller.base.settings import Limits
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
+from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output.notes import note
 from controller.policy.api.signing import Phase, SigningRequestSpec
-from controller.report.sanitize import clean
 from controller.tools.signing.request import Object, ParsedRequest, read_spec
 
 if TYPE_CHECKING:

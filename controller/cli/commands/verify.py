@@ -13,11 +13,11 @@ from controller.cli.messages import print_result, style
 from controller.gate.decision.report import Verdict
 from controller.inspection.evaluation import session
 from controller.inspection.inputs import flag_policy
+from controller.messages.enforcement import count_refused
 from controller.output import exit_codes, junit, many_images
 from controller.output.text import summary
 from controller.output.tree import write
 from controller.policy.api.files import Document
-from controller.report.enforcement import count_refused
 
 if TYPE_CHECKING:
     from controller.cli.evaluation import printed_exceptions, printed_revocations

@@ -25,10 +25,10 @@ from controller.inspection.batch.file_signature import WHOLE_FILE_BYTES
 from controller.inspection.inputs.files import file_errors, read_file, read_root_documents, read_whole
 from controller.inspection.inputs.flag_policy import IDENTITY, ISSUER, read_keys
 from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.json_models import output_models
+from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output.notes import note
-from controller.report import output_models
-from controller.report.sanitize import clean
 from controller.tools.artifacts.detached import split_bundles
 from controller.verify import roots
 from controller.verify.authorities.identity import IdentityPattern, TrustedIdentity

@@ -37,6 +37,9 @@ from controller.inspection.evaluation.workloads import Workloads, workload_title
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.flag_policy import SIGNED
 from controller.inspection.inputs.manifests import ManifestWorkload
+from controller.json_models import output_models
+from controller.messages.enforcement import describe
+from controller.messages.findings import format_expiry, has_definite_refusal, refusals
 from controller.output import json, junit, many_images
 from controller.output.left_out import junit_cases, lines
 from controller.output.notes import note
@@ -45,9 +48,6 @@ from controller.output.tree import TerminalStyle, draw
 from controller.output.waiting import waiting_notice
 from controller.policy.api.files import SUFFIXES
 from controller.policy.compile.compiled import Snapshot, TrustException
-from controller.report import output_models
-from controller.report.enforcement import describe
-from controller.report.findings import format_expiry, has_definite_refusal, refusals
 
 if TYPE_CHECKING:
     from controller.output import html

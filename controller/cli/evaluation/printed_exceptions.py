@@ -22,6 +22,9 @@ from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import PolicyResult, Report, RequirementResult, Verdict
+from controller.messages.enforcement import describe, enforced_refusal
+from controller.messages.findings import Finding, refusals
+from controller.messages.lifted import lifted_reasons
 from controller.output.notes import note
 from controller.output.yaml import as_yaml
 from controller.policy.api.exception import EVERY
@@ -30,9 +33,6 @@ from controller.policy.api.files import TRUST_EXCEPTION, Document
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.exceptions import compile_exception
-from controller.report.enforcement import describe, enforced_refusal
-from controller.report.findings import Finding, refusals
-from controller.report.lifted import lifted_reasons
 
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8

@@ -17,7 +17,7 @@ from controller.output.notes import note
 from controller.output.tree import write
 
 if TYPE_CHECKING:
-    from controller.report import output_models
+    from controller.json_models import output_models
 
 
 def add_running(parser: argparse.ArgumentParser) -> None:

@@ -2,8 +2,8 @@
 
 from typing import Self, TextIO
 
+from controller.json_models import output_models
 from controller.output.progress import bar
-from controller.report import output_models
 
 
 class BatchProgress:

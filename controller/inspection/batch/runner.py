@@ -24,10 +24,10 @@ from controller.inspection.evaluation.subfolder_policies import SubfolderPolicie
 from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.json_models import output_models
+from controller.messages.findings import refusals
 from controller.output import json
 from controller.policy.compile.compiled import Snapshot
-from controller.report import output_models
-from controller.report.findings import refusals
 
 
 class BatchRunner:

@@ -21,12 +21,12 @@ from controller.inspection.inputs.compilation import compile_fetching
 from controller.inspection.inputs.files import file_errors, new_namespaces
 from controller.inspection.inputs.flag_policy import IDENTITY, ISSUER, NO_SIGNER
 from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.json_models import output_models
+from controller.json_models.output_models import LeftOut
 from controller.output.notes import note
 from controller.output.waiting import waiting_notice
 from controller.policy.api.files import Document
 from controller.policy.compile.compiled import Snapshot
-from controller.report import output_models
-from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
     from controller.inspection.cluster.enforcement import Enforcement

@@ -13,13 +13,13 @@ from controller.base.settings import Limits
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.match_conditions import NAME_LABEL
 from controller.inspection.inputs import left_out
+from controller.json_models.output_models import LeftOut
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_all
 from controller.operator.webhooks import drift
 from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
 from controller.policy.api.selectors import Expression, Selector
-from controller.report.output_models import LeftOut
 
 _CREATE_PODS: Final = {
     "apiGroups": [""],

@@ -28,6 +28,7 @@ from controller.inspection.cluster.installation import (
     find_installation,
 )
 from controller.inspection.cluster.revoked_keys import read_revoked_keys
+from controller.json_models.status_models import RevokedKey, SigningService
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_all
@@ -40,7 +41,6 @@ from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, Difference, fin
 from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
 from controller.operator.webhooks.repairs import with_repairs
 from controller.policy.api.status import READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
-from controller.report.status_models import RevokedKey, SigningService
 
 _POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
 _METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)

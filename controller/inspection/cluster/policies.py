@@ -16,6 +16,7 @@ from controller.base.errors import API_SERVER, Clue, Code, Invalid, Reason, Unde
 from controller.base.settings import Limits
 from controller.inspection.cluster.installation import find_installation
 from controller.inspection.inputs import left_out
+from controller.json_models.output_models import LeftOut, LeftOutKind
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import ReferencedObject
@@ -27,7 +28,6 @@ from controller.kube.responses import FORBIDDEN, ApiResponse, status_error, unex
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
-from controller.report.output_models import LeftOut, LeftOutKind
 
 _SETTINGS_KEY: Final = "config.yaml"
 _FEW_NAMESPACES: Final = 5

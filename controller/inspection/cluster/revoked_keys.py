@@ -13,11 +13,11 @@ from msgspec import Struct
 
 from controller.base.errors import SigwardError
 from controller.base.settings import Limits
+from controller.json_models.status_models import ListingAuthority, RevokedKey
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS
 from controller.policy.api.status import READY
-from controller.report.status_models import ListingAuthority, RevokedKey
 from controller.verify.keys import parse
 
 _OPENPGP: Final = "openpgp:"

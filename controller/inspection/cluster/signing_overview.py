@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 from controller.base.errors import SigwardError
 from controller.base.settings import Limits
+from controller.json_models.status_models import LetPast, SignerState, SigningService, WaitingRequest
 from controller.kube import resources
 from controller.kube.resources import ApiResource
 from controller.operator.webhooks.drift import Hook, find_drift
@@ -20,7 +21,6 @@ from controller.operator.webhooks.repairs import with_repairs
 from controller.output.tree import Branch, Field, Mark
 from controller.policy.api.field_types import GROUP
 from controller.policy.api.status import READY
-from controller.report.status_models import LetPast, SignerState, SigningService, WaitingRequest
 from controller.tools.signing.request import Object, is_waiting
 
 if TYPE_CHECKING:

@@ -25,10 +25,10 @@ from controller.inspection.inputs import left_out
 from controller.inspection.inputs.files import STANDARD_INPUT, read_policies
 from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
+from controller.json_models import output_models
+from controller.json_models.output_models import LeftOut
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
-from controller.report import output_models
-from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
     from controller.inspection.cluster.enforcement import Enforcement

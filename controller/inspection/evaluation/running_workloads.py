@@ -18,13 +18,13 @@ from controller.inspection.evaluation.packed_objects import PodPacker
 from controller.inspection.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.named_images import in_containers
+from controller.json_models.output_models import LeftOut
 from controller.kube import resources, running_pods, waiting_workloads
 from controller.kube.events import Regarding
 from controller.kube.owners import Owners, controller_of
 from controller.kube.running_pods import Pod
 from controller.output import progress
 from controller.policy.api.files import Document
-from controller.report.output_models import LeftOut
 
 _ALL_NAMESPACES: Final = ""
 _RESOURCES: Final = (resources.PODS, *sorted(waiting_workloads.RESOURCES, key=lambda each: each.kind == "Deployment"))

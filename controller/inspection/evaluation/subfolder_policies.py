@@ -16,12 +16,12 @@ from controller.gate.decision.matching import PolicyIndex, PolicySelector
 from controller.gate.decision.report import Outcome, PolicyResult, Report, Verdict
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.unread_policies import find_unread
+from controller.json_models.output_models import LeftOut
 from controller.policy.api.field_types import Mode
 from controller.policy.api.files import POLICY_KINDS, Document, read_directory
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import PolicyId, Snapshot
 from controller.policy.compile.effect import Effect
-from controller.report.output_models import LeftOut
 
 
 class _UnreadFile(Struct, frozen=True):

@@ -16,11 +16,11 @@ from controller.inspection.evaluation.attached_sboms import mention_attached_sbo
 from controller.inspection.evaluation.inventory import Inventory
 from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.inputs import left_out
+from controller.json_models import output_models
 from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
 from controller.output import impact
 from controller.output.progress import map_parallel
 from controller.policy.compile.compiled import Snapshot
-from controller.report import output_models
 
 if TYPE_CHECKING:
     from controller.gate.decision.report import Report

@@ -17,9 +17,9 @@ from controller.inspection.evaluation import session
 from controller.inspection.inputs import image_lists, left_out, manifests
 from controller.inspection.inputs.files import STANDARD_INPUT, file_errors, read_file
 from controller.inspection.inputs.manifest_files import MAX_MANIFEST_BYTES
+from controller.json_models.output_models import LeftOut
 from controller.output.notes import note
 from controller.policy.api.files import SUFFIXES, Document
-from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
     from controller.kube.running_pods import Pod

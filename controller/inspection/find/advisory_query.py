@@ -14,6 +14,7 @@ from controller.inspection.find import listed
 from controller.inspection.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.inspection.inputs.advisory_omissions import ineffective_lines, omission_lines, partial_answers
 from controller.inspection.inputs.advisory_sources import AdvisorySources
+from controller.json_models.output_models import LeftOut
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed, Match
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
@@ -25,7 +26,6 @@ from controller.policy.predicates.sbom.check import SbomRule, components, read_s
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_lists import PackageList
-from controller.report.output_models import LeftOut
 
 
 class Records(Struct, frozen=True):

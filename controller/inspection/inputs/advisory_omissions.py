@@ -6,9 +6,9 @@ from typing import Final
 
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.advisory_sources import MAX_WARNINGS, AdvisorySources
+from controller.json_models import output_models
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.osv import LeftOut, Omission
-from controller.report import output_models
 
 _MAX_EXAMPLES: Final = 3
 _REASONS: Final[Mapping[Omission, str]] = {

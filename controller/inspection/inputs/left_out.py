@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from controller.base.errors import Reason
 from controller.base.structs import replace
 from controller.base.wording import first_few
-from controller.report.output_models import LeftOut, LeftOutKind
+from controller.json_models.output_models import LeftOut, LeftOutKind
 
 if TYPE_CHECKING:
     from controller.inspection.inputs.manifests import Manifests, SkippedObject

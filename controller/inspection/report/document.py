@@ -10,10 +10,7 @@ from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.inspection.inputs.left_out import as_incomplete, in_order
 from controller.inspection.report import evidence, policies, states, steps
-from controller.output import exit_codes, left_out
-from controller.output.impact import EvaluatedWorkload
-from controller.policy.compile.compiled import Snapshot
-from controller.report.cluster_report_models import (
+from controller.json_models.cluster_report_models import (
     ClusterReport,
     FrequentReason,
     ReportedFeed,
@@ -21,8 +18,11 @@ from controller.report.cluster_report_models import (
     ReportState,
     StateCounts,
 )
-from controller.report.output_models import LeftOut
-from controller.report.states import WORST_FIRST, by_state, with_missing_feeds, worst
+from controller.json_models.output_models import LeftOut
+from controller.messages.states import WORST_FIRST, by_state, with_missing_feeds, worst
+from controller.output import exit_codes, left_out
+from controller.output.impact import EvaluatedWorkload
+from controller.policy.compile.compiled import Snapshot
 
 _REASONS_SHOWN: Final = 10
 

@@ -11,10 +11,10 @@ from typing import Final, Literal
 from msgspec import Struct, field
 
 from controller.gate.decision.report import Outcome, Report
+from controller.json_models.cluster_report_models import EvidenceCounts, RegistryEvidence, ReportedSigner
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, IN_TOTO_VULNS, SPDX, VULN, matches_type
 from controller.policy.compile.compiled import PolicyId, Snapshot
 from controller.policy.compile.requirements import CompiledAttestation, CompiledSignature, CompiledVulnerabilities, Rule
-from controller.report.cluster_report_models import EvidenceCounts, RegistryEvidence, ReportedSigner
 
 _Kind = Literal["signature", "sbom", "provenance", "scan"]
 _Outcomes = dict[_Kind, set[Outcome]]

@@ -9,10 +9,10 @@ from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys
 from controller.gate.decision.report import Report
 from controller.inspection.inputs.left_out import missing_feeds
+from controller.json_models.cluster_report_models import ReportedExpiry, ReportedPolicy, ReportedWorkload
 from controller.policy.api.field_types import Mode, describe_modes
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot
 from controller.policy.compile.effect import Effect
-from controller.report.cluster_report_models import ReportedExpiry, ReportedPolicy, ReportedWorkload
 from controller.verify.authorities.x509 import X509Authority
 
 _DAY: Final = 86400

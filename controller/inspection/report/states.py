@@ -5,17 +5,17 @@ from collections import defaultdict
 from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, Report, Verdict
-from controller.kube.running_images import ONLY_NEW_PODS
-from controller.output.impact import EvaluatedWorkload
-from controller.report.cluster_report_models import (
+from controller.json_models.cluster_report_models import (
     ImageProblem,
     MatchingPolicy,
     PassedRequirement,
     ReportedImage,
     ReportedWorkload,
 )
-from controller.report.findings import Finding
-from controller.report.states import WORST_FIRST, all_findings, image_state, state_of, worst
+from controller.kube.running_images import ONLY_NEW_PODS
+from controller.messages.findings import Finding
+from controller.messages.states import WORST_FIRST, all_findings, image_state, state_of, worst
+from controller.output.impact import EvaluatedWorkload
 
 
 def reported_workload(workload: EvaluatedWorkload, *, enforced: bool | None = None) -> ReportedWorkload:

@@ -12,8 +12,7 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.errors import Code
-from controller.policy.api.field_types import Mode
-from controller.report.cluster_report_models import (
+from controller.json_models.cluster_report_models import (
     ImageProblem,
     ImprovementStep,
     MatchingPolicy,
@@ -22,6 +21,7 @@ from controller.report.cluster_report_models import (
     ReportedWorkload,
     ReportState,
 )
+from controller.policy.api.field_types import Mode
 
 
 class _Remedy(Struct, frozen=True):

@@ -12,7 +12,7 @@ from typing import Final
 from controller.base.structs import replace
 from controller.inspection.suggest.signers import SIGNATURE, Fact
 from controller.inspection.suggest.survey import ObservedImage
-from controller.report.suggestion_models import UnexpectedSigner
+from controller.json_models.suggestion_models import UnexpectedSigner
 
 _UNKNOWN_SIGNER: Final = "unknown: the evidence does not verify with the documented key or under a trusted root"
 

@@ -14,7 +14,7 @@ from typing import Final
 from controller.inspection.suggest.enforcement import ClusterEnforcement
 from controller.inspection.suggest.signers import SIGNATURE, CandidateSigner
 from controller.inspection.suggest.survey import ObservedImage
-from controller.report.suggestion_models import LevelState, Maturity, MaturityLevel
+from controller.json_models.suggestion_models import LevelState, Maturity, MaturityLevel
 
 _NO_POLICIES: Final = "no cluster policies read"
 

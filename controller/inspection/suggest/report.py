@@ -17,11 +17,11 @@ from controller.inspection.suggest.enforcement import ClusterEnforcement
 from controller.inspection.suggest.signers import SIGNATURE
 from controller.inspection.suggest.sources import ImageSource, find_sources
 from controller.inspection.suggest.survey import PROVENANCE, SBOM, ObservedImage
+from controller.json_models import suggestion_models as models
+from controller.json_models.output_models import LeftOut
+from controller.messages import unmatched_warning
 from controller.output import exit_codes, left_out
 from controller.policy.api.predicate_types import VULN
-from controller.report import suggestion_models as models
-from controller.report import unmatched_warning
-from controller.report.output_models import LeftOut
 
 _NAME_SIGNER: Final = "add --key or --trusted-root for the unverified images"
 # The advice for an image that could not be read, by the code of the error.

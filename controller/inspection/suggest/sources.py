@@ -21,7 +21,7 @@ from controller.base.structs import replace
 from controller.inspection.suggest.documented import undocumented_facts
 from controller.inspection.suggest.signers import SIGNATURE, CandidateSigner
 from controller.inspection.suggest.survey import PROVENANCE, SBOM, ObservedImage
-from controller.report.suggestion_models import OpenRepository
+from controller.json_models.suggestion_models import OpenRepository
 
 if TYPE_CHECKING:
     from controller.base.model.reference import Repository

@@ -14,8 +14,8 @@ from controller.base.errors import Code
 from controller.gate.decision.report import Report, Verdict
 from controller.inspection.test.file import Because, Case
 from controller.inspection.test.results import CaseResult, Status
+from controller.messages.findings import Finding, findings, has_definite_refusal, refusals
 from controller.policy.compile.effect import Effect
-from controller.report.findings import Finding, findings, has_definite_refusal, refusals
 
 _STRICTEST_FIRST: Final = ("Deny", "Undecided", "Warn", "Audit", "Allow")
 _EFFECTS: Final[Mapping[str, Effect]] = {

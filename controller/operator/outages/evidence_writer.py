@@ -31,7 +31,7 @@ from controller.operator.outages.content_uploads import ContentUploads
 from controller.operator.outages.placement import pointer_bytes
 
 if TYPE_CHECKING:
-    from controller.report.status_models import OutageCoverage
+    from controller.json_models.status_models import OutageCoverage
 
 _RETRY: Final = 30.0
 """Seconds after which a failed request is repeated."""

@@ -16,8 +16,8 @@ from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision.report import OutageNeeds, Report, Verdict
+from controller.json_models.status_models import OutageCoverage
 from controller.operator.outages.placement import Group, Held
-from controller.report.status_models import OutageCoverage
 
 _IMAGES_PER_POD: Final = 4
 """Limits the list with `limits.scannedPods`. Without regular rounds, nothing else would remove an image."""

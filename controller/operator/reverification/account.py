@@ -10,13 +10,13 @@ from itertools import chain, islice
 from typing import Final
 
 from controller.base.errors import Code, Reason
+from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput
+from controller.messages.sanitize import clip
+from controller.messages.states import image_state, worst
 from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING
 from controller.operator.reverification.running_digests import unconfirmed
 from controller.operator.reverification.table import NamespaceRows, Result
 from controller.policy.compile.compiled import Snapshot
-from controller.report.sanitize import clip
-from controller.report.states import image_state, worst
-from controller.report.status_models import FailingImage, LeftOutObjects, MissingInput
 
 _LISTED_CAUSES: Final = 1000
 """The most entries about left-out objects. A namespace has one for each cause."""

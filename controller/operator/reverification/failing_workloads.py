@@ -17,8 +17,7 @@ import msgspec
 
 from controller.base.errors import Code, Undecided
 from controller.base.structs import replace
-from controller.policy.compile.compiled import Namespace
-from controller.report.status_models import (
+from controller.json_models.status_models import (
     FailingImage,
     LeftOutObjects,
     MissingInput,
@@ -26,6 +25,7 @@ from controller.report.status_models import (
     WorkloadCounts,
     WorkloadState,
 )
+from controller.policy.compile.compiled import Namespace
 
 REWRITE: Final = 60.0
 """Seconds after which an unchanged list is written again. That shows that its operator is alive, and undoes a deletion."""

@@ -22,11 +22,11 @@ from controller.kube.events import Regarding
 from controller.kube.histories import SIGNER_HISTORIES, read_histories
 from controller.kube.policies import PolicyWatch
 from controller.kube.writer import Writer
+from controller.messages.sanitize import clean
 from controller.operator.reverification.signer_changes import Change, Histories, Sighting
 from controller.policy.api.history import NAME, HistorySpec, SeenImage, SeenSigner
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
-from controller.report.sanitize import clean
 
 _RETRY: Final = 30.0
 """Seconds until a failed request is repeated."""

@@ -14,16 +14,16 @@ from msgspec import Struct
 from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.json_models.status_models import FailingImage, WorkloadState
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
+from controller.messages.enforcement import describe_refusal, enforced_refusal
+from controller.messages.findings import has_definite_refusal
+from controller.messages.sanitize import clip
 from controller.operator.reverification.policy_reports import ReportResult
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
-from controller.report.enforcement import describe_refusal, enforced_refusal
-from controller.report.findings import has_definite_refusal
-from controller.report.sanitize import clip
-from controller.report.status_models import FailingImage, WorkloadState
 
 _LONGEST_TEXT: Final = 512
 _STATIC_POD_NOTE: Final = " (a static Pod, which its node starts without admission)"

@@ -13,6 +13,7 @@ from controller.base.errors import Code, Reason, SigwardError
 from controller.base.settings import Settings
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.pods import ImageTable
+from controller.json_models.status_models import MissingInput
 from controller.kube import resources, running_pods, waiting_workloads
 from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
@@ -22,7 +23,6 @@ from controller.kube.resources import ApiResource
 from controller.kube.running_pods import PodKey
 from controller.kube.watch import WatchEvent
 from controller.operator.reverification.table import Group, Omission, Table
-from controller.report.status_models import MissingInput
 
 ALL: Final = ""
 """Stands for all namespaces."""

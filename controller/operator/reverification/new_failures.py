@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection, Hashable, Iterable
 from msgspec import Struct
 
 from controller.gate.decision.report import Report
+from controller.json_models.status_models import FailingImage
 from controller.kube.events import Regarding
 from controller.operator.reverification.results import Tally
 from controller.operator.reverification.table import Table
 from controller.operator.reverification.totals import without_digest
-from controller.report.status_models import FailingImage
 
 _Image = tuple[str, str]
 """A workload as the list of failing workloads names it, and the name of an image without a digest."""

@@ -16,7 +16,7 @@ import msgspec
 from controller.base.errors import Invalid
 from controller.base.model.reference import Repository
 from controller.gate.decision.report import Report
-from controller.report.sanitize import clean
+from controller.messages.sanitize import clean
 
 _REQUEST: Final = "recheck.sigward.dev/"
 _RESULT: Final = "recheck-result.sigward.dev/"

@@ -17,6 +17,7 @@ from msgspec import Struct
 from controller.base.model.verified import Agreement
 from controller.base.structs import replace
 from controller.gate.decision.report import Report
+from controller.json_models.status_models import FailingImage
 from controller.kube.events import Regarding
 from controller.kube.running_images import ONLY_NEW_PODS
 from controller.kube.running_pods import Pod
@@ -26,7 +27,6 @@ from controller.operator.reverification.policy_reports import ReportResult
 from controller.operator.reverification.renamed_images import RenamedImages
 from controller.operator.reverification.second_opinions import ImageOpinion
 from controller.operator.reverification.totals import Facts, PolicyFact, VerdictFact, without_digest
-from controller.report.status_models import FailingImage
 
 WorkloadImage = tuple[Regarding, str]
 """A workload that users know, such as a Deployment, and the name of one of its images."""

@@ -40,10 +40,12 @@ from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
+from controller.json_models.status_models import FailingImage
 from controller.kube.client import ClusterClient
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod
+from controller.messages.states import image_state, with_missing_feeds, worst
 from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification.changes import Change, Rules
 from controller.operator.reverification.history_writer import HistoryWriter
@@ -62,8 +64,6 @@ from controller.operator.reverification.table import Group, Result, Table
 from controller.operator.reverification.work_queue import Priority, Work, WorkQueue
 from controller.operator.status.calculate import RunningCounts, active_exceptions
 from controller.policy.compile.compiled import PolicyId, Snapshot
-from controller.report.states import image_state, with_missing_feeds, worst
-from controller.report.status_models import FailingImage
 
 _TICK: Final = 0.5
 """Seconds between two looks at the clock."""

@@ -12,6 +12,7 @@ from controller.base.settings import SecondOpinion, Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Verdict
+from controller.json_models.status_models import FailingImage
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.account import Account
 from controller.operator.reverification.new_failures import NewFailures, Warnings
@@ -23,7 +24,6 @@ from controller.operator.reverification.table import NamespaceRows, Table
 from controller.operator.reverification.totals import Totals
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.compiled import Namespace, Snapshot
-from controller.report.status_models import FailingImage
 
 _STATE_LABELS: Final = {
     "Verified": "verified",

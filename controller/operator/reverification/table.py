@@ -14,11 +14,11 @@ from msgspec import Struct, field
 from controller.base.settings import Settings
 from controller.base.units import KIB, MIB
 from controller.gate.decision.report import Report
+from controller.json_models.cluster_report_models import ReportState
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
 from controller.operator.reverification.second_opinions import ImageOpinion
 from controller.operator.reverification.shapes import ReadsByNamespace, Shape
-from controller.report.cluster_report_models import ReportState
 
 _MAX_MOVES: Final = 16
 """A row that changes its shape more often without getting a result is left out, so that no round waits for it."""

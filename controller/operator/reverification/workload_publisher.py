@@ -14,6 +14,7 @@ from typing import Final
 from controller.base.errors import SigwardError
 from controller.base.settings import Settings
 from controller.base.structs import replace
+from controller.json_models.status_models import FailingImage, OutageCoverage
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.policies import SIGWARD_RESOURCES, PolicyWatch
@@ -23,7 +24,6 @@ from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.compiled import Namespace, Snapshot
-from controller.report.status_models import FailingImage, OutageCoverage
 
 _RETRY: Final = 15.0
 """Seconds after which a failed write is repeated."""

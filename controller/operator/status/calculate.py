@@ -15,6 +15,7 @@ from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys, TrustedKey
 from controller.gate.feeds.state import FeedState, recorded_build
+from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput
 from controller.kube.events import Regarding
 from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.field_types import describe_modes
@@ -26,7 +27,6 @@ from controller.policy.compile.effect import Effect
 from controller.policy.compile.readiness import first_fault
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.lint.conflicts import has_effect
-from controller.report.status_models import FailingImage, LeftOutObjects, MissingInput
 from controller.verify.roots import TrustedRoot
 
 NOT_CHECKED: Final = "NotChecked"

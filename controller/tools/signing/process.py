@@ -29,10 +29,10 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import EventRecorder, NewEvent, Regarding, host_name
 from controller.kube.serving_certificate import CertificateSecret
 from controller.kube.writer import Writer
+from controller.messages.notifications import Notifier
 from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
-from controller.report.notifications import Notifier
 from controller.tools.signing import webhook
 from controller.tools.signing.cluster import REQUESTS, ApiCluster
 from controller.tools.signing.keys.base import KeyAccess

@@ -14,9 +14,9 @@ from pydantic import BaseModel, ValidationError
 from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.parsing.field_errors import InvalidFields, Problem, problems_of
+from controller.messages.sigstore_instance import with_own_instance
 from controller.policy.api.signing import Phase, SigningRequestSpec
 from controller.policy.compile.compiled import CompiledPolicy
-from controller.report.sigstore_instance import with_own_instance
 
 APPROVES: Final = "sigward.dev/request"
 """The signed annotation with the UID of the request that a signature approves."""

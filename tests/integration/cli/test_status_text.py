@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from controller.base.model.validity import format_time
+from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput, OutageCoverage, WorkloadState
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING, WorkloadList
-from controller.report.status_models import FailingImage, LeftOutObjects, MissingInput, OutageCoverage, WorkloadState
 from tests.support.builders import policies
 from tests.support.drivers.cluster import NAMESPACE, put_installation, replica_pod
 from tests.support.drivers.commandline import on_terminal, sigward

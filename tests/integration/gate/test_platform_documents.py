@@ -12,10 +12,10 @@ from controller.base.model.reference import Digest
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.findings import refusals
 from controller.output import tree
 from controller.output.text import explanation
 from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX, SPDX, VULN
-from controller.report.findings import refusals
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import OCI_CONFIG, OCI_INDEX, OCI_LAYER, OCI_MANIFEST, SLSA_V1
 from controller.tools.demo.signer import Signer, Style

@@ -14,6 +14,7 @@ from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
+from controller.json_models.status_models import FailingImage
 from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
 from controller.kube.policies import PolicyWatch
@@ -22,7 +23,6 @@ from controller.operator.reverification.failing_workloads import WorkloadList, c
 from controller.operator.reverification.workload_publisher import WorkloadPublisher
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.snapshot import compile_policies
-from controller.report.status_models import FailingImage
 from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, put_installation, webhook_configuration
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import policy

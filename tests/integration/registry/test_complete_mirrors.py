@@ -10,7 +10,7 @@ import yaml
 from controller.base import settings
 from controller.base.errors import Invalid
 from controller.gate.decision.report import Report, Verdict
-from controller.report.findings import pinned_name, refusals
+from controller.messages.findings import pinned_name, refusals
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer

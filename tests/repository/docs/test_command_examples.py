@@ -10,8 +10,8 @@ import pytest
 
 from controller.base.errors import Code, Reason
 from controller.cli import COMMANDS, command_line
+from controller.messages.requirement_advice import next_step
 from controller.policy.api.files import read_directory
-from controller.report.requirement_advice import next_step
 from tests.support.builders.policies import LIMITS
 from tests.support.drivers.commandline import run
 

@@ -9,12 +9,12 @@ from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.decision import reasons
 from controller.gate.decision.report import Outcome, Verdict
+from controller.messages.command_advice import command_line_step
+from controller.messages.requirement_advice import next_step
 from controller.output import html
 from controller.output.text import explanation, summary
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.compile.effect import Effect
-from controller.report.command_advice import command_line_step
-from controller.report.requirement_advice import next_step
 from tests.support.builders import reports
 
 REFUSED = """\

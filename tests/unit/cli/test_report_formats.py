@@ -10,7 +10,7 @@ import pytest
 from markdown_it import MarkdownIt
 
 from controller.cli.commands.report import formats
-from controller.report.cluster_report_models import ClusterReport, ReportedExpiry, ReportedPolicy
+from controller.json_models.cluster_report_models import ClusterReport, ReportedExpiry, ReportedPolicy
 from tests.support.builders.cluster_reports import large_cluster, report_of
 
 NAMES = (

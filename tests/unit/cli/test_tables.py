@@ -3,9 +3,9 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from controller.messages.findings import short_digests
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
-from controller.report.findings import short_digests
 
 WORDS = st.text("abc/:.-", min_size=1, max_size=120) | st.just(f"shop/web@sha256:{'5b' * 32}")
 CELLS = st.lists(WORDS, max_size=4).map(" ".join)

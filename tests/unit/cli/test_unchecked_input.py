@@ -7,7 +7,7 @@ import pytest
 
 from controller.base.errors import Clue, Code, Reason
 from controller.inspection.inputs.unread_policies import find_unread
-from controller.report.command_advice import command_line_step
+from controller.messages.command_advice import command_line_step
 from tests.support.drivers.commandline import run
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key

@@ -22,9 +22,9 @@ from controller.inspection.batch.manifest import Entry
 from controller.inspection.batch.progress import BatchProgress
 from controller.inspection.batch.runner import BatchRunner
 from controller.inspection.inputs.files import file_errors
+from controller.json_models import output_models
 from controller.output import exit_codes, json
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
-from controller.report import output_models
 
 _EXAMPLES: Final = """\
   sigward batch artifacts.json

@@ -21,10 +21,10 @@ from controller.cli.commands.demo.text import as_text
 from controller.cli.inputs import options
 from controller.cli.messages import print_result, style
 from controller.inspection.inputs.files import file_errors
+from controller.json_models import output_models
 from controller.output import exit_codes, json
 from controller.output.notes import note
 from controller.output.tree import write
-from controller.report import output_models
 from controller.tools.demo import release
 from controller.tools.demo.scenarios import DENIED_PACKAGE, Scenario
 from controller.tools.demo.scenarios import SCENARIOS as ADMISSIONS

@@ -25,9 +25,9 @@ from controller.base.net.self_signed import self_signed
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.admission.pods import ImageTable
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.findings import findings, refusals
 from controller.output.yaml import as_yaml
 from controller.policy.compile.effect import Effect
-from controller.report.findings import findings, refusals
 from controller.tools.demo import release
 from controller.tools.demo.scenario_steps import pod
 from controller.tools.demo.scenarios import Scenario

@@ -12,8 +12,8 @@ from msgspec import Struct
 from controller.base.settings import RegistrySettings, Settings
 from controller.cli.commands.batch import command as batch
 from controller.inspection.batch import manifest as batch_manifest
+from controller.json_models import output_models
 from controller.output.tree import WIDTH, Mark, TerminalStyle
-from controller.report import output_models
 from controller.tools.demo import release
 from controller.tools.demo.setup import Stage
 

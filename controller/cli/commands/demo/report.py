@@ -11,9 +11,9 @@ from controller.cli.commands.report import formats
 from controller.gate.decision.report import Report
 from controller.inspection.evaluation import session
 from controller.inspection.report import document
+from controller.json_models import output_models
 from controller.output.impact import EvaluatedWorkload
 from controller.policy.api.files import Document
-from controller.report import output_models
 from controller.tools.demo.setup import Stage, policies
 
 _EXEMPT_IMAGE: Final = "shop/legacy-billing:0.9"

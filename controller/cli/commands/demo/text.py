@@ -6,9 +6,9 @@ from typing import Final
 
 from controller.cli.commands.demo import release as demo_release
 from controller.cli.commands.demo.environment import ScenarioOutcome
+from controller.messages.sanitize import clean
 from controller.output.text import branch
 from controller.output.tree import WIDTH, Mark, TerminalStyle, draw
-from controller.report.sanitize import clean
 from controller.tools.demo import release
 from controller.tools.demo.scenarios import STORY
 

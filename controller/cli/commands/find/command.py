@@ -38,10 +38,10 @@ from controller.inspection.find.queries import Query, SignerQuery, SourceQuery, 
 from controller.inspection.find.sbom_queries import LicenseQuery, PackageQuery, SbomQuery
 from controller.inspection.find.search import ImageSearch
 from controller.inspection.find.targets import SearchTarget, find_targets
+from controller.json_models.search_models import SearchResult
 from controller.output import json, progress
 from controller.output.notes import note
 from controller.output.tree import TerminalStyle, write
-from controller.report.search_models import SearchResult
 
 _CACHE_MIB: Final = 2048
 _GC_THRESHOLD: Final = 100_000

@@ -17,14 +17,14 @@ from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.find.coverage import SearchedImage
 from controller.inspection.find.targets import SearchTarget
 from controller.inspection.inputs.left_out import as_incomplete, entry, in_order
+from controller.json_models.output_models import LeftOut
+from controller.json_models.search_models import SearchMatch, SearchResult, SearchRow, SearchSummary, SearchUnknown
 from controller.kube.running_images import ONLY_NEW_PODS
+from controller.messages.findings import short_digests
 from controller.output import exit_codes, json, left_out
 from controller.output.csv import csv_text
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
-from controller.report.findings import short_digests
-from controller.report.output_models import LeftOut
-from controller.report.search_models import SearchMatch, SearchResult, SearchRow, SearchSummary, SearchUnknown
 
 _TABLE_HEADINGS: Final = ("namespace", "workload", "image", "platform")
 _ONLY_ABOUT_VERDICTS: Final = frozenset({"Enforcement", "Exceptions", "InvalidException", "Installation"})

@@ -19,8 +19,8 @@ from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.inputs.files import STANDARD_INPUT
 from controller.inspection.inputs.left_out import in_order
 from controller.inspection.report import document
+from controller.json_models.cluster_report_models import ClusterReport
 from controller.output.tree import write
-from controller.report.cluster_report_models import ClusterReport
 
 _EXAMPLES: Final = """\
   sigward report > report.html                                     the workloads and policies of your cluster

@@ -9,9 +9,9 @@ from msgspec import Struct
 
 from controller.cli.commands.report.topics import topics_of_workloads
 from controller.inspection.inputs.left_out import is_usual
+from controller.json_models.cluster_report_models import ClusterReport, ReportState
 from controller.output import json, left_out, templating
 from controller.output.csv import csv_text
-from controller.report.cluster_report_models import ClusterReport, ReportState
 
 
 class StateLook(Struct, frozen=True):

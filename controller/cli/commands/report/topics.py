@@ -5,7 +5,7 @@ The key of a topic has the position of its entry in the report, such as `reason-
 
 from collections import defaultdict
 
-from controller.report.cluster_report_models import ClusterReport
+from controller.json_models.cluster_report_models import ClusterReport
 
 
 def topics_of_workloads(report: ClusterReport) -> list[list[str]]:

@@ -7,10 +7,10 @@ from typing import Final
 
 from controller.base.wording import counted
 from controller.inspection.inputs import left_out
+from controller.json_models.output_models import LeftOut
+from controller.json_models.status_models import LeftOutObjects, MissingInput, WorkloadAccount, WorkloadCounts
+from controller.messages.states import by_state
 from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING, WorkloadList
-from controller.report.output_models import LeftOut
-from controller.report.states import by_state
-from controller.report.status_models import LeftOutObjects, MissingInput, WorkloadAccount, WorkloadCounts
 
 _ADVICE: Final[Mapping[str, str]] = {
     "Feed": "check the feed's image and the credentials for its repository; `kubectl describe advisoryfeeds` has details",

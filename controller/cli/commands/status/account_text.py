@@ -2,8 +2,8 @@
 
 from controller.base.wording import counted
 from controller.cli.commands.status import caveats
+from controller.json_models.status_models import FailingWorkloads, Status, WorkloadAccount
 from controller.output.tree import Branch, Field, Mark
-from controller.report.status_models import FailingWorkloads, Status, WorkloadAccount
 
 
 def branch(document: Status, workloads: FailingWorkloads | None) -> Branch:

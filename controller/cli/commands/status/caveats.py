@@ -1,7 +1,7 @@
 """Whether `sigward status` may show the operator's results as they are, or must mark them as old or incomplete."""
 
 from controller.cli.commands.status.doubts import NO_OPERATOR, SILENT_OPERATOR
-from controller.report.status_models import FailingWorkloads
+from controller.json_models.status_models import FailingWorkloads
 
 
 def stopped_operator(workloads: FailingWorkloads | None) -> str:

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Final, Literal
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.cli.commands.status import doubts
+from controller.json_models import output_models, status_models
 from controller.output import exit_codes, json
 from controller.policy.api.status import LINT_PASSED
-from controller.report import output_models, status_models
 
 if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview, PodState, ResourceState

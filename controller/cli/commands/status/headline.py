@@ -9,9 +9,9 @@ from controller.base.wording import first_few
 from controller.cli.commands.status import caveats, workloads_text
 from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.cluster import signing_overview
+from controller.json_models.status_models import FailingWorkloads, Resource, Status
 from controller.output import exit_codes
 from controller.output.tree import Mark
-from controller.report.status_models import FailingWorkloads, Resource, Status
 
 _MAX_NAMES: Final = 3
 _UNAVAILABLE: Final = re.compile(r"registr(?:y|ies) (.+?)(?: and others)? (?:is|are) unavailable")

@@ -10,8 +10,9 @@ from typing import Final
 from controller.cli.commands.status import account_text, caveats, headline, revoked_keys_text
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
+from controller.json_models import status_models
+from controller.messages import outage_coverage
 from controller.output.tree import Branch, Field, Mark, draw
-from controller.report import outage_coverage, status_models
 
 _MARKS: Final = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}
 _KINDS: Final = {

@@ -12,10 +12,10 @@ from msgspec.structs import astuple
 from controller.base.model.validity import format_time
 from controller.cli.commands.status import account, freshness
 from controller.inspection.inputs import left_out
+from controller.json_models.output_models import VERSION, ExitCode, LeftOut
+from controller.json_models.status_models import FailingWorkloads, WorkloadCounts
 from controller.operator.reverification.failing_workloads import count
 from controller.output import exit_codes
-from controller.report.output_models import VERSION, ExitCode, LeftOut
-from controller.report.status_models import FailingWorkloads, WorkloadCounts
 
 if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview

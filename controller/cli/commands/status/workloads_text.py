@@ -3,10 +3,10 @@
 from typing import Final
 
 from controller.base.wording import counted
+from controller.json_models.status_models import FailingWorkloads, WorkloadCounts
 from controller.output import left_out
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
-from controller.report.status_models import FailingWorkloads, WorkloadCounts
 
 _HEADINGS: Final = ("Namespace", "Workload", "State", "Owner", "Image", "Reason")
 

@@ -30,9 +30,9 @@ from controller.inspection.suggest.signers import SignerFinder
 from controller.inspection.suggest.sources import find_sources
 from controller.inspection.suggest.stored_documents import StoredDocumentFinder
 from controller.inspection.suggest.survey import Survey
+from controller.json_models.suggestion_models import Suggestion
 from controller.output import json, suggestion
 from controller.output.tree import TerminalStyle, write
-from controller.report.suggestion_models import Suggestion
 from controller.tools.publishers.entries import read_publishers
 from controller.verify import roots
 

@@ -21,10 +21,10 @@ from controller.inspection.inputs.files import file_errors
 from controller.inspection.test import file as policy_test_file
 from controller.inspection.test import run as policy_test_run
 from controller.inspection.test.results import CaseResult, Run, Status, UnusableInput
+from controller.json_models import output_models
 from controller.output import exit_codes, json
 from controller.output.text import branch
 from controller.output.tree import Branch, Field, Mark, draw
-from controller.report import output_models
 
 _EXAMPLES: Final = """\
   sigward test my-policies/

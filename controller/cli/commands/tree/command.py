@@ -17,12 +17,12 @@ from controller.inspection.cluster import connection as live_cluster
 from controller.inspection.evaluation import session
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.tree.attachments import AttachedArtifact, Inventory, list_attachments
+from controller.json_models import output_models
 from controller.output import exit_codes, json
 from controller.output.notes import note
 from controller.output.tree import Branch, Field, Mark, draw
 from controller.output.waiting import waiting_notice
 from controller.policy.compile.compiled import Snapshot
-from controller.report import output_models
 
 _EXAMPLES: Final = """\
   sigward tree registry.example.com/shop/web:1.4

@@ -10,9 +10,9 @@ import pytest
 from controller.base.errors import Code
 from controller.base.model.evidence import Evidence
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.findings import refusals
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.policy.predicates.scans import reports as scan_reports
-from controller.report.findings import refusals
 from tests.support.builders.evidence import statement
 from tests.support.builders.policies import at, authority_for, policy_document, reason_codes, spec, trust_root, verdict
 from tests.support.builders.scans import (

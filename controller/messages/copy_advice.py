@@ -6,7 +6,7 @@ from typing import Final
 from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.model.reference import Reference
 from controller.gate.decision.report import EvidencePlaces, Outcome, Report, RequirementResult
-from controller.report.advice import USUAL_STEPS, Step
+from controller.messages.advice import USUAL_STEPS, Step
 
 _OUT_OF_REACH: Final = frozenset({Code.UNREACHABLE, Code.DEADLINE, Code.ADDRESS_NOT_ALLOWED, Code.REGISTRY_ERROR})
 """The codes for a registry that a cluster without internet access cannot reach, directly or behind a proxy."""

@@ -4,7 +4,7 @@ from typing import Literal, TypedDict
 
 from msgspec import Struct
 
-from controller.report.output_models import LeftOut
+from controller.json_models.output_models import LeftOut
 
 ReportState = Literal["Verified", "Warned", "Exempt", "NotCovered", "Undecided", "Refused"]
 

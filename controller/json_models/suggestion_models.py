@@ -8,7 +8,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from controller.report.output_models import LeftOut
+from controller.json_models.output_models import LeftOut
 
 State = Literal["Signed", "Unsigned", "Unverified", "Unknown"]
 LevelState = Literal["Reached", "NotReached", "Unknown"]

@@ -6,7 +6,7 @@ import pytest
 
 from controller.base.errors import Code
 from controller.base.structs import replace
-from controller.report.new_image import IMAGE_FAULTS
+from controller.messages.new_image import IMAGE_FAULTS
 from controller.tools.demo import payloads, predicates
 from controller.tools.demo.images import Image
 from controller.tools.demo.media_types import CYCLONEDX

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from controller.report.status_models import OutageCoverage
+from controller.json_models.status_models import OutageCoverage
 
 MORE_ROOM: Final = (
     "set sharedCache.outages: true with a Valkey or Redis server. If it is set, raise the server's maxmemory, "

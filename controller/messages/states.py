@@ -11,9 +11,9 @@ from typing import Final
 from controller.base.errors import Code, Reason
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, Verdict
+from controller.json_models.cluster_report_models import ReportState, WorkloadsByState
+from controller.messages.findings import Finding, findings, refusals
 from controller.policy.compile.effect import Effect
-from controller.report.cluster_report_models import ReportState, WorkloadsByState
-from controller.report.findings import Finding, findings, refusals
 
 WORST_FIRST: Final[tuple[ReportState, ...]] = ("Refused", "Undecided", "NotCovered", "Exempt", "Warned", "Verified")
 

@@ -10,8 +10,8 @@ from typing import Final
 
 from controller.base.errors import Clue, Code, Reason
 from controller.gate.decision.report import Demand
-from controller.report.advice import TRY_AGAIN, Step
-from controller.report.requirement_advice import NO_DEMAND, next_step
+from controller.messages.advice import TRY_AGAIN, Step
+from controller.messages.requirement_advice import NO_DEMAND, next_step
 
 _VARIABLE_STEPS: Final[Mapping[str, Step]] = {
     "namespace": Step("set the namespace with -n; with --policy, add its v1 Namespace to the policy files"),

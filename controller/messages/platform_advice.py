@@ -17,9 +17,9 @@ from msgspec import Struct
 from controller.base.model.document_places import StoredAs
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, Report, RequirementResult
+from controller.messages.advice import NEW_IMAGE, Step
+from controller.messages.document_commands import is_document_type
 from controller.policy.api.field_types import Platforms
-from controller.report.advice import NEW_IMAGE, Step
-from controller.report.document_commands import is_document_type
 
 _DOCUMENTS: Final = frozenset({"sbom", "vulnerabilities"})
 """The kinds of requirements whose documents describe a single platform."""

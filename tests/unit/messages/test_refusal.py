@@ -16,12 +16,12 @@ from controller.gate.decision.report import (
     RequirementResult,
     Verdict,
 )
+from controller.messages.advice import Step
+from controller.messages.requirement_advice import next_step
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import SignerKind
-from controller.report.advice import Step
-from controller.report.requirement_advice import next_step
 from controller.webhook.answer import answer
 from tests.support.builders import reports
 
@@ -259,7 +259,7 @@ def test_a_denial_without_a_cause_is_reported_as_an_internal_fault() -> None:
 @pytest.mark.parametrize("code", list(Code))
 def test_every_reason_has_a_next_step(code: Code) -> None:
     step = step_for(code)
-    assert step is not step_for(Code.INTERNAL) or code is Code.INTERNAL, "add it to controller/report/advice.py"
+    assert step is not step_for(Code.INTERNAL) or code is Code.INTERNAL, "add it to controller/messages/advice.py"
     assert str(step).isprintable()
     assert len(str(step)) <= 160
 

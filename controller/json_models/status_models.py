@@ -6,8 +6,8 @@ but never renamed. The docstrings of the classes are published in the JSON Schem
 
 from typing import Literal
 
-from controller.report.cluster_report_models import WorkloadsByState
-from controller.report.output_models import ExitCode, Gap, LeftOut, Shape, Version
+from controller.json_models.cluster_report_models import WorkloadsByState
+from controller.json_models.output_models import ExitCode, Gap, LeftOut, Shape, Version
 
 WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undecided"]
 """The states of a failing workload, worst first. `WorkloadCounts` explains them."""

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from controller.report.output_models import Cluster, LeftOut, Reason, Shape, Version
+from controller.json_models.output_models import Cluster, LeftOut, Reason, Shape, Version
 
 
 class SearchRow(Shape, frozen=True):

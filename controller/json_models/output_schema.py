@@ -5,11 +5,11 @@ from typing import Any
 
 import msgspec
 
-from controller.report.cluster_report_models import ClusterReport
-from controller.report.output_models import VERSION, Batch, Bundle, Demo, Error, Impact, Lint, Tests, Tree, Verification
-from controller.report.search_models import SearchResult
-from controller.report.status_models import FailingWorkloads, History, Status
-from controller.report.suggestion_models import Suggestion
+from controller.json_models.cluster_report_models import ClusterReport
+from controller.json_models.output_models import VERSION, Batch, Bundle, Demo, Error, Impact, Lint, Tests, Tree, Verification
+from controller.json_models.search_models import SearchResult
+from controller.json_models.status_models import FailingWorkloads, History, Status
+from controller.json_models.suggestion_models import Suggestion
 
 Document = (
     Verification

@@ -8,7 +8,7 @@ from collections.abc import Collection
 from typing import Final
 
 from controller.base.structs import replace
-from controller.report.advice import KEEP_TYPE_URI, Step
+from controller.messages.advice import KEEP_TYPE_URI, Step
 
 NO_SIGNING_CONFIG: Final = "--use-signing-config=false"
 TIMESTAMP_SERVER: Final = "--timestamp-server-url URL"

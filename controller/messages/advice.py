@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from controller.base.errors import Code
 from controller.base.structs import replace
-from controller.report.command_arguments import ANY_ANNOTATION
+from controller.messages.command_arguments import ANY_ANNOTATION
 
 _ALTERNATIVE: Final = re.compile(r",? (?=or, if |or ask )")
 """The space in a step's text before its alternative, as in "do A, or ask B"."""

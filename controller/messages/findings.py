@@ -19,14 +19,14 @@ from controller.base.errors import Clue, Code, Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.gate.decision.report import Demand, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.messages.advice import Step
+from controller.messages.command_advice import command_line_step
+from controller.messages.copy_advice import for_node_registry, node_registry
+from controller.messages.new_image import IMAGE_FAULTS
+from controller.messages.requirement_advice import next_step
+from controller.messages.situation import Situation
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
-from controller.report.advice import Step
-from controller.report.command_advice import command_line_step
-from controller.report.copy_advice import for_node_registry, node_registry
-from controller.report.new_image import IMAGE_FAULTS
-from controller.report.requirement_advice import next_step
-from controller.report.situation import Situation
 
 _NO_REASON: Final = Reason(Code.INTERNAL, "denied without a reason")
 _UNDECIDED_CODES: Final = frozenset(

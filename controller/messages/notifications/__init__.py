@@ -1,5 +1,5 @@
 """Notifications about denials and failing workloads, sent to an HTTPS receiver."""
 
-from controller.report.notifications.notifier import Notifier
+from controller.messages.notifications.notifier import Notifier
 
 __all__ = ["Notifier"]

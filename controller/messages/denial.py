@@ -25,11 +25,11 @@ from controller.base.errors import Clue, Code
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
 from controller.gate.decision.report import ContainerImage, Report
+from controller.messages.findings import Finding, findings_with_steps, only_names_outcome, refusals, short_digests
+from controller.messages.sanitize import clean, clip, clip_middle
 from controller.policy.compile.compiled import NO_HELP, Help
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import SignerKind
-from controller.report.findings import Finding, findings_with_steps, only_names_outcome, refusals, short_digests
-from controller.report.sanitize import clean, clip, clip_middle
 
 _MAX_PARAGRAPHS: Final = 2
 _MAX_POLICY_HELPS: Final = 2

@@ -6,8 +6,8 @@ package need the same exception, so `verify --print-exception` and the warnings 
 
 from controller.base.errors import Code, Reason
 from controller.gate.decision.report import RequirementResult
-from controller.report.findings import Finding, short_digests
-from controller.report.new_image import IMAGE_FAULTS
+from controller.messages.findings import Finding, short_digests
+from controller.messages.new_image import IMAGE_FAULTS
 
 
 def lifted_reasons(requirement: RequirementResult) -> list[str]:

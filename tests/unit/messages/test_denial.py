@@ -9,8 +9,8 @@ from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
 from controller.gate.decision.reasons import summary
 from controller.gate.decision.report import Verdict
+from controller.messages.denial import message
 from controller.policy.compile.compiled import Help, PolicyId
-from controller.report.denial import message
 from tests.support.builders import reports
 from tests.support.drivers import chart
 from tests.support.signers.authorities import ISSUER, SUBJECT

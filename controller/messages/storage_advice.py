@@ -19,8 +19,8 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.base.structs import replace
 from controller.gate.decision.report import Demand, RequirementResult
+from controller.messages.advice import NEW_IMAGE, Step
 from controller.policy.api.predicate_types import ALIASES, SPDX
-from controller.report.advice import NEW_IMAGE, Step
 
 _SIGNED_OBJECTS: Final = {"SignedIndex": "the index", "SignedManifest": "the manifest of this document"}
 _IN_INDEX: Final = (

@@ -13,7 +13,7 @@ import pytest
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits, Settings
 from controller.base.settings.operator import NotificationSettings, ReverificationSettings
-from controller.report.notifications.notifier import DELIVERY, SIGNATURE
+from controller.messages.notifications.notifier import DELIVERY, SIGNATURE
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer

@@ -9,9 +9,9 @@ from typing import Final
 
 from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.findings import Finding, findings, refusals, short_digests
+from controller.messages.sanitize import clean, clip, clip_middle
 from controller.policy.compile.effect import Effect
-from controller.report.findings import Finding, findings, refusals, short_digests
-from controller.report.sanitize import clean, clip, clip_middle
 
 _IMAGE_LENGTH: Final = 80
 

@@ -10,9 +10,7 @@ from typing import Final, NamedTuple
 from controller.base.errors import Clue, Code, Reason, Trait
 from controller.base.structs import replace
 from controller.gate.decision.report import Demand
-from controller.policy.api.predicate_types import ALIASES
-from controller.policy.compile.requirements import SignerKind
-from controller.report.advice import (
+from controller.messages.advice import (
     ATTEST_DIGEST,
     ATTEST_NEW_IMAGE,
     BUILD_FROM_SOURCE,
@@ -27,7 +25,9 @@ from controller.report.advice import (
     USUAL_STEPS,
     Step,
 )
-from controller.report.command_arguments import WITH_CERTIFICATE, cosign_type, signing_profile
+from controller.messages.command_arguments import WITH_CERTIFICATE, cosign_type, signing_profile
+from controller.policy.api.predicate_types import ALIASES
+from controller.policy.compile.requirements import SignerKind
 from controller.verify.formats.notation import AWS_SIGNER_PLUGIN
 
 

@@ -18,16 +18,16 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Demand, Report, RequirementResult
+from controller.messages.advice import NEW_IMAGE, Step
+from controller.messages.command_arguments import WITH_CERTIFICATE, with_annotations
+from controller.messages.copy_advice import converted_image_step, copy_hint
+from controller.messages.document_commands import with_creation
+from controller.messages.new_image import has_image_fault, needs_new_image
+from controller.messages.platform_advice import PlatformSituation
+from controller.messages.sigstore_instance import NO_SIGNING_CONFIG, TIMESTAMP_SERVER, for_instance
+from controller.messages.storage_advice import demand_of, for_storage, with_stored_as_hint
 from controller.policy.compile.requirements import SignerKind
 from controller.registry.absence import image_of
-from controller.report.advice import NEW_IMAGE, Step
-from controller.report.command_arguments import WITH_CERTIFICATE, with_annotations
-from controller.report.copy_advice import converted_image_step, copy_hint
-from controller.report.document_commands import with_creation
-from controller.report.new_image import has_image_fault, needs_new_image
-from controller.report.platform_advice import PlatformSituation
-from controller.report.sigstore_instance import NO_SIGNING_CONFIG, TIMESTAMP_SERVER, for_instance
-from controller.report.storage_advice import demand_of, for_storage, with_stored_as_hint
 
 _MIRROR_HINT: Final = (
     "for a mirrored image, copy its signatures too (referrers: oras cp -r, tags: crane copy), or ask for the setting remap"
