@@ -56,6 +56,7 @@ serviceAccount:
 # here, and that of secondOpinion is Report.
 # refusals.message and refusals.helpUrl add your own text and link to every refusal, such as whom to ask.
 # With webhook.matchConditions, the default of evaluateOwnedReplicaSets is true. Set it to false if they exempt no controller.
+# With webhook.objectSelector, templatesNeedCredentials is always true.
 settings: {}
 
 registryCredentials:

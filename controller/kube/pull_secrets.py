@@ -1,7 +1,8 @@
 """Registry credentials of a workload: its pull secrets and those of its ServiceAccount.
 
 They are read by name, and only in the workload's own namespace. They are cached for seconds only, so that a rotated secret
-is used soon. Workloads share registry lookups only if the contents of their pull secrets are equal.
+is used soon. If a registry denies access, the webhook has them read again at once, within a rate limit. Workloads share
+registry lookups only if the contents of their pull secrets are equal.
 
 Reading a pull secret always gives a `PullSecret`, in one of three states:
 
@@ -13,13 +14,16 @@ Reading a pull secret always gives a `PullSecret`, in one of three states:
 import asyncio
 import hashlib
 import logging
+import math
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from controller.base.concurrency.budgets import Share
 from controller.base.concurrency.cache import LruCache, SharedLookups
+from controller.base.concurrency.rate_limit import FairRateLimit
 from controller.base.errors import Code, Invalid, Reason, SigwardError, Undecided
+from controller.base.model.reference import Repository
 from controller.base.model.source import Source
 from controller.base.parsing.strict_json import kubernetes_bytes
 from controller.base.settings import Limits
@@ -43,7 +47,16 @@ _CACHED_OBJECTS: Final = 8192
 _CACHED_SOURCES: Final = 1024
 _PARSED_SIZE: Final = 4
 """Memory of a parsed docker config, as a multiple of the length of its text."""
+EARLY_READS_PER_NAMESPACE: Final = 120
+"""How many objects of a namespace are read again per minute before their cache time ends. Dry runs get as many again."""
+_EARLY_READS: Final = 1200
+"""The same for all namespaces together."""
+_EARLY_READERS: Final = 1024
 _LOG: Final = logging.getLogger("sigward.pullsecrets")
+
+
+class _MissingObject(PullSecret):
+    """A Secret or ServiceAccount that does not exist."""
 
 
 class PullSecretSources:
@@ -76,15 +89,39 @@ class PullSecretSources:
             limits.lookups_in_flight, limits.cluster_timeout, namespace=share
         )
         self._sources: LruCache[tuple[tuple[str, str], ...], Source] = LruCache(_CACHED_SOURCES, limits.pull_secret_bytes)
+        self._early_reads = FairRateLimit(_EARLY_READS, EARLY_READS_PER_NAMESPACE, _EARLY_READERS)
 
-    async def of(self, workload: Workload, deadline: float) -> Source:
-        """Return the source for a workload. After a `read_failure`, lookups that need the secret raise `Undecided`."""
+    async def of(self, workload: Workload, deadline: float, not_before: float = -math.inf) -> Source:
+        """Return the source for a workload. After a `read_failure`, lookups that need the secret raise `Undecided`.
+
+        Objects that were cached before `not_before` (`time.monotonic`) are read again, as far as the rate limit allows.
+        """
+        return self._source(await self._read_all(workload, deadline, not_before))
+
+    async def awaits_credentials(self, workload: Workload, denying: Iterable[Repository], deadline: float) -> bool:
+        """Whether creating or correcting an object that the workload names could give access to repositories that deny it.
+
+        That is so if its ServiceAccount or a pull secret does not exist, or if its pull secrets have credentials for one
+        of the repositories, which the registry has therefore rejected.
+        """
+        secrets = await self._read_all(workload, deadline, not_before=-math.inf)
+        if any(secret.read_failure for secret in secrets):
+            return False
+        if any(isinstance(secret, _MissingObject) for secret in secrets):
+            return True
+        source = self._source(secrets)
+        return any(source.scope_of(repository) != self._controller_source.scope_of(repository) for repository in denying)
+
+    async def _read_all(self, workload: Workload, deadline: float, not_before: float) -> tuple[PullSecret, ...]:
         secrets: tuple[PullSecret, ...] = ()
         # `attempt_deadlines` yields another deadline only if the attempt timed out during a `Retry-After` pause.
         for attempt_deadline in self._client.attempt_deadlines(deadline):
-            secrets = await self._pull_secrets(workload, attempt_deadline)
+            secrets = await self._pull_secrets(workload, attempt_deadline, not_before)
             if not any(secret.read_failure for secret in secrets):
                 break
+        return secrets
+
+    def _source(self, secrets: tuple[PullSecret, ...]) -> Source:
         if not secrets:
             return self._controller_source
         if any(secret.read_failure for secret in secrets):  # not cached, because the reason may differ next time
@@ -105,7 +142,7 @@ class PullSecretSources:
         """Cancel all requests."""
         await self._requests.close()
 
-    async def _pull_secrets(self, workload: Workload, deadline: float) -> tuple[PullSecret, ...]:
+    async def _pull_secrets(self, workload: Workload, deadline: float, not_before: float) -> tuple[PullSecret, ...]:
         """Return the pull secrets of the Pod, and then those of its ServiceAccount."""
         namespace, names = workload.namespace, list(workload.pull_secrets)
         if not resources.is_name(namespace):
@@ -114,7 +151,9 @@ class PullSecretSources:
         now = asyncio.get_running_loop().time
         half_time = (now() + deadline) / 2
         if workload.service_account:
-            account_secrets = await self._read(resources.SERVICE_ACCOUNTS, namespace, workload.service_account, deadline)
+            account_secrets = await self._read(
+                resources.SERVICE_ACCOUNTS, workload, workload.service_account, deadline, not_before
+            )
             if isinstance(account_secrets, PullSecret):  # it holds the reason why the ServiceAccount was not read
                 unreadable.append(account_secrets)
             else:
@@ -124,25 +163,38 @@ class PullSecretSources:
             _LOG.warning("of %d pull secrets in namespace %s only %d are read", len(names), namespace, max_secrets)
         # The ServiceAccount may have used up the time in its namespace's queue, which a tenant can fill.
         is_late = now() > half_time
-        reads = (self._read(resources.SECRETS, namespace, name, deadline, is_late=is_late) for name in names[:max_secrets])
+        reads = (
+            self._read(resources.SECRETS, workload, name, deadline, not_before, is_late=is_late)
+            for name in names[:max_secrets]
+        )
         secrets = [result for result in await asyncio.gather(*reads) if isinstance(result, PullSecret)]
         return (*secrets, *unreadable)
 
     async def _read(
-        self, resource: ApiResource, namespace: str, name: str, deadline: float, *, is_late: bool = False
+        self,
+        resource: ApiResource,
+        workload: Workload,
+        name: str,
+        deadline: float,
+        not_before: float,
+        *,
+        is_late: bool = False,
     ) -> _Object:
-        """Return an object from the cache, or from the API server if it is older than `pull_secret_age`.
+        """Return an object from the cache, or from the API server if it is older than `pull_secret_age` or `not_before`.
 
         If the request fails, the cached object is used up to the age `pull_secret_stale`. If the request `is_late`, a
         missed deadline is no outage of the API server.
         """
+        namespace = workload.namespace
         object_name = f"{resource.kind} {namespace}/{name[:253]}"
         if not resources.is_name(name):
             return _unusable_secret(f"{object_name}: no object can have this name")
         key, limits = (resource.kind, namespace, name), self._limits
         entry, now = self._objects.get(key), time.monotonic()
         if entry is not None and entry.is_fresh(now, limits.pull_secret_age):
-            return entry.value
+            is_current = entry.since >= not_before
+            if is_current or not self._early_reads.take(_early_reader(workload)):
+                return entry.value
 
         async def fetch() -> _Object:
             since = time.monotonic()
@@ -171,7 +223,7 @@ class PullSecretSources:
                 raise
             return _unusable_secret(f"{object_name} is too long to be read")
         if answer.status == NOT_FOUND:
-            return _unusable_secret(f"{object_name} does not exist")
+            return _MissingObject(cache_key="", note=f"{object_name} does not exist")
         if answer.status == FORBIDDEN:  # the Helm value `rbac.secrets` may give Sigward no access in this namespace
             return _unusable_secret(f"{object_name} may not be read by Sigward (rbac.secrets)")
         value = answer.shallow_json()
@@ -209,6 +261,12 @@ def docker_config(secret: Mapping[str, Any]) -> bytes | None:
         auths = kubernetes_bytes(data.get(".dockercfg"))
         return None if auths is None else b'{"auths":' + auths + b"}"
     return None
+
+
+def _early_reader(workload: Workload) -> str:
+    """Return whose rate limit applies. Dry runs must not use up the reads of the real requests that follow them."""
+    is_dry_run = workload.request is not None and workload.request.dry_run
+    return f"{workload.namespace} (dry run)" if is_dry_run else workload.namespace
 
 
 def _unusable_secret(note: str) -> PullSecret:

@@ -12,6 +12,7 @@ from controller.gate.decision.report import PolicyResult, Report, Verdict
 from controller.policy.api.installation_check import PROBE_NAME, PROBE_NOTE
 from controller.policy.compile.compiled_feed import FeedBuild
 from controller.policy.compile.effect import Effect
+from controller.webhook.awaited_credentials import LEFT_TO_PODS
 
 _REMEMBERED_REPORTS: Final = 1024
 
@@ -75,6 +76,8 @@ def audit_line(
             line["message"] = f"{PROBE_NOTE} ({answer.message})"
     if creates_mirror_pod(review):
         line["mirrorPod"] = True
+    if LEFT_TO_PODS in answer.audit:
+        line["leftToPods"] = True
     line["images"] = [_image(report, details) for report in reports]
     return line
 

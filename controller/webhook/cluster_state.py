@@ -1,7 +1,8 @@
 """Everything that a replica of the webhook reads from its cluster. It writes nothing but Events (ADR 0012)."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from types import MappingProxyType
 from typing import Final
@@ -9,6 +10,7 @@ from typing import Final
 from controller.base.concurrency.background import run_with_restarts
 from controller.base.concurrency.cache import SharedLookups
 from controller.base.errors import Code, Invalid, SigwardError, Undecided
+from controller.base.model.reference import Repository
 from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -142,9 +144,13 @@ class ReplicaCluster:
             raise Undecided(Code.CLUSTER_ERROR, f"{answer.what}: the API server returned a different object")
         return Namespace.of(metadata, self._limits)
 
-    async def source(self, workload: Workload, deadline: float) -> Source:
+    async def source(self, workload: Workload, deadline: float, not_before: float = -math.inf) -> Source:
         """Return registry access with the credentials of the workload."""
-        return await self._pull_secrets.of(workload, deadline)
+        return await self._pull_secrets.of(workload, deadline, not_before)
+
+    async def awaits_credentials(self, workload: Workload, denying: Iterable[Repository], deadline: float) -> bool:
+        """Whether an object that the workload names has to be created or corrected for access to these repositories."""
+        return await self._pull_secrets.awaits_credentials(workload, denying, deadline)
 
     def shared_evidence(self, prefix: str) -> ReadAnswer | None:
         """Return a reader of the registry answers that were saved in Secrets, for use during an outage of a registry.

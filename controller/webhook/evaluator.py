@@ -5,27 +5,31 @@ the Pod, so that the node pulls exactly the verified image.
 """
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
 from msgspec import Struct
 
 from controller.base.concurrency.cache import gather
+from controller.base.errors import Code
+from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.settings import Limits, SecondName, Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.review import ReviewAnswer, pin_images
-from controller.gate.admission.subject import Subject, by_workload
+from controller.gate.admission.subject import Subject, Workload, by_workload
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import Candidates
-from controller.gate.decision.report import Report
+from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.compiled import Snapshot
 from controller.webhook.interfaces import ClusterFacts, ImageGate
 from controller.webhook.pinning import Pinning
 
 POD: Final = ("", "Pod")  # the API group and the kind
+_NO_ACCESS: Final = frozenset({Code.UNAUTHORIZED, Code.NOT_FOUND})
+"""The answers that other credentials could change. Some registries answer 404 for a repository that they hide."""
 
 
 class Evaluator(Struct, frozen=True):
@@ -39,6 +43,9 @@ class Evaluator(Struct, frozen=True):
         make_answer: Makes the answer from the reports.
         restart_warnings: Makes the warnings from the reports of unchanged images that new Pods will start.
         evaluates_owned_replica_sets: The setting `evaluateOwnedReplicaSets`.
+        templates_need_credentials: The setting `templatesNeedCredentials`.
+        remap: The setting `remap`.
+        origin: Returns the name under which the evidence of an image is stored.
         unmatched: The setting `unmatchedImages`.
         second_name: Returns the original name of a copy, under the setting `matchOriginalNames`.
         limits: Limits.
@@ -56,6 +63,9 @@ class Evaluator(Struct, frozen=True):
     make_answer: Callable[[Sequence[Report]], ReviewAnswer]
     restart_warnings: Callable[[Sequence[Report]], Sequence[str]]
     evaluates_owned_replica_sets: bool
+    templates_need_credentials: bool
+    remap: Mapping[str, str]
+    origin: Callable[[Reference], Reference]
     unmatched: Unmatched
     second_name: SecondName
     limits: Limits
@@ -80,16 +90,25 @@ class Evaluator(Struct, frozen=True):
         self, subjects: Sequence[Subject], snapshot: Snapshot, deadline: float
     ) -> tuple[Report, ...]:
         """Evaluate images with the same labels and pull secrets."""
-        source = self.source
+        source, workload, started = self.source, subjects[0].workload, time.monotonic()
         if self.cluster is not None and self.gate.has_policy_for(subjects, snapshot):
-            workload = subjects[0].workload
             snapshot = await self.cluster.with_namespace(snapshot, workload, deadline)
             source = await self.cluster.source(workload, deadline)
         reports = await self.gate.evaluate(subjects, snapshot, source, deadline)
+        if any(map(_lacks_access, reports)) and (changed := await self._changed_source(workload, source, started, deadline)):
+            repeated = await self.gate.evaluate(subjects, snapshot, changed, deadline)
+            reports = tuple(map(_report_after_repetition, reports, repeated))
         if self.pins and any(report.tag_kept_by for report in reports):
             reports = self._withdraw_keep_tag(subjects, reports, snapshot)
         reports = tuple(map(verdict.deny_excepted_tag, reports))
         return tuple(map(verdict.deny_unpinned, reports)) if self.denies_unpinned else reports
+
+    async def _changed_source(self, workload: Workload, used: Source, started: float, deadline: float) -> Source | None:
+        """Return a new source if `used` came from cached pull secrets that had changed by `started` (`time.monotonic`)."""
+        if self.cluster is None:
+            return None
+        current = await self.cluster.source(workload, deadline, not_before=started)
+        return None if current.scope == used.scope else current
 
     def _withdraw_keep_tag(
         self, subjects: Sequence[Subject], reports: tuple[Report, ...], snapshot: Snapshot
@@ -135,8 +154,11 @@ class Evaluator(Struct, frozen=True):
                 to_pin.append(subject)
         if not to_pin:
             return ()
+        started = time.monotonic()
         source = self.source if self.cluster is None else await self.cluster.source(workload, deadline)
         digests = await self.gate.pin(to_pin, snapshot, source, deadline)
+        if None in digests and (changed := await self._changed_source(workload, source, started, deadline)):
+            digests = await self.gate.pin(to_pin, snapshot, changed, deadline)
         return pin_images(zip(to_pin, digests, strict=True))
 
     def _may_need_pinning(self, images: Sequence[tuple[Subject, Candidates]]) -> bool:
@@ -150,3 +172,20 @@ class Evaluator(Struct, frozen=True):
                 if self.unmatched is Unmatched.DENY and policy.scope.conditions:
                     return True
         return False
+
+
+def _lacks_access(report: Report) -> bool:
+    """Whether the image is refused or gets a warning, and a registry may have denied access to it or to its evidence."""
+    if report.verdict is Verdict.ALLOW or report.verdict is Verdict.AUDIT:
+        return False
+    reasons = [policy.reason for policy in report.policies] + [part.reason for part in report.undecided_parts()]
+    return any(reason.code in _NO_ACCESS for reason in reasons if reason)
+
+
+def _report_after_repetition(first: Report, second: Report) -> Report:
+    """Return the report with the changed credentials, unless it admits the image because of an outage.
+
+    The second evaluation has only the rest of the time, and a tenant can make that too short for a registry that is up.
+    """
+    tolerates_outage = second.verdict is not Verdict.DENY and (second.undecided or second.stale)
+    return first if tolerates_outage else second

@@ -39,7 +39,7 @@ from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
-from controller.webhook import error_answers, rollouts
+from controller.webhook import awaited_credentials, error_answers, rollouts
 from controller.webhook.audit_lines import PolicyDetails, audit_line
 from controller.webhook.background_audits import BackgroundAudits, PendingAudit, ProvisionalReports
 from controller.webhook.evaluator import POD, Evaluator
@@ -241,13 +241,31 @@ class AdmissionHandler:
             )
         else:
             call.reports = await evaluator.evaluate(subjects, snapshot, call.deadline)
-        answer = evaluator.make_answer(call.reports)
+        if await self._leaves_verdict_to_pods(call, review, subjects, snapshot):
+            call.reports, answer = awaited_credentials.admit(review, call.reports, evaluator)
+        else:
+            answer = evaluator.make_answer(call.reports)
         is_denied = any(report.verdict is Verdict.DENY for report in call.reports)
         # A last guard against a bug that would admit an image. `_answer` turns the exception into a denial.
         contradicts_reports = answer.allowed == is_denied  # admitted despite a denial, or denied without one
         if len(call.reports) != len(subjects) or contradicts_reports:
             raise AssertionError("the answer does not follow from one report per image")
         return answer
+
+    async def _leaves_verdict_to_pods(
+        self, call: _Call, review: Review, subjects: Sequence[Subject], snapshot: Snapshot
+    ) -> bool:
+        """Whether a template is denied only for credentials that may arrive with it, and its Pods will be evaluated."""
+        if not awaited_credentials.applies_to(review):
+            return False
+        denied = [
+            (subject, report)
+            for subject, report in zip(subjects, call.reports, strict=True)
+            if report.verdict is Verdict.DENY
+        ]
+        if not denied or any(self._pod_may_be_exempt(subject) for subject, _ in denied):
+            return False
+        return await awaited_credentials.are_the_only_obstacle(denied, self._evaluator, snapshot, call.deadline)
 
     def _pod_may_be_exempt(self, subject: Subject) -> bool:
         """Whether the Pods of a template might not be evaluated, so that this image must be evaluated in the template.

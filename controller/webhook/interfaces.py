@@ -3,10 +3,11 @@
 A *subject* is an image in an admitted object. A *snapshot* is the compiled policies in force. A *source* reads registries.
 """
 
-from collections.abc import Sequence
+import math
+from collections.abc import Iterable, Sequence
 from typing import Protocol
 
-from controller.base.model.reference import Digest
+from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Source
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.matching import Candidates
@@ -45,5 +46,8 @@ class ClusterFacts(Protocol):
     async def with_namespace(self, snapshot: Snapshot, workload: Workload, deadline: float) -> Snapshot:
         """Return `snapshot` with the labels of the workload's namespace, if they are available."""
 
-    async def source(self, workload: Workload, deadline: float) -> Source:
-        """Return the registries, accessed with the pull secrets of the workload."""
+    async def source(self, workload: Workload, deadline: float, not_before: float = -math.inf) -> Source:
+        """Return the registries, accessed with the pull secrets as of `not_before` (`time.monotonic`) or later."""
+
+    async def awaits_credentials(self, workload: Workload, denying: Iterable[Repository], deadline: float) -> bool:
+        """Whether its ServiceAccount or a pull secret is missing, or a repository in `denying` rejects a pull secret."""

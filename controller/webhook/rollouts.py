@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.review import Operation, Review
+from controller.gate.admission.review import GroupKind, Operation, Review
 from controller.gate.admission.subject import AdmissionRequest, Subject
 from controller.policy.compile.compiled import CompiledPolicy
 
@@ -28,15 +28,19 @@ def leaves_verdict_to_pods(review: Review, table: ImageTable, policies: Iterable
     """
     if review.operation is not Operation.CREATE or may_exempt_pods(policies):
         return False
+    return any(map(table.has_template, controllers_of(review)))
+
+
+def controllers_of(review: Review) -> list[GroupKind]:
+    """Return the kinds of the owners that the object names as its controller. A valid object has at most one."""
     owners = (review.object or {}).get("metadata", {}).get("ownerReferences")
     if not isinstance(owners, list):
-        return False
-    for owner in owners:
-        if isinstance(owner, dict) and owner.get("controller") is True:
-            group = str(owner.get("apiVersion")).rpartition("/")[0]
-            if table.has_template((group, str(owner.get("kind")))):  # the owner is a workload
-                return True
-    return False
+        return []
+    return [
+        (str(owner.get("apiVersion")).rpartition("/")[0], str(owner.get("kind")))
+        for owner in owners
+        if isinstance(owner, dict) and owner.get("controller") is True
+    ]
 
 
 def may_exempt_pods(policies: Iterable[CompiledPolicy]) -> bool:

@@ -349,3 +349,5 @@
   test: tests/integration/cli/find/test_osv.py::test_a_page_of_an_answer_proves_no_absence
 - reason: A tag that could not be resolved was said to name another image than the running Pods have.
   test: tests/integration/cli/test_running.py::test_only_a_resolved_tag_is_said_to_name_another_image
+- reason: A workload that arrived together with its pull secret was refused, so Flux never applied the secret.
+  test: tests/e2e/test_credentials.py::test_a_new_application_arrives_with_its_credentials

@@ -265,6 +265,13 @@ class Settings(SettingsPart):
             "Pods of controllers. With `webhook.matchConditions`, the chart's default is true."
         ),
     )
+    templates_need_credentials: bool = Field(
+        default=False,
+        description=(
+            "Refuse a workload whose pull secret is missing or rejected, instead of leaving the verdict to its Pods. Needed "
+            "if the webhook may receive a workload and not its Pods. With `webhook.objectSelector`, the chart sets it."
+        ),
+    )
     client_ca_file: Path | None = Field(
         default=None, description="CA of the API server's client certificate, if it has one."
     )
