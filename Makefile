@@ -19,7 +19,9 @@ OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repos
 LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 
 .DEFAULT_GOAL := help
-.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+# A failed `python -m venv` leaves its bin/python, which the next run would take for a complete environment.
+.DELETE_ON_ERROR:
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -53,7 +55,7 @@ demo: env ## Send signed and unsigned images through the real webhook, and expla
 	@$(BIN)/sigward demo $(DEMO_FLAGS)
 
 # The tests write about 17,000 files. On a disk, deleting them can take longer than 15 seconds.
-test test-slow test-long test-unit test-package: export SIGWARD_FILES_IN_MEMORY := 1
+test test-slow test-long test-unit test-package mutate: export SIGWARD_FILES_IN_MEMORY := 1
 
 test: dev ## Run the quick tests that need no other program
 	@$(MAKE) --no-print-directory --keep-going --jobs=2 test-short-suites test-other-suites
@@ -104,6 +106,9 @@ test-package: dev ## Run the quick tests of one package, failed ones first (P=ve
 
 fuzz: dev ## Fuzz each parser for ten minutes (needs Linux on x86-64; options: ARGS=--help)
 	$(BIN)/python -m tests.fuzz $(ARGS)
+
+mutate: dev ## Disable each security check alone, and list those that no test needs (options: ARGS=--help)
+	SIGWARD_PATIENCE=$${SIGWARD_PATIENCE:-10} $(BIN)/python -m tests.mutation $(ARGS)
 
 lint: dev format types contracts dockerfile ## Check style, types, import rules and the Dockerfile
 

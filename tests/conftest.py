@@ -3,6 +3,7 @@
 import gc
 import itertools
 import os
+import platform
 import re
 import sys
 import tempfile
@@ -93,6 +94,11 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
         pytest_socket.disable_socket(allow_unix_socket=True)
     else:
         pytest_socket.socket_allow_hosts(["127.0.0.0/8", "::1"], allow_unix_socket=True)
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if platform.system() != "Linux" and item.get_closest_marker("linux"):
+        item.add_marker(pytest.mark.skip(reason="needs Linux"))
 
 
 @pytest.hookimpl(trylast=True)

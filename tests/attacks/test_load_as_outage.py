@@ -159,6 +159,7 @@ async def test_a_name_that_does_not_exist_is_an_outage_for_a_slow_replica_too() 
         assert failed_host in str(raised.value.reason)
 
 
+@pytest.mark.linux
 async def test_a_refusal_by_the_last_address_does_not_hide_the_timeout_of_the_first() -> None:
     async def stand_still() -> None:
         await asyncio.sleep(0.05)

@@ -306,6 +306,7 @@ def _hostile_manifests() -> dict[str, bytes]:
     }
 
 
+@pytest.mark.linux
 async def test_memory_stays_limited_for_every_response() -> None:
     async with FaultyRegistry() as registry:
         images = ImageBuilder(registry)

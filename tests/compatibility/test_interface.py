@@ -21,7 +21,10 @@ def compare(section: str, release: Release) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("section", interface.SECTIONS)
+@pytest.mark.parametrize(
+    "section",
+    [pytest.param(name, marks=[pytest.mark.linux] if name == "installation" else []) for name in interface.SECTIONS],
+)
 def test_nothing_released_is_removed_renamed_or_narrowed(section: str) -> None:
     found = dict.fromkeys(line for release in RELEASES for line in compare(section, release))
     allowed = [line for line in corrections.differences() if line.startswith(f"{section}: ")]

@@ -35,6 +35,7 @@ async def test_policies_have_the_same_verdicts_on_recorded_evidence(release: Rel
 
 
 @pytest.mark.slow
+@pytest.mark.linux
 async def test_the_certificates_in_the_secrets_stay_in_use(release: Release, api: ApiServer, tmp_path: Path) -> None:
     secrets: dict[str, dict[str, Any]] = json.loads((release.folder / "secrets.json").read_text(encoding="utf-8"))
     for made in secrets.values():

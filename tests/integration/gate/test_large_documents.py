@@ -28,6 +28,7 @@ async def run_document_probe(*arguments: str) -> list[dict[str, Any]]:
 
 
 @pytest.mark.slow
+@pytest.mark.linux
 async def test_a_large_sbom_is_evaluated_within_the_memory_limit(
     registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:

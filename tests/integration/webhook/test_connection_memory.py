@@ -10,6 +10,7 @@ from bench.processes import resident
 
 
 @pytest.mark.slow
+@pytest.mark.linux
 async def test_a_connection_takes_less_than_128_kib() -> None:
     async with running_cluster() as cluster, cluster.replica(connections=2) as client:
         server, image = client.server, cluster.push(cluster.key)

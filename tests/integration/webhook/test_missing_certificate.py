@@ -10,6 +10,7 @@ from tests.support.drivers.webhook_in_cluster import QUICK, holding, put, until,
 from tests.support.servers.apiserver import ApiServer
 
 
+@pytest.mark.linux
 async def test_only_a_secret_that_existed_is_reported_as_deleted(
     api: ApiServer, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -218,6 +218,7 @@ class TestCertificate:
         await webhook.session.close()
         webhook._session = None
 
+    @pytest.mark.linux
     async def test_the_certificate_comes_from_its_secret_and_the_last_valid_one_stays(
         self, api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry, signed: Image
     ) -> None:

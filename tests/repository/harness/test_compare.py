@@ -22,6 +22,7 @@ def compare(*arguments: str) -> "subprocess.CompletedProcess[str]":
 
 
 @pytest.mark.slow
+@pytest.mark.linux
 def test_sigward_is_compared_with_itself() -> None:
     done = compare("--baseline", ".", "--rows", "cold", "burst", "warm", "cpu", "sbom", "memory", "keyless")
 
@@ -40,6 +41,7 @@ def test_sigward_is_compared_with_itself() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.linux
 async def test_a_peer_that_admits_everything_gets_no_figures(tmp_path: Path) -> None:
     async def admit(request: web.BaseRequest) -> web.Response:
         answer = web.json_response({"response": {"uid": (await request.json())["request"]["uid"], "allowed": True}})
@@ -59,6 +61,7 @@ async def test_a_peer_that_admits_everything_gets_no_figures(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.linux
 def test_a_baseline_whose_command_accepts_everything_gets_no_figures(tmp_path: Path) -> None:
     (tmp_path / "controller").mkdir()
     for name in ("__init__.py", "__main__.py"):

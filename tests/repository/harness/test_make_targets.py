@@ -1,8 +1,9 @@
-"""The targets that `.ci/run` calls leave out no test, and `make test` keeps the attacks."""
+"""The targets leave out no test, `make test` keeps the attacks, and a failed setup can be repeated."""
 
 import re
 import shlex
 import subprocess
+import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
@@ -35,3 +36,16 @@ def test_the_parts_that_ci_runs_have_each_file_of_e2e_once() -> None:
 
 def test_no_attack_is_marked_as_slow() -> None:
     assert [path.name for path in ROOT.glob("tests/attacks/**/*.py") if "mark.slow" in path.read_text("utf-8")] == []
+
+
+def test_an_environment_whose_creation_failed_is_created_again(tmp_path: Path) -> None:
+    """Without its package python3-venv, Debian's Python creates an environment without pip, and fails."""
+    python = tmp_path / "python"
+    python.write_text(f'#!/bin/sh\n[ "$2" != venv ] || {{ {shlex.quote(sys.executable)} "$@" --without-pip; exit 1; }}\n')
+    python.chmod(0o755)
+    command = ["make", "demo", f"VENV={tmp_path}/env", f"PYTHON={python}"]
+    assert subprocess.run(command, cwd=ROOT, check=False, capture_output=True).returncode != 0
+    assert (tmp_path / "env" / "pyvenv.cfg").exists()
+    assert (
+        " -m venv " in subprocess.run([*command, "--dry-run"], cwd=ROOT, check=True, capture_output=True, text=True).stdout
+    )
