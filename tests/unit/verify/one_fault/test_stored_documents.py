@@ -1,0 +1,80 @@
+"""An unsigned document, and the signed manifest that holds it."""
+
+from typing import Any
+
+import pytest
+
+from controller.base.errors import Code
+from controller.base.model.document_places import DocumentPlace, StoredAs
+from controller.base.model.evidence import Envelope, Evidence, Format, Holder, Material
+from controller.base.model.reference import Digest
+from controller.base.structs import replace
+from controller.tools.demo.media_types import COSIGN_SIGN, SPDX
+from controller.verify.authorities.stored_documents import DocumentAuthority
+from tests.support.builders.evidence import (
+    IMAGE,
+    LIMITS,
+    ORIGIN,
+    OTHER,
+    attestation,
+    keyed_verifier,
+    signature,
+    statement,
+)
+from tests.support.scenes.one_fault import outcome
+from tests.support.signers import pki
+from tests.support.signers.keys import signing_key
+
+KEY, HOLDER_DIGEST = signing_key(), Digest.of(b"holder")
+SBOM = statement(SPDX)
+HOLDER = Holder(
+    place=DocumentPlace.SIGNED_REFERRERS,
+    digest=HOLDER_DIGEST,
+    attached_to=IMAGE,
+    subject=IMAGE,
+    manifest_subject=IMAGE,
+    predicate_type="",
+    is_statement=True,
+    is_first_of_type=True,
+    signature=signature(KEY, HOLDER_DIGEST),
+)
+AUTHORITY = DocumentAuthority(keyed_verifier(KEY), frozenset({StoredAs.SIGNED_MANIFEST}), LIMITS)
+_PLAIN = {"is_statement": False, "predicate_type": SPDX}
+_OF_STAGE = {"name": "sbom-builder"}
+_OF_OTHER = statement(SPDX, None, OTHER)
+
+CASES: dict[str, tuple[bytes, dict[str, Any], Code | None]] = {
+    "statement": (SBOM, {}, None),
+    "plain document": (b"{}", _PLAIN, None),
+    "plain document without a subject": (b"{}", {**_PLAIN, "manifest_subject": None}, Code.WRONG_DIGEST),
+    "in another place": (SBOM, {"place": DocumentPlace.SIGNED_INDEX}, Code.WRONG_FORMAT),
+    "fetched for another image": (_OF_OTHER, {"subject": OTHER}, Code.INTERNAL),
+    "statement about another image": (_OF_OTHER, {}, Code.WRONG_DIGEST),
+    "manifest about another image": (SBOM, {"manifest_subject": OTHER}, Code.WRONG_DIGEST),
+    "signature of another manifest": (SBOM, {"signature": signature(KEY, OTHER)}, Code.WRONG_DIGEST),
+    "attested manifest": (
+        SBOM,
+        {"signature": attestation(statement(SPDX, None, HOLDER_DIGEST), KEY)},
+        Code.WRONG_PREDICATE_TYPE,
+    ),
+    "VEX": (statement("https://openvex.dev/ns/v0.2.0"), {}, Code.WRONG_FORMAT),
+    "signature statement": (statement(COSIGN_SIGN), {}, Code.WRONG_FORMAT),
+    "SBOM of a build stage": (statement(SPDX, _OF_STAGE), {"predicate_type": SPDX}, Code.WRONG_PREDICATE_TYPE),
+    "other document with such a name": (statement("urn:other", _OF_STAGE), {"predicate_type": "urn:other"}, None),
+    "malformed, without a type": (statement(""), {}, Code.MALFORMED),
+    "malformed, about another image": (statement(SPDX, None, OTHER, kind="unknown"), {}, Code.MALFORMED),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_a_document(case: str) -> None:
+    payload, changes, code = CASES[case]
+    content = Envelope("application/vnd.in-toto+json", payload, signatures=())
+    document = replace(
+        Evidence.create(Format.SIGNED_MANIFEST, ORIGIN, content, Material()), holder=replace(HOLDER, **changes)
+    )
+    assert outcome(AUTHORITY.verify, document, IMAGE, pki.NOW) is code
+
+
+def test_an_attestation_needs_its_own_value_of_stored_as() -> None:
+    assert outcome(AUTHORITY.verify, attestation(SBOM, KEY), IMAGE, pki.NOW) is Code.WRONG_FORMAT

@@ -1,0 +1,56 @@
+"""Every costly operation counts for `limits.verifications`."""
+
+from collections.abc import Callable
+from functools import partial
+
+import pytest
+
+from controller.base.errors import Code
+from controller.base.parsing import der
+from controller.verify import certificates
+from controller.verify.authorities import notation_certificates
+from controller.verify.authorities.x509_options import Revocation
+from controller.verify.formats import timestamp
+from controller.verify.keys import Message
+from controller.verify.keys.work import limit_work
+from controller.verify.pki import response_signature
+from controller.verify.transparency import timestamp_authority
+from tests.support.builders.evidence import LIMITS
+from tests.support.scenes.one_fault import outcome
+from tests.support.scenes.revocation import OCSP, by_ocsp, checking_verifier, resumed, status_request
+from tests.support.signers import pki
+from tests.support.signers.algorithms import ECDSA_SHA256
+from tests.support.signers.notation import envelope_signature
+from tests.support.signers.pki import StatusSpec
+from tests.support.signers.sigstore import PrivateSigstore
+
+LEAF, SIGSTORE = pki.signer(), PrivateSigstore()
+_SIGNATURE = ECDSA_SHA256.sign(LEAF.key, b"text")
+_TOKEN = timestamp.read(SIGSTORE.tsa.token(b"text"), LIMITS)
+OPERATIONS: dict[str, Callable[[], object]] = {
+    "parse a certificate": partial(certificates.parse, LEAF.der, "leaf", limit=4096),
+    "verify a certificate": partial(pki.intermediate().read.issued, LEAF.read),
+    "verify with a key": partial(LEAF.read.key.verify, _SIGNATURE, Message(b"text")),
+    "verify for notation": partial(
+        notation_certificates.verify, LEAF.read, envelope_signature(LEAF, b"text", "ES256"), b"text"
+    ),
+    "verify a status": partial(
+        response_signature.verify, LEAF.read, der.read(ECDSA_SHA256.identifier, ""), _SIGNATURE, b"text"
+    ),
+    "verify a timestamp": partial(timestamp_authority.check, _TOKEN, Message(b"text"), SIGSTORE.root(), LIMITS),
+}
+
+
+@pytest.mark.parametrize("operation", OPERATIONS)
+def test_an_operation_is_refused_after_the_limit(operation: str) -> None:
+    for limit, code in ((2, None), (0, Code.LIMIT_EXCEEDED)):
+        with limit_work(limit):
+            assert outcome(OPERATIONS[operation]) is code
+
+
+def test_the_limit_does_not_turn_a_revocation_into_an_unknown_status() -> None:
+    needs = status_request(by_ocsp(), checking_verifier(Revocation.SOFT))
+    responses = {OCSP: pki.ocsp_answer(by_ocsp(), StatusSpec("revoked"))}
+    for limit, code in ((2, Code.CERTIFICATE_REVOKED), (0, Code.LIMIT_EXCEEDED)):
+        with limit_work(limit):
+            assert outcome(resumed, needs, responses) is code
