@@ -7,7 +7,7 @@ A check is one of these:
   true.
 - A statement that only calls a function such as `verify` or `check_chain`. Disabled, it is left out.
 
-To refuse is to raise an error, to return False, or to return, yield or collect a `Reason` or a failing outcome.
+To refuse is to raise an error, to return False, or to return, yield or store a `Reason` or a failing outcome.
 """
 
 import ast
@@ -21,7 +21,9 @@ from typing import NamedTuple
 SWITCHES = "__switches__"
 """The global variable in which a changed module expects its `Switches`."""
 _VERIFIES = re.compile(r"_?(verify|check|require|ensure|validate|refuse|reject|raise|spend|end)(_\w+)?")
-_REFUSAL = re.compile(r"\b(Reason|Refused|Invalid|Undecided)\(|\bOutcome\.(FAILED|MISSING|UNDECIDED)|\.DENY\b|facts=\(\)")
+_REFUSAL = re.compile(
+    r"\b(Reason|Refused|Invalid|Undecided|answer_error)\(|\bOutcome\.(FAILED|MISSING|UNDECIDED)|\.DENY\b|\bproblem="
+)
 _ONLY_REFUSALS = re.compile(r"((Iterator|list|tuple)\[)?(Reason|Refused)(, \.\.\.)?\]?( \| None)?")
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -148,7 +150,7 @@ class _Rewriter:
                 return True
             case ast.Return(ast.expr() as value) | ast.Expr(ast.Yield(ast.expr() as value)):
                 return self._is_refusal(value)
-            case ast.Expr(ast.Call(ast.Attribute(attr="append"), [value])):
+            case ast.Expr(ast.Call(ast.Attribute(attr="append"), [value])) | ast.Assign(value=value):
                 return bool(_REFUSAL.search(ast.unparse(value)))
             case _:
                 return False

@@ -1,1 +1,190 @@
-{}
+# Checks for which no test fails, because their removal accepts nothing wrong. `make mutate` does not try them.
+# Copy `function` and `checks` from its output. For a second line of defence, `reason` names the first.
+
+controller/verify/authorities/aws_signer.py:
+  - function: read_job
+    checks: ["headers.scheme != SIGNING_AUTHORITY", "headers.authentic_time is None"]
+    reason: Each implies the other, because `notation.check_headers` ties this time to this scheme.
+controller/verify/authorities/identity.py:
+  - function: read
+    checks: ["names[0].kind not in _NAME_KINDS"]
+    reason: A name of another kind is parsed with an empty value, which the same condition refuses.
+controller/verify/authorities/keyring.py:
+  - function: KeyRing.parse
+    checks: ["b'PRIVATE KEY BLOCK' in data"]
+    reason: "`_read_ring` refuses the packets of a private key, with or without armor."
+  - function: KeyRing.parse
+    checks: ["{certificate.fingerprint for certificate in certificates} != set(library_certificates)"]
+    reason: A key is trusted only after `openpgp_certificate.read` has accepted it. A key that only Sequoia sees is never used.
+  - function: KeyRing._read_message
+    checks: ["content is None"]
+    reason: Sequoia returns None only for other packets than literal data.
+  - function: KeyRing._check_signature
+    checks: ["not signature.has_strong_hash", "not signature.is_understood"]
+    reason: "`KeyPacket.verifies` refuses these signatures, too. For post-quantum keys, Sequoia's standard policy does."
+controller/verify/authorities/notation_certificates.py:
+  - function: check
+    checks: ["usage is None"]
+    reason: "`_check_leaf_usage` and `_check_issuers` have refused a certificate without a key usage."
+controller/verify/authorities/public_keys.py:
+  - function: KeyedAuthority.verify
+    checks: ["evidence.format is Format.BUNDLE and isinstance(content, Envelope) and (len(content.signatures) != 1)"]
+    reason: "`bundle.parse` has refused such an envelope."
+controller/verify/authorities/stored_documents.py:
+  - function: DocumentAuthority.verify
+    checks: ["holder.signature is None", "not isinstance(evidence.content, Envelope)"]
+    reason: "`formats.stored_documents.read` always sets both. Without them, the verification would end with an error."
+  - function: _check_statement_subjects
+    checks: ["not digests"]
+    reason: The next line raises an error in any case.
+controller/verify/authorities/x509.py:
+  - function: _is_listed_profile
+    checks: ["not profile_arn"]
+    reason: A trusted ARN is not empty and does not start with a slash, so an empty name matches none.
+controller/verify/formats/cbor.py:
+  - function: _Reader._read_head
+    checks: ["major > _TAG"]
+    reason: "`read_item` accepts only the simple values 20 to 22, and these are not in their shortest form here."
+controller/verify/formats/checkpoint.py:
+  - function: parse
+    checks: ["not separator", "not body"]
+    reason: The body is then empty, and the count of its lines refuses it.
+controller/verify/formats/jws.py:
+  - function: parse_envelope
+    checks: ["check_size()"]
+    reason: "`read_object` applies the same limit."
+controller/verify/formats/notation.py:
+  - function: _refuse_plugin
+    checks: ["label == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN"]
+    reason: It chooses the advice. The next lines refuse every plugin.
+controller/verify/formats/simple_signing.py:
+  - function: read
+    checks: ["message.lstrip().startswith(b'-----')"]
+    reason: "`_read_packet` refuses text, because its first byte is no packet tag."
+controller/verify/formats/stored_documents.py:
+  - function: _is_unknown_artifact
+    checks:
+      - artifact_type.startswith(media_types.BUNDLE_PREFIX) or media_types.IN_TOTO_NAMED.fullmatch(artifact_type)
+      - artifact_type.startswith(media_types.BUNDLE_PREFIX)
+      - media_types.IN_TOTO_NAMED.fullmatch(artifact_type)
+      - media_types.without_parameters(artifact_type) in media_types.DOCUMENTS
+    reason: They choose the referrers that a refusal mentions.
+controller/verify/keys/pem.py:
+  - function: unwrap
+    checks: ["(paste_error := text_files.find_paste_error(text_files.as_utf8(data).decode(errors='replace')))"]
+    reason: It explains a fault. `_decode_block` accepts only one well-formed block.
+controller/verify/keys/public.py:
+  - function: _ed25519ph_scheme.check
+    checks: ["not bindings.crypto_sign_ed25519ph_final_verify(state, signature, point)"]
+    reason: PyNaCl raises an error for a wrong signature, and never returns False. The table of algorithms needs the call itself.
+controller/verify/keys/spki.py:
+  - function: _read_key_info
+    checks: ["len(first_contents) > 1", "first_tag == second_tag == _SEQUENCE"]
+    reason: They name the kind of a wrong file. The lines after each refuse it, too.
+  - function: _take
+    checks:
+      - not 1 <= length_bytes <= _MAX_LENGTH_BYTES or len(data) < start
+      - not 1 <= length_bytes <= _MAX_LENGTH_BYTES
+      - len(data) < start
+    reason: Such a length is not in its shortest form, or goes beyond the data. The next two conditions refuse that.
+controller/verify/pki/ocsp.py:
+  - function: check
+    checks: ["response.response_status is not ocsp.OCSPResponseStatus.SUCCESSFUL"]
+    reason: "`cryptography` raises an error for every field of such a response, which gives the same code."
+  - function: _check_signature
+    checks: ["refusals"]
+    reason: It chooses the message. The next line refuses in any case.
+controller/verify/pki/response_signature.py:
+  - function: verify
+    checks: ["error.reason.code is Code.SIGNATURE_INVALID"]
+    reason: It chooses the class of the error. The next line raises the original one.
+controller/verify/pki/revocation.py:
+  - function: _check_certificate
+    checks: ["not list_points"]
+    reason: "`require_usable_urls` then finds no list, and the same error is raised."
+  - function: _check_responder
+    checks: ["error.reason.code is not Code.CERTIFICATE_REVOKED"]
+    reason: The next line refuses in any case, and `_AnswerFailures.collect` notices an exceeded limit itself.
+controller/verify/pki/subject.py:
+  - function: parse
+    checks: ["not equals"]
+    reason: "`_unescape` refuses the empty value."
+controller/verify/transparency/log.py:
+  - function: check_records
+    checks: ["recorded.envelope is None"]
+    reason: "`rekor_entry.read` demands this hash for the only kind of entry without a signature."
+  - function: _check_envelope
+    checks: ["recorded.payload is None"]
+    reason: "`rekor_entry.read` demands the hash of either the artifact or the payload."
+controller/verify/transparency/sct.py:
+  - function: _signed_bytes
+    checks: ["sct.entry_type is not LogEntryType.PRE_CERTIFICATE"]
+    reason: "`cryptography` gives this type to every SCT in a certificate, and the signed bytes contain it as a constant."
+
+controller/policy/predicates/sbom/check.py:
+  - function: components
+    checks: ["'bomFormat' in sbom and 'spdxVersion' in sbom"]
+    reason: The comparison with the statement's predicate type has refused a document with a field of the other format.
+controller/policy/predicates/sbom/package_origins.py:
+  - function: _is_embedded
+    checks: ["not found"]
+    reason: The first folder is then empty, which the next condition refuses.
+controller/policy/predicates/scans/trivy.py:
+  - function: findings
+    checks: ["isinstance(report['SchemaVersion'], bool)"]
+    reason: Neither True nor False equals the supported version 2.
+controller/policy/predicates/scans/vex_matching.py:
+  - function: _is_other_program
+    checks: ["occurrence.program is None"]
+    reason: "`match_package` never answers NO for an unknown package, so the result is the same."
+controller/policy/predicates/validations.py:
+  - function: _worded_for_signature
+    checks: ["problem.code is Code.VALIDATION_FAILED"]
+    reason: It chooses the message, and keeps the code.
+
+controller/gate/decision/findings.py:
+  - function: _mention_revoked_key
+    checks: ["reason.code not in _UNKNOWN_SIGNER", "refusal.signer_ids", "refusal.predicate_type is not None"]
+    reason: The refusal of a trusted signer's statement meets all three. For other refusals, only the message changes.
+  - function: _wrong_kind_reason
+    checks: ["fact.problem and fact.problem.code is Code.WRONG_PREDICATE_TYPE"]
+    reason: It chooses between two reasons with the same code.
+controller/gate/decision/reasons.py:
+  - function: no_valid_evidence_reason
+    checks: ["unreadable_reason"]
+    reason: It adds a clue for the message.
+  - function: _most_helpful
+    checks: ["reason.advice"]
+    reason: It chooses among reasons with the same code.
+controller/gate/decision/statements.py:
+  - function: _missing_reason
+    checks: ["reason.code is not Code.NO_EVIDENCE"]
+    reason: It explains a missing statement. The caller has chosen the outcome.
+controller/gate/decision/unused_documents.py:
+  - function: mention_unused_documents
+    checks: ["documents"]
+    reason: It chooses the documents that a refusal mentions.
+  - function: _mention_unknown_types
+    checks: ["StoredAs.SIGNED_MANIFEST in rule.stored_as"]
+    reason: It chooses the message.
+  - function: _may_have_required_type
+    checks: ["isinstance(rule, CompiledVulnerabilities) and 'vuln' not in claimed_type", "matches_type(claimed_type, OPENVEX)"]
+    reason: They choose the documents that a refusal mentions.
+controller/gate/decision/verdict.py:
+  - function: _why_match_is_uncertain
+    checks: ["uncertain_policy.id == policy.id"]
+    reason: It adds a note. The policy applies in any case.
+  - function: _might_be_revoked
+    checks: ["findings and findings.depth is Depth.PLATFORM_EVIDENCE", "findings", "findings.depth is Depth.PLATFORM_EVIDENCE"]
+    reason: Without them, more images might be revoked, so an exception admits fewer.
+  - function: _unmatched_reason
+    checks: ["not is_stricter"]
+    reason: It chooses whether a reason is shown. The caller applies the effect in any case.
+  - function: _depends_on_digest
+    checks: ["result.exception"]
+    reason: Without it, more images must be pinned.
+
+controller/gate/admission/mirror_pods.py:
+  - function: creates_mirror_pod
+    checks: ["review.object is None"]
+    reason: None does not match the pattern of a mirror Pod below.

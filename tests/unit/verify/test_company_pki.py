@@ -2,11 +2,10 @@
 
 import json
 import math
-from typing import Any
 
 import pytest
 from cryptography import x509
-from cryptography.x509.oid import AuthorityInformationAccessOID, ExtendedKeyUsageOID
+from cryptography.x509.oid import AuthorityInformationAccessOID
 
 from controller.base.errors import Code, Refused
 from controller.base.model.evidence import Claim, Evidence
@@ -62,11 +61,6 @@ def test_no_chain_under_the_issuer() -> None:
         verified_fact(certified_signature(signer()), company_verifier(TrustAnchors(ca=(intermediate().read,)))).claim
         is Claim.SIGNATURE
     )
-
-
-@pytest.mark.parametrize("kind", ["P-256", "P-384", "RSA 2048", "Ed25519"])
-def test_every_key(kind: str) -> None:
-    assert verified_fact(usual(signer(key=kind, kind=kind))).claim is Claim.SIGNATURE
 
 
 def test_attestation() -> None:
@@ -189,23 +183,6 @@ def test_bare_key() -> None:
         CERTIFICATE: signing_key_of(signer()).public_pem,
     }
     assert refusal(single_evidence(attachment(SIMPLE_SIGNING, content, hints))).reason.code is Code.NO_CERTIFICATE
-
-
-@pytest.mark.parametrize(
-    "changes",
-    [
-        {"purposes": (ExtendedKeyUsageOID.SERVER_AUTH,)},
-        {"usage": ("key_encipherment",)},
-        {"basic": True},
-    ],
-)
-def test_certificates_without_the_purpose_code_signing_are_refused(changes: dict[str, Any]) -> None:
-    assert refusal(usual(signer(**changes))).reason.code is Code.CERTIFICATE_INVALID
-
-
-def test_intermediate_for_another_use() -> None:
-    middle = issue(ca_spec(f"{ACME}, CN=Mail", purposes=(ExtendedKeyUsageOID.EMAIL_PROTECTION,)), root())
-    assert refusal(usual(signer(issuer=middle))).reason.code is Code.CERTIFICATE_INVALID
 
 
 def test_expired_certificate_and_intermediate() -> None:

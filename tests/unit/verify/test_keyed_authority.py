@@ -56,13 +56,6 @@ def test_signature_of_cosign_2() -> None:
     assert fact.predicate_type == ""
 
 
-@pytest.mark.parametrize("kind", sorted(set(KeyType) - {KeyType.RSA3072, KeyType.RSA4096}))  # as 2048, and slow to make
-def test_every_key_type(kind: KeyType) -> None:
-    key = signing_key(kind=kind)
-    assert verified(keyed_verifier(key), signature(key)).claim is Claim.SIGNATURE
-    assert verified(keyed_verifier(key), attestation(statement(SPDX), key)).claim is Claim.ATTESTATION
-
-
 def test_a_signature_by_any_of_the_keys_passes() -> None:
     keys = [signing_key(str(number)) for number in range(15)]
     assert verified(keyed_verifier(*keys), signature(keys[14])).signer.id == f"key:sha256:{keys[14].fingerprint}"

@@ -287,15 +287,6 @@ def test_without_a_loaded_root_the_result_is_undecided() -> None:
     assert caught.value.reason.code is Code.ROOT_UNAVAILABLE
 
 
-def test_revoked_certificates_and_keys() -> None:
-    root, holder = SIGSTORE.root(), SIGSTORE.holder()
-    piece = bundle_evidence(SIGSTORE.sign_statement(holder=holder))
-    intermediate = root.authorities[0].chain[0]
-    for revoked in (holder.key.fingerprint, intermediate.sha256, intermediate.key.spki_sha256):
-        verifier = KeylessAuthority("ci", root, [trusted()], revoked=frozenset({revoked}))
-        assert refusal(piece, verifier).code is Code.REVOKED
-
-
 def test_a_supplied_intermediate_is_parsed_once_and_checked_every_time() -> None:
     def under(anchor: bytes, *revoked: str, **window: str) -> KeylessAuthority:
         """With only an anchor in the root, the chain needs the supplied intermediate."""

@@ -58,10 +58,6 @@ class TestEnvelope:
         assert fact.valid_until == signer().read.window.end
         assert fact.warnings == ()
 
-    @pytest.mark.parametrize("kind", ["P-256", "P-384", "P-521", "RSA 2048", "RSA 3072"])
-    def test_every_key(self, form: str, kind: str) -> None:
-        assert verified(envelope_evidence(form, signer(key=kind, kind=kind))).claim is Claim.SIGNATURE
-
     def test_signing_authority(self, form: str) -> None:
         found = envelope_evidence(form, signer(), EnvelopeSpec(scheme=SIGNING_AUTHORITY, expiry=NOW + 60))
         fact = verified(found, pki_authority(TrustAnchors(signing_authority=(root().read,))))
@@ -154,9 +150,6 @@ class TestEnvelope:
         wrong = EnvelopeSpec(chain=[one.der for one in signer().chain])
         assert refusal(envelope_evidence(form, signer(key="thief"), wrong)).reason.code is Code.SIGNATURE_INVALID
 
-    def test_an_ed25519_key_is_refused(self, form: str) -> None:
-        assert refusal(envelope_evidence(form, signer(key="ed", kind="Ed25519"))).reason.code is Code.WRONG_ALGORITHM
-
     def test_a_timestamp_without_a_store_is_ignored(self, form: str) -> None:
         assert (
             verified(envelope_evidence(form, signer(), EnvelopeSpec(stamp=lambda _: b"nonsense"))).claim is Claim.SIGNATURE
@@ -228,27 +221,6 @@ def test_a_valid_signer_certificate_is_accepted(changes: dict[str, Any]) -> None
     assert verified(envelope_evidence(notation.JWS, signer(**changes))).claim is Claim.SIGNATURE
 
 
-@pytest.mark.parametrize(
-    "changes",
-    [
-        {"basic": None},
-        {"basic": False},
-        {"basic_critical": False},
-        {"usage": None},
-        {"usage_critical": False},
-        {"usage": ("crl_sign",)},
-    ],
-)
-def test_an_invalid_ca_certificate_is_refused(changes: dict[str, Any]) -> None:
-    middle = issue(ca_spec(f"{ACME}, CN=Odd", **changes), root())
-    assert refusal(envelope_evidence(notation.JWS, signer(issuer=middle))).reason.code is Code.CERTIFICATE_INVALID
-
-
-def test_path_length() -> None:
-    lower = issue(ca_spec(f"{ACME}, CN=Lower"), intermediate())  # its issuer has path length 0
-    assert refusal(envelope_evidence(notation.JWS, signer(issuer=lower))).reason.code is Code.CERTIFICATE_INVALID
-
-
 def test_weak_rsa() -> None:
     assert (
         refusal(envelope_evidence(notation.JWS, signer(key="weak", kind="RSA 1024"))).reason.code is Code.CERTIFICATE_INVALID
@@ -302,13 +274,6 @@ class TestTime:
         assert verified(inside, pki_authority(stores)).valid_until == math.inf
         outside = envelope_evidence(notation.JWS, old, EnvelopeSpec(scheme=SIGNING_AUTHORITY, time=NOW - 39 * DAY))
         assert refusal(outside, pki_authority(stores)).reason.code is Code.OUTSIDE_VALIDITY
-
-    def test_an_authentic_signing_time_in_the_future_is_refused(self) -> None:
-        found = envelope_evidence(notation.JWS, signer(), EnvelopeSpec(scheme=SIGNING_AUTHORITY, time=NOW + DAY))
-        assert (
-            refusal(found, pki_authority(TrustAnchors(signing_authority=(root().read,)))).reason.code
-            is Code.OUTSIDE_VALIDITY
-        )
 
     def test_a_signing_time_without_a_timestamp_proves_nothing(self) -> None:
         old = signer(start=NOW - 50 * DAY, end=NOW - 40 * DAY)

@@ -8,6 +8,7 @@ import pytest
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes
+from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from controller.base.errors import Code
 from controller.base.model.evidence import Evidence
@@ -127,7 +128,8 @@ def test_notation_has_no_algorithm_for_other_keys(kind: KeyType) -> None:
 @pytest.mark.parametrize("algorithm", FOR_CERTIFICATES, ids=str)
 def test_a_certificate(algorithm: Algorithm, authority: str, role: str, code: Code) -> None:
     for spoil, expected in ((bytes, None), (flipped, code)):
-        signing = replace(Signing(), **{role: signed_with(chain_of(role), algorithm, spoil)})
+        leaf = signed_with(chain_of(role), algorithm, spoil)
+        signing = Signing(tsa=leaf) if role == "tsa" else Signing(leaf)
         assert outcome(AUTHORITIES[authority], signing) is expected
 
 
@@ -157,7 +159,7 @@ def test_a_timestamp_with_another_algorithm_is_refused(algorithm: Algorithm) -> 
 def with_status(source: str, algorithm: Algorithm, status: str, spoil: Spoil = bytes) -> Signing:
     usual = chain_of("signer", leaf={"lists": (LIST,)} if source == "list" else {"ocsp": (OCSP,)})
     if source == "responder":
-        purposes, no_check = (x509.ExtendedKeyUsageOID.OCSP_SIGNING,), ((x509.OCSPNoCheck(), False),)
+        purposes, no_check = (ExtendedKeyUsageOID.OCSP_SIGNING,), ((x509.OCSPNoCheck(), False),)
         plain = pki.signer("responder", issuer=usual.issuer, purposes=purposes, extensions=no_check)
         responder = with_key(plain, algorithm.key_type)
         response = pki.ocsp_answer(usual, StatusSpec(status, by=plain, by_name=True, embedded=[responder]))

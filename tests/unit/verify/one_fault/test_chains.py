@@ -4,13 +4,15 @@ from typing import Any
 
 import pytest
 from cryptography import x509
+from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from controller.base.errors import Code
+from controller.base.errors import Code, Undecided
 from controller.base.model.validity import Window
 from controller.base.structs import replace
+from controller.verify.authorities.x509_options import Revocation
 from tests.support.builders.evidence import LIMITS
 from tests.support.scenes.one_fault import AUTHORITIES, WITH_CHAIN, WITH_TIMESTAMP, Changes, Signing, chain_of, outcome
-from tests.support.scenes.revocation import LIST, OCSP
+from tests.support.scenes.revocation import DELTA, LIST, OCSP, by_list, by_ocsp, checking_verifier, verified_with_status
 from tests.support.signers import pki
 from tests.support.signers.authorities import CODE_SIGNING, TIME_STAMPING
 from tests.support.signers.pki import DAY, NOW, StatusSpec
@@ -25,7 +27,7 @@ NOTARY = NOTARY_SIGNERS | {("notation", "tsa")}
 RFC_5280 = ALL - NOTARY_SIGNERS
 WITH_STATUS = NOTARY | {("x509", "signer"), ("x509", "tsa")}
 
-_SERVER = x509.ExtendedKeyUsageOID.SERVER_AUTH
+_SERVER = ExtendedKeyUsageOID.SERVER_AUTH
 _CRITICAL = {"extensions": ((x509.UnrecognizedExtension(x509.ObjectIdentifier("1.2.3"), b""), True),)}
 _ONLY_FRANCE = {"extensions": ((x509.NameConstraints([x509.DirectoryName(pki.name("C=FR"))], None), True),)}
 _NOT_GERMANY = {"extensions": ((x509.NameConstraints(None, [x509.DirectoryName(pki.name("C=DE"))]), True),)}
@@ -64,7 +66,7 @@ for _issuer in ("ca", "root"):
 
 def result(use: Use, leaf: pki.Issued, **changes: Any) -> Code | None:
     authority, role = use
-    return outcome(AUTHORITIES[authority], replace(Signing(**changes), **{role: leaf}))
+    return outcome(AUTHORITIES[authority], Signing(**changes | {role: leaf}))
 
 
 @pytest.mark.parametrize("rule", RULES)
@@ -87,7 +89,7 @@ def test_each_certificate_must_be_valid_at_the_proven_time(certificate: str, use
 @pytest.mark.parametrize("period", ["window", "tsa_window"])
 def test_each_period_of_trust_must_contain_the_proven_time(period: str, authority: str) -> None:
     start, end = NOW - 3 * DAY, NOW - 2 * DAY
-    signing = replace(Signing(), **{period: Window(start, end)})
+    signing = Signing(window=Window(start, end)) if period == "window" else Signing(tsa_window=Window(start, end))
     found = [outcome(AUTHORITIES[authority], replace(signing, time=time)) for time in (start - 1, start, end, end + 1)]
     assert found == [Code.OUTSIDE_VALIDITY, None, None, Code.OUTSIDE_VALIDITY]
 
@@ -126,3 +128,25 @@ def test_the_status_of_each_certificate(source: str, position: int, certificate:
     leaf = chain_of(use[1], **{certificate: {source: (url,)}})
     for name, (spec, code) in STATUSES.items():
         assert result(use, leaf, responses={url: respond(leaf.chain[position], spec)}) is code, name
+
+
+def test_an_unfinished_request_for_a_status_is_not_tolerated_as_unknown() -> None:
+    soft = checking_verifier(Revocation.SOFT)
+    for code, expected in ((Code.UNREACHABLE, None), (Code.BUSY, Code.BUSY)):
+        assert outcome(verified_with_status, by_ocsp(), {OCSP: Undecided(code, "no answer")}, soft) is expected
+
+
+def test_a_delta_list_that_does_not_mention_a_hold_does_not_lift_it() -> None:
+    leaf = by_list()
+    full = pki.revocation_list(leaf, StatusSpec("revoked", x509.ReasonFlags.certificate_hold, freshest=DELTA))
+    delta = pki.revocation_list(leaf, StatusSpec(number=8, base=7))
+    assert outcome(verified_with_status, leaf, {LIST: full, DELTA: delta}) is Code.CERTIFICATE_REVOKED
+
+
+def test_a_responder_cannot_confirm_its_own_status() -> None:
+    url = f"{OCSP}responder"
+    responder = pki.signer("responder", purposes=(ExtendedKeyUsageOID.OCSP_SIGNING,), ocsp=(url,))
+    delegated = StatusSpec(by=responder, embedded=[responder])
+    for spec, code in ((StatusSpec(), None), (delegated, Code.REVOCATION_UNKNOWN)):
+        responses = {OCSP: pki.ocsp_answer(by_ocsp(), delegated), url: pki.ocsp_answer(responder, spec)}
+        assert outcome(verified_with_status, by_ocsp(), responses) is code

@@ -13,7 +13,7 @@ from controller.base.parsing import der
 from controller.base.settings import Limits
 from controller.base.settings.policy_limits import STORE_BYTES
 from controller.tools.demo.signing_keys import KeyType
-from controller.verify import certificates, formats
+from controller.verify import certificates, formats, roots
 from controller.verify.authorities.x509_trust import read_store
 from controller.verify.formats import cbor, cose, jws, log_entry, notation
 from controller.verify.keys import spki
@@ -43,7 +43,7 @@ def with_an_unknown_field(document: dict[str, Any]) -> Iterator[tuple[tuple[Any,
 def test_no_object_of_a_bundle_may_have_an_unknown_field() -> None:
     with_chain = SIGSTORE.sign_message() | {"verificationMaterial": SIGSTORE.material(SIGSTORE.holder(), chain=[])}
     for bundle in (SIGSTORE.sign_statement(stamps=1), with_chain):
-        assert bundle_evidence(bundle)
+        assert outcome(bundle_evidence, bundle) is None
         for path, copy in with_an_unknown_field(bundle):
             if "tlogEntries" not in path[:-2]:  # the parts of an entry matter only to an authority that trusts a log
                 assert outcome(bundle_evidence, copy) is Code.MALFORMED, path
@@ -55,9 +55,13 @@ def test_no_object_of_a_log_entry_may_have_an_unknown_field() -> None:
     assert {outcome(log_entry.from_bundle, copy, LIMITS) for _, copy in with_an_unknown_field(entry)} == {Code.MALFORMED}
 
 
+def root_result(document: dict[str, Any]) -> Code | None:
+    return outcome(roots.parse, json.dumps(document).encode(), "private", LIMITS)
+
+
 def test_only_the_subjects_in_a_trusted_root_may_have_an_unknown_field() -> None:
     for path, copy in with_an_unknown_field(SIGSTORE.document()):
-        assert outcome(SIGSTORE.root, copy) is (None if "subject" in path else Code.INVALID_ROOT), path
+        assert root_result(copy) is (None if "subject" in path else Code.INVALID_ROOT), path
 
 
 @pytest.mark.parametrize("logs", ["tlogs", "ctlogs"])
@@ -67,7 +71,7 @@ def test_each_log_of_a_trusted_root_needs_its_own_id(logs: str) -> None:
             log_document("https://log.example", signing_key(name), "PKIX_ECDSA_P256_SHA_256", each)
             for name, each in (("first", b"one"), ("second", key_id))
         ]
-        assert outcome(SIGSTORE.root, SIGSTORE.document() | {logs: listed}) is code
+        assert root_result(SIGSTORE.document() | {logs: listed}) is code
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from controller.base.model.validity import ALWAYS
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.tools.demo import payloads
-from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
+from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE, SPDX
 from controller.tools.demo.signing_keys import KeyType, SigningKey
 from controller.verify.authorities.keyless import KeylessAuthority
 from controller.verify.authorities.public_keys import KeyedAuthority
@@ -24,10 +24,18 @@ from tests.support.builders.mutations import Place, changed
 from tests.support.scenes.one_fault import outcome
 from tests.support.signers import rekor
 from tests.support.signers.algorithms import Spoil, flipped
-from tests.support.signers.authorities import CertificateLog, CertifiedKey, b64
+from tests.support.signers.authorities import T0, CertificateLog, CertifiedKey, b64
 from tests.support.signers.keys import signing_key
 from tests.support.signers.rekor import RekorV1
-from tests.support.signers.sigstore import NOW, PrivateSigstore, bundle_evidence, raw_signature, trusted
+from tests.support.signers.sigstore import (
+    NOW,
+    STAMP,
+    PrivateSigstore,
+    attestation_layer,
+    bundle_evidence,
+    raw_signature,
+    trusted,
+)
 
 Document = dict[str, Any]
 SIGSTORE = PrivateSigstore()
@@ -203,3 +211,26 @@ def test_a_message_signature_that_is_logged_as_an_envelope() -> None:
 def test_a_path_to_the_right_hash_must_fit_the_size_of_the_tree(index: int, size: int, code: Code | None) -> None:
     leaves = [b"first", b"second"]
     assert outcome(log.check_inclusion, b"second", index, size, rekor.audit_path(1, leaves), rekor.root_hash(leaves)) is code
+
+
+def test_the_index_and_the_checkpoint_must_belong_to_the_proof() -> None:
+    entry, later = (SIGSTORE.entry("dsse 2", b"", ENVELOPE, HOLDER, SIGNATURE) for _ in range(2))
+    assert result("keyless", entry) is None
+    assert result("keyless", entry | {"logIndex": later["logIndex"]}) is Code.LOG_PROOF_INVALID
+    mixed = with_value(entry, (*PROOF, "checkpoint"), later["inclusionProof"]["checkpoint"])
+    assert result("keyless", mixed) is Code.CHECKPOINT_INVALID
+
+
+@every_authority
+def test_an_entry_without_a_signature_cannot_be_compared_with_a_bundle(authority: str) -> None:
+    body = rekor.intoto_1(payloads.encode(ENVELOPE), ENVELOPE, logged_pem(authority))
+    assert result(authority, SIGSTORE.rekor1.entry(body)) is Code.LOG_ENTRY_MISMATCH
+
+
+def test_the_log_must_have_the_same_certificate_and_the_same_stored_envelope() -> None:
+    renewed = SIGSTORE.holder(time=T0 - 1)
+    assert result("keyless", SIGSTORE.rekor1.entry(rekor.dsse(b"", ENVELOPE, renewed.pem))) is Code.LOG_ENTRY_MISMATCH
+    stored, annotations = SIGSTORE.attest_layer(statement(SPDX), logged=rekor.intoto_1)
+    del annotations[STAMP]
+    for layer, code in ((stored, None), (stored + b" ", Code.LOG_ENTRY_MISMATCH)):
+        assert outcome(SIGSTORE.authority().verify, attestation_layer(layer, annotations), IMAGE, NOW) is code

@@ -24,7 +24,15 @@ from controller.verify.keys.work import limit_work
 from tests.support.builders.evidence import IMAGE, LIMITS
 from tests.support.scenes.one_fault import outcome
 from tests.support.signers.algorithms import Spoil, flipped
-from tests.support.signers.openpgp import claim, compressed, keyring_verifier, message_evidence, openpgp_key, signed_message
+from tests.support.signers.openpgp import (
+    armored,
+    claim,
+    compressed,
+    keyring_verifier,
+    message_evidence,
+    openpgp_key,
+    signed_message,
+)
 from tests.support.signers.pki import NOW
 
 CREATED = int(NOW) - 1000
@@ -83,16 +91,18 @@ class Key(Struct, frozen=True):
         length = len(public).to_bytes(4) if self.version == 6 else b""
         return bytes([self.version]) + CREATED.to_bytes(4) + bytes([self.algorithm]) + length + public
 
-    def sign(self, data: bytes = CLAIM, *, hash_id: int = SHA512, spoil: Spoil = bytes, **fields: Any) -> bytes:
+    def sign(
+        self, data: bytes = CLAIM, *, hash_id: int = SHA512, spoil: Spoil = bytes, extra: bytes = b"", **fields: Any
+    ) -> bytes:
         """Return the body of a signature packet with these fields."""
-        version, sha = fields.get("version", self.version), openpgp._HASHES[hash_id]
+        version, sha = int(fields.get("version", self.version)), openpgp._HASHES[hash_id]
         width = 4 if version == 6 else 2
         issuer = bytes([self.version]) + bytes.fromhex(KeyPacket(fields.get("issuer", self).body).fingerprint)
-        area = subpacket(2, fields.get("created", CREATED).to_bytes(4)) + subpacket(33, issuer) + fields.get("extra", b"")
-        head = bytes([version, fields.get("kind", 0), fields.get("algorithm", self.algorithm), hash_id])
+        area = subpacket(2, fields.get("created", CREATED).to_bytes(4)) + subpacket(33, issuer) + extra
+        head: bytes = bytes([version, fields.get("kind", 0), fields.get("algorithm", self.algorithm), hash_id])
         head += len(area).to_bytes(width) + area
         salt = bytes(fields.get("salt", max(16, sha.digest_size // 2)) if version == 6 else 0)
-        digest = hashes.Hash.hash(sha, salt + data + head + bytes([version, 0xFF]) + len(head).to_bytes(4))
+        digest: bytes = hashes.Hash.hash(sha, salt + data + head + bytes([version, 0xFF]) + len(head).to_bytes(4))
         value = spoil(key_pair(self.algorithm, self.curve)[1](digest, Prehashed(sha)))
         return head + bytes(width) + digest[:2] + (bytes([len(salt)]) + salt if salt else b"") + value
 
@@ -228,3 +238,25 @@ def test_hashing_and_verifying_count_as_work() -> None:
         assert work()
         with limit_work(0):
             assert outcome(work) is Code.LIMIT_EXCEEDED
+
+
+def test_a_ring_that_may_have_lost_a_block_is_refused() -> None:
+    text = armored(openpgp_key())
+    assert {outcome(keyring_verifier, text.encode(encoding)) for encoding in ("ascii", "utf-16")} == {None}
+    for damaged in (
+        text.encode() + b"\x01",
+        text.encode("utf-16") + text.encode() * 2,
+        (text.replace("-----BEGIN", "--BEGIN") + text).encode(),
+    ):
+        assert outcome(keyring_verifier, damaged) is Code.INVALID_KEY
+
+
+def test_an_unsupported_revocation_must_follow_its_key() -> None:
+    own, other = Key(1), Key()
+    usual = own.sign(KeyPacket(own.body).framed, kind=0x20)
+    with_md5 = usual[:3] + b"\x01" + usual[4:]
+    key_id = bytes.fromhex(KeyPacket(own.body).fingerprint)[-8:]
+    version_3 = b"\x03\x05\x20" + CREATED.to_bytes(4) + key_id + b"\x01\x08" + bytes(2) + mpi(1)
+    for revocation in (packet(2, with_md5), packet(2, version_3)):
+        assert result(own.ring() + revocation + other.ring(), own.sign()) is Code.REVOKED
+        assert result(own.ring() + other.ring() + revocation, own.sign()) is Code.INVALID_KEY

@@ -7,19 +7,21 @@ import pytest
 
 from controller.base.errors import Code
 from controller.base.parsing import der
+from controller.base.settings import Limits
+from controller.tools.demo.signing_keys import KeyType
 from controller.verify import certificates
 from controller.verify.authorities import notation_certificates
 from controller.verify.authorities.x509_options import Revocation
 from controller.verify.formats import timestamp
 from controller.verify.keys import Message
 from controller.verify.keys.work import limit_work
-from controller.verify.pki import response_signature
+from controller.verify.pki import chain, response_signature
 from controller.verify.transparency import timestamp_authority
 from tests.support.builders.evidence import LIMITS
 from tests.support.scenes.one_fault import outcome
 from tests.support.scenes.revocation import OCSP, by_ocsp, checking_verifier, resumed, status_request
 from tests.support.signers import pki
-from tests.support.signers.algorithms import ECDSA_SHA256
+from tests.support.signers.algorithms import ECDSA_SHA256, with_key
 from tests.support.signers.notation import envelope_signature
 from tests.support.signers.pki import StatusSpec
 from tests.support.signers.sigstore import PrivateSigstore
@@ -54,3 +56,9 @@ def test_the_limit_does_not_turn_a_revocation_into_an_unknown_status() -> None:
     for limit, code in ((2, Code.CERTIFICATE_REVOKED), (0, Code.LIMIT_EXCEEDED)):
         with limit_work(limit):
             assert outcome(resumed, needs, responses) is code
+
+
+def test_only_a_trusted_key_may_be_longer_than_the_limit() -> None:
+    long, limits = with_key(LEAF, KeyType.RSA3072), Limits(evidence_rsa_bits=2048)
+    found = [outcome(chain.read, long.der, "leaf", [trusted.read], limits) for trusted in (long, LEAF)]
+    assert found == [None, Code.LIMIT_EXCEEDED]
