@@ -26,6 +26,13 @@ controller/verify/authorities/notation_certificates.py:
   - function: check
     checks: ["usage is None"]
     reason: "`_check_leaf_usage` and `_check_issuers` have refused a certificate without a key usage."
+controller/verify/authorities/openpgp_certificate.py:
+  - function: _read_primary
+    checks: ["not _is_supported(key)"]
+    reason: "`KeyPacket.verifies` accepts no self-signature of such a key."
+  - function: _read_subkey
+    checks: ["not _is_supported(key)"]
+    reason: "`KeyPacket.verifies` accepts no back signature of such a key."
 controller/verify/authorities/public_keys.py:
   - function: KeyedAuthority.verify
     checks: ["evidence.format is Format.BUNDLE and isinstance(content, Envelope) and (len(content.signatures) != 1)"]
@@ -124,11 +131,15 @@ controller/verify/transparency/sct.py:
 controller/policy/predicates/sbom/check.py:
   - function: components
     checks: ["'bomFormat' in sbom and 'spdxVersion' in sbom"]
-    reason: The comparison with the statement's predicate type has refused a document with a field of the other format.
+    reason: "`_check_format` has refused a document with the field of the other format."
 controller/policy/predicates/sbom/package_origins.py:
   - function: _is_embedded
     checks: ["not found"]
     reason: The first folder is then empty, which the next condition refuses.
+controller/policy/predicates/sbom/version_ranges.py:
+  - function: _read_term
+    checks: ["not versions.is_version(kind, version)"]
+    reason: "`_read` checks every version of the finished range."
 controller/policy/predicates/scans/trivy.py:
   - function: findings
     checks: ["isinstance(report['SchemaVersion'], bool)"]
@@ -145,7 +156,7 @@ controller/policy/predicates/validations.py:
 controller/gate/decision/findings.py:
   - function: _mention_revoked_key
     checks: ["reason.code not in _UNKNOWN_SIGNER", "refusal.signer_ids", "refusal.predicate_type is not None"]
-    reason: The refusal of a trusted signer's statement meets all three. For other refusals, only the message changes.
+    reason: Each repeats another. A trusted signer's statement has a type, signer IDs, and never the code of an unknown signer.
   - function: _wrong_kind_reason
     checks: ["fact.problem and fact.problem.code is Code.WRONG_PREDICATE_TYPE"]
     reason: It chooses between two reasons with the same code.

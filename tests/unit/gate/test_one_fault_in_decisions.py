@@ -10,19 +10,22 @@ from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest, Reference
-from controller.base.settings import Unmatched
+from controller.base.settings import Limits, Unmatched
 from controller.base.structs import replace
 from controller.gate.decision.effects import undecided_effects
-from controller.gate.decision.findings import Findings, PlatformFindings
+from controller.gate.decision.findings import AuthorityResult, Findings, PlatformFindings, VerifiedPiece, explain_results
 from controller.gate.decision.matching import PolicySelector, needs_namespace
 from controller.gate.decision.report import ContainerImage, Outcome, Report, Verdict
-from controller.gate.decision.verdict import deny_excepted_tag, deny_unpinned
+from controller.gate.decision.verdict import deny_excepted_tag, deny_unpinned, unresolved
 from controller.policy.api.files import Document
+from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.policy.compile.effect import Effect
 from controller.policy.predicates.image_config import ImageConfig
 from controller.tools.demo.media_types import COSIGN_SIGN, SPDX
+from tests.support.builders import scans
 from tests.support.builders.evidence import IMAGE, LIMITS, OTHER, attestation, bill, image_bundle, signature, statement
 from tests.support.builders.feeds import feed_resource, loaded_feed
+from tests.support.builders.indexes import CLEAN, platform_cyclonedx
 from tests.support.builders.policies import (
     IMAGE_NAME,
     POD,
@@ -194,7 +197,11 @@ def test_an_untrusted_signature_that_names_a_revoked_key_is_marked() -> None:
 
 def test_each_piece_of_evidence_has_its_own_reason() -> None:
     policy = requiring(sbom={"packages": {"deny": ["pkg:npm/express"]}})
-    assert codes_of_evidence(decided([policy], SBOM)) == [Code.PACKAGE_DENIED]
+    (compiled,) = snapshot_of(policy).policies
+    verification = piece(SBOM, [compiled]).results[compiled.verifiers[-1].fingerprint]
+    results = [AuthorityResult(compiled.authorities[0], SBOM, verification)]
+    checks = explain_results(results, lambda _: True) + explain_results(results, lambda _: False)
+    assert [check.reason.code for check in checks if check.reason] == [Code.PACKAGE_DENIED, Code.WRONG_PREDICATE_TYPE]
 
 
 def test_an_empty_sbom_replaces_only_a_passing_one() -> None:
@@ -210,3 +217,74 @@ def test_an_empty_sbom_replaces_only_a_passing_one() -> None:
         rule = {"select": "Newest", "allowEmpty": True, "packages": {"deny": [f"pkg:npm/{denied}"]}}
         policy = policy_document(spec(authority_for(trustRoot="private"), require=[{"name": "rule", "sbom": rule}]))
         assert reason_codes(decided([policy, trust_root("private", sigstore.document())], *evidence)) == codes
+
+
+def test_evidence_that_was_not_verified_decides_nothing() -> None:
+    assert reason_codes(decided([PLAIN], pieces=(VerifiedPiece(SIGNED, {}),))) == {Code.INTERNAL}
+
+
+def test_the_faulty_statement_of_a_revoked_signer_is_revoked_too() -> None:
+    policy = policy_document(spec(require=[{"name": "rule", "sbom": {}}], revoked={"keys": [KEY.fingerprint]}))
+    about_other = attestation(statement(SPDX, None, OTHER), KEY)
+    found = [codes_of_evidence(decided([each], about_other)) for each in (requiring(sbom={}), policy)]
+    assert found == [[Code.WRONG_DIGEST], [Code.REVOKED]]
+
+
+@pytest.mark.parametrize(
+    "fault", [{}, {"authorities": [{"name": "release", "keys": [{"pem": "no key"}]}]}], ids=["valid", "invalid"]
+)
+def test_an_unreadable_manifest_may_hide_a_revoked_image_in_any_mode(fault: dict[str, Any]) -> None:
+    policies = applied(snapshot_of(policy_document(spec(mode="Warn", revoked={"digests": [str(OTHER)]}) | fault)))
+    errors = (UNREACHABLE, Refused(Code.MALFORMED, "no manifest"))
+    found = [unresolved(CONTAINER, REFERENCE, policies, error, Unmatched.ALLOW).verdict for error in errors]
+    assert found == [Verdict.WARN, Verdict.DENY]
+
+
+def test_an_index_is_too_new_if_the_signatures_of_its_platforms_are() -> None:
+    sigstore, rule = PrivateSigstore(), {"name": "aged", "signature": {"minAge": "1h"}, "platforms": "IndexOrEach"}
+    documents = [
+        policy_document(spec(authority_for(trustRoot="private"), require=[rule])),
+        trust_root("private", sigstore.document()),
+    ]
+    stamped = bundle_evidence(
+        json.loads(bundled(SigningParties(KEY, T0, clock=sigstore.tsa), statement(COSIGN_SIGN, {}, OTHER)))
+    )
+    own = Findings(OTHER, pieces=(piece(stamped, snapshot_of(*documents).policies, OTHER),), reference=REFERENCE, now=T0)
+    report = decided(documents, is_index=True, children=(OTHER,), platforms=(PlatformFindings("amd64", own, OTHER),), now=T0)
+    assert reason_codes(report) == {Code.TOO_NEW}
+
+
+def test_an_index_without_platforms_does_not_pass_for_each_of_them() -> None:
+    assert reason_codes(decided([requiring(signature={}, platforms="Each")], SIGNED, is_index=True)) == {Code.MALFORMED}
+
+
+def test_vex_is_not_applied_to_too_many_exploited_findings() -> None:
+    policy = policy_document(
+        spec(require=[{"name": "rule", "vulnerabilities": {"advisories": ["daily"], "vex": {"of": ["release"]}}}])
+    )
+    names = ["CVE-2026-0001", "CVE-2026-0002"]
+    scan = scans.scan(*(scans.trivy_vulnerability(name, "LOW") for name in names))
+    vex = scans.vex(*(scans.vex_statement(identifier=name) for name in names))
+    for limit, codes in ((2, set()), (1, {Code.VULNERABLE})):
+        snapshot = snapshot_of(policy, *loaded_feed(exploited=names), limits=Limits(vulnerabilities_kept=limit))
+        assert reason_codes(verdict(snapshot, scan, vex)) == codes
+
+
+@pytest.mark.parametrize(("action", "expected"), [("Warn", Outcome.PASS), ("Deny", Outcome.FAILED)])
+def test_a_new_signer_fails_only_if_the_policy_denies_it(action: str, expected: Outcome) -> None:
+    report = decided([policy_document(spec(newSigners=action))], SIGNED)
+    assert (report.policies[0].outcome, reason_codes(report)) == (expected, {Code.NEW_SIGNER})
+
+
+def test_a_scan_of_an_unknown_image_is_undecided_while_the_manifest_is() -> None:
+    scan = scans.signed_document(VULN, scans.predicate(scans.trivy(Metadata={"RepoDigests": [f"{IMAGE_NAME}@{OTHER}"]})))
+    found = [decided([requiring(vulnerabilities={})], scan, manifest_error=error) for error in (None, UNREACHABLE)]
+    assert [reason_codes(report) for report in found] == [{Code.CONTENT_CONTRADICTS}, {Code.UNREACHABLE}]
+
+
+def test_the_sbom_of_another_platform_contradicts() -> None:
+    sbom = attestation(statement(CYCLONEDX, platform_cyclonedx(CLEAN, OTHER)), KEY)
+    found = [
+        decided([requiring(sbom={})], sbom, siblings=siblings, aliases=(OTHER,)) for siblings in ({}, {OTHER.hex: "arm64"})
+    ]
+    assert [reason_codes(report) for report in found] == [set(), {Code.CONTENT_CONTRADICTS}]

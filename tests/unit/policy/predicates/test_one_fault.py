@@ -7,6 +7,7 @@ import pytest
 from controller.base.errors import Clue, Code, Refused, Trait
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.gate.decision.report import Verdict
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.policy.predicates.content_check import ContentAuthority
@@ -26,8 +27,8 @@ from controller.tools.demo.media_types import SPDX
 from tests.support.builders import provenances, scans, spdx3
 from tests.support.builders.documents import NET, SHOP, code
 from tests.support.builders.evidence import IMAGE, LIMITS, bill, keyed_verifier, signature
-from tests.support.builders.policies import policy_document, reason_codes, snapshot_of, spec, verdict
-from tests.support.builders.stored_documents import SLSA
+from tests.support.builders.policies import piece, policy_document, reason_codes, snapshot_of, spec, verdict
+from tests.support.builders.stored_documents import BUILDER, PROVENANCE, SLSA
 from tests.support.scenes.one_fault import outcome
 from tests.support.signers.keys import signing_key
 
@@ -64,7 +65,7 @@ def test_a_reference_among_words(name: str, expected: str) -> None:
 
 _SPDX_3 = spdx3.document(spdx3.package())
 SBOMS: dict[str, tuple[str, dict[str, Any], dict[str, Any], str]] = {
-    "two formats": (CYCLONEDX, bill(CYCLONEDX), {"spdxVersion": "SPDX-2.3"}, "WrongPredicateType"),
+    "two formats": (CYCLONEDX, bill(CYCLONEDX), {"spdxVersion": "SPDX-2.3"}, "Malformed"),
     "another format": (CYCLONEDX, bill(CYCLONEDX), {"bomFormat": "Other"}, "Malformed"),
     "SPDX 2 with a context": (SPDX, bill(SPDX), {"@context": spdx3.CONTEXT}, "Malformed"),
     "SPDX 2 with a graph": (SPDX, bill(SPDX), {"@graph": []}, "Malformed"),
@@ -273,3 +274,23 @@ def test_an_sbom_with_a_package_does_not_list_only_images() -> None:
 def test_a_pattern_of_java_groups_is_not_compared_loosely(group: str, expected: str) -> None:
     sbom = bill(CYCLONEDX, name="widget", purl=f"pkg:maven/{group}/widget@4.21.2")
     assert code({"sbom": {"packages": {"deny": ["pkg:maven/acme*/widget"]}}}, (CYCLONEDX, sbom)) == expected
+
+
+@pytest.mark.parametrize(
+    ("rule", "purl", "trait"),
+    [({"requireSupplier": True}, "pkg:npm/express@4.21.2", Trait.LACKS_DETAIL), ({}, "pkg:oci/web", Trait.ONLY_IMAGES)],
+)
+def test_an_sbom_that_says_too_little_is_no_violation(rule: dict[str, Any], purl: str, trait: Trait) -> None:
+    policy = policy_document(spec(require=[{"name": "sbom", "sbom": rule}]))
+    verified = piece(scans.signed_document(CYCLONEDX, bill(CYCLONEDX, purl=purl)), snapshot_of(policy).policies)
+    facts = [fact for result in verified.results.values() if isinstance(result, tuple) for fact in result]
+    assert [fact.problem.trait for fact in facts if fact.problem] == [trait]
+
+
+@pytest.mark.parametrize(("holder", "expected"), [(None, []), (IMAGE, [Code.LEVEL_NOT_MET])])
+def test_provenance_without_its_own_signature_has_level_1(holder: Digest | None, expected: list[Code]) -> None:
+    rule = {"name": "built", "provenance": {"builders": [BUILDER], "level": 2}}
+    (policy,) = snapshot_of(policy_document(spec(require=[rule]))).policies
+    (authority,) = (verifier for verifier in policy.verifiers if isinstance(verifier, ContentAuthority))
+    (fact,) = authority.inner.verify(scans.signed_document(SLSA, PROVENANCE), IMAGE, 0.0)
+    assert [each.problem.code for each in authority.check((replace(fact, holder=holder),), 0.0) if each.problem] == expected

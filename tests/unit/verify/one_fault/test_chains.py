@@ -150,3 +150,11 @@ def test_a_responder_cannot_confirm_its_own_status() -> None:
     for spec, code in ((StatusSpec(), None), (delegated, Code.REVOCATION_UNKNOWN)):
         responses = {OCSP: pki.ocsp_answer(by_ocsp(), delegated), url: pki.ocsp_answer(responder, spec)}
         assert outcome(verified_with_status, by_ocsp(), responses) is code
+
+
+@pytest.mark.parametrize("fault", [{}, {"end": NOW - 1}, {"start": NOW + 1}, _CRITICAL])
+def test_the_certificate_of_a_responder(fault: dict[str, Any]) -> None:
+    extensions = ((x509.OCSPNoCheck(), False), *fault.get("extensions", ()))
+    responder = pki.signer("responder", purposes=(ExtendedKeyUsageOID.OCSP_SIGNING,), **fault | {"extensions": extensions})
+    responses = {OCSP: pki.ocsp_answer(by_ocsp(), StatusSpec(by=responder, embedded=[responder]))}
+    assert outcome(verified_with_status, by_ocsp(), responses) is (Code.REVOCATION_UNKNOWN if fault else None)

@@ -260,3 +260,17 @@ def test_an_unsupported_revocation_must_follow_its_key() -> None:
     for revocation in (packet(2, with_md5), packet(2, version_3)):
         assert result(own.ring() + revocation + other.ring(), own.sign()) is Code.REVOKED
         assert result(own.ring() + other.ring() + revocation, own.sign()) is Code.INVALID_KEY
+
+
+@pytest.mark.parametrize("part", ["self", "binding", "back"])
+@pytest.mark.parametrize(
+    "fault", [{}, {"spoil": flipped}, {"kind": 0}, {"version": 5}], ids=["none", "value", "kind", "version"]
+)
+def test_a_subkey_needs_three_signatures(part: str, fault: dict[str, Any]) -> None:
+    primary, subkey = Key(28), Key()
+    both = KeyPacket(primary.body).framed + KeyPacket(subkey.body).framed
+    fields: dict[str, dict[str, Any]] = {"self": {}, "binding": {"kind": 0x18}, "back": {"kind": 0x19}}
+    fields[part] |= fault
+    binding = primary.sign(both, extra=subpacket(32, subkey.sign(both, **fields["back"])), **fields["binding"])
+    ring = Key(1).ring() + primary.ring(**fields["self"]) + packet(14, subkey.body) + packet(2, binding)
+    assert result(ring, subkey.sign()) is (Code.SIGNATURE_INVALID if fault else None)

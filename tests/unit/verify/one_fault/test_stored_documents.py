@@ -1,21 +1,27 @@
 """An unsigned document, and the signed manifest that holds it."""
 
+import json
 from typing import Any
 
 import pytest
 
 from controller.base.errors import Code
+from controller.base.model import media_types
+from controller.base.model.attachments import DocumentLayer, HeldDocuments, ListingEntryId
 from controller.base.model.document_places import DocumentPlace, StoredAs
 from controller.base.model.evidence import Envelope, Evidence, Format, Holder, Material
 from controller.base.model.reference import Digest
 from controller.base.structs import replace
-from controller.tools.demo.media_types import COSIGN_SIGN, SPDX
+from controller.registry.manifests import read_manifest
+from controller.tools.demo.media_types import COSIGN_SIGN, COSIGN_SIGNATURE, SIMPLE_SIGNING, SPDX
 from controller.verify.authorities.stored_documents import DocumentAuthority
+from controller.verify.formats import stored_documents
 from tests.support.builders.evidence import (
     IMAGE,
     LIMITS,
     ORIGIN,
     OTHER,
+    attachment,
     attestation,
     keyed_verifier,
     signature,
@@ -66,14 +72,38 @@ CASES: dict[str, tuple[bytes, dict[str, Any], Code | None]] = {
 }
 
 
+def stored(payload: bytes, **changes: Any) -> Evidence:
+    content = Envelope("application/vnd.in-toto+json", payload, signatures=())
+    return replace(Evidence.create(Format.SIGNED_MANIFEST, ORIGIN, content, Material()), holder=replace(HOLDER, **changes))
+
+
 @pytest.mark.parametrize("case", CASES)
 def test_a_document(case: str) -> None:
     payload, changes, code = CASES[case]
-    content = Envelope("application/vnd.in-toto+json", payload, signatures=())
-    document = replace(
-        Evidence.create(Format.SIGNED_MANIFEST, ORIGIN, content, Material()), holder=replace(HOLDER, **changes)
+    assert outcome(AUTHORITY.verify, stored(payload, **changes), IMAGE, pki.NOW) is code
+
+
+@pytest.mark.parametrize(("annotated", "code"), [(SPDX, None), ("urn:other", Code.AMBIGUOUS)])
+def test_a_statement_must_have_the_type_of_its_layer(annotated: str, code: Code | None) -> None:
+    (fact,) = AUTHORITY.verify(stored(SBOM, predicate_type=annotated), IMAGE, pki.NOW)
+    assert (fact.problem.code if fact.problem else None) is code
+
+
+@pytest.mark.parametrize("place", DocumentPlace)
+@pytest.mark.parametrize("has_subject", [True, False])
+def test_only_a_referrer_of_an_index_may_be_about_a_platform(place: DocumentPlace, *, has_subject: bool) -> None:
+    index = {"mediaType": media_types.OCI_INDEX, "digest": str(IMAGE), "size": 1}
+    blob = {"mediaType": media_types.IN_TOTO, "digest": str(Digest.of(_OF_OTHER)), "size": len(_OF_OTHER)}
+    document = {"schemaVersion": 2, "config": blob, "layers": [blob], **({"subject": index} if has_subject else {})}
+    manifest = read_manifest(json.dumps(document).encode(), LIMITS)
+    layer = DocumentLayer(1, manifest.layers[0], SPDX, is_statement=True, content=_OF_OTHER)
+    signed = attachment(SIMPLE_SIGNING, b"{}", {COSIGN_SIGNATURE: "AAAA"})
+    held = HeldDocuments(
+        place, ORIGIN, ListingEntryId("referrers", manifest.digest), IMAGE, manifest, (layer,), manifest, (signed,)
     )
-    assert outcome(AUTHORITY.verify, document, IMAGE, pki.NOW) is code
+    (evidence,), _ = stored_documents.read(held, LIMITS)
+    assert evidence.holder is not None
+    assert evidence.holder.subject == (OTHER if has_subject and not place.is_in_index else IMAGE)
 
 
 def test_an_attestation_needs_its_own_value_of_stored_as() -> None:
