@@ -16,6 +16,7 @@ _TESTS = [
     *(f"tests/unit/{name}" for name in ("verify", "policy", "gate", "registry", "webhook", "messages")),
     "tests/attacks",
     *(f"tests/integration/{name}" for name in ("gate", "registry", "webhook")),
+    "tests/simulation",
 ]
 _EXEMPTIONS = Path("tests/mutation/exemptions.yaml")
 _RESULTS = Path(".build/mutation.jsonl")
