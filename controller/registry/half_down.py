@@ -2,7 +2,7 @@
 
 Example: while its database restarts, Harbor answers 401. Taken for a rejection, that would deny every known image and erase
 the evidence that is kept for outages. But an outage can admit an image, so each sign here is one that no image name or
-credential can produce. All of them were recorded from the real products.
+credential can produce.
 """
 
 import json
@@ -14,8 +14,10 @@ from typing import Final
 from controller.base.errors import Code, Undecided
 from controller.registry.http.calls import Answer, Login, describe_error
 
-_DATABASE_FAILURE: Final = re.compile(r"failed to connect to `|FATAL: terminating connection |driver: bad connection")
-"""The beginnings of the errors of Harbor's database driver. Only the first was recorded; the others end a running query.
+_DATABASE_FAILURE: Final = re.compile(
+    r"failed to connect to `|FATAL: |unexpected EOF|(?:read|write) tcp |driver: bad connection"
+)
+"""How the errors of Harbor's database begin: no connection, a session that the server ends, or a broken connection.
 
 Harbor's rejections quote the image's name, so a pattern must match at the start, and contain a space, which no name has."""
 _UNKNOWN_SERVICE_KEY: Final = re.compile(rb'\s*\{\s*"error"\s*:\s*"Unknown service key"\s*\}\s*')

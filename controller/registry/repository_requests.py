@@ -174,7 +174,7 @@ class RepositoryRequests(Struct, frozen=True):
         if self.had_content is None or answer.status != _NOT_FOUND or self.endpoint.name in self.transport.quotas.registries:
             return  # zot announces no quota, and other registries would charge a pull for the confirmation
         if name is None or await may_hide_known_image(answer, name, self.had_content):
-            await check_storage(self.transport, self.endpoint, answer, what)
+            await check_storage(self.transport, self.endpoint, self.repository, answer, what)
 
     async def _head(self, call: Call) -> Answer:
         """Ask whether known content exists (distribution specification, "Checking if content exists in the registry").

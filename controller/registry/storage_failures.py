@@ -13,7 +13,7 @@ from typing import Final
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import CONFIRMING_ABSENCE
 from controller.base.errors import Code, SigwardError, Undecided
-from controller.base.model.reference import Digest
+from controller.base.model.reference import Digest, Repository
 from controller.registry.absence import image_of
 from controller.registry.cosign_tags import cosign_tag
 from controller.registry.half_down import is_unknown_repository
@@ -43,7 +43,9 @@ async def may_hide_known_image(answer: Answer, name: Digest | str, had_content: 
     return False
 
 
-async def check_storage(transport: RegistryTransport, endpoint: Endpoint, answer: Answer, what: str) -> None:
+async def check_storage(
+    transport: RegistryTransport, endpoint: Endpoint, repository: Repository, answer: Answer, what: str
+) -> None:
     """Raise `Undecided` (`RegistryError`) if a 404 is due to the storage. If that cannot be shown, the 404 stands.
 
     Both requests carry the header that got the 404, and answer no challenge: the credentials need no right to the catalog.
@@ -66,7 +68,8 @@ async def check_storage(transport: RegistryTransport, endpoint: Endpoint, answer
     with_body = answer if answer.body else await get(repeat)
     if with_body is None or not is_unknown_repository(with_body):
         return
-    url = endpoint.url.with_path("/v2/_catalog").with_query(n=1)
+    # zot may have several stores (`storage.subPaths`). With `last`, it begins in that of this repository.
+    url = endpoint.url.with_path("/v2/_catalog").with_query(n=1, last=repository.path)
     catalog = await get(Call(endpoint, url, what, limit, "limits.errorBodyBytes", authorization=header))
     if catalog and catalog.status in _CATALOG_FAILURES:
         found = f"HTTP 404 NAME_UNKNOWN, and HTTP {catalog.status} for /v2/_catalog"

@@ -33,9 +33,10 @@ from tests.support.servers.zoo_failures import (
     Failure,
     Seen,
     harbor_401,
+    harbor_without_database,
     oci_error,
 )
-from tests.support.servers.zoo_profiles import HARBOR, PROFILES, QUAY, ZOT, Profile
+from tests.support.servers.zoo_profiles import GITEA, HARBOR, PROFILES, QUAY, ZOT, Profile
 
 REJECTED: Final = (False, ["Unauthorized"])
 pytestmark = pytest.mark.usefixtures("without_lag")
@@ -96,13 +97,14 @@ _EVENTS: Final[dict[str, Callable[[Scene], object]]] = {
 
 @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
 @pytest.mark.parametrize("gone", _EVENTS)
-@pytest.mark.parametrize("profile", [HARBOR, QUAY, ZOT], ids=lambda profile: profile.name)
+@pytest.mark.parametrize("profile", [HARBOR, QUAY, ZOT, GITEA], ids=lambda profile: profile.name)
 async def test_what_is_gone_counts_at_once(profile: Profile, gone: str, style: Style, tmp_path: Path) -> None:
     code = {"credentials": "Unauthorized", "project": "Unauthorized", "image": "NotFound", "signature": "NoEvidence"}[gone]
+    code = "NotFound" if gone == "project" and profile in {ZOT, GITEA} else code
     is_unknown_repository = (profile, gone) == (ZOT, "project")
     async with known_image(profile, tmp_path, style) as scene:
         _EVENTS[gone](scene)
-        assert await scene.verdict() == (False, ["NotFound" if is_unknown_repository else code])
+        assert await scene.verdict() == (False, [code])
         assert bool(scene.catalog_requests) is is_unknown_repository
         assert not await scene.admits_in_an_outage()
 
@@ -138,9 +140,36 @@ async def test_the_manual_names_the_failures_that_cannot_be_told(profile: Profil
 
 
 @pytest.mark.parametrize(
+    "message",
+    [
+        "FATAL: query_wait_timeout (SQLSTATE 08P01)",
+        "unexpected EOF",
+        "read tcp 127.0.0.1:40000->127.0.0.1:5432: read: connection reset by peer",
+        "write tcp 127.0.0.1:40000->127.0.0.1:5432: write: broken pipe",
+    ],
+)
+async def test_each_class_of_errors_of_harbors_database_is_an_outage(message: str, tmp_path: Path) -> None:
+    async with known_image(HARBOR, tmp_path) as scene:
+        scene.answer_with(harbor_without_database(message))
+        assert await scene.verdict() == ADMITTED
+
+
+async def test_a_public_only_token_of_gitea_is_rejected(tmp_path: Path) -> None:
+    async def forbid(exchange: Exchange) -> web.StreamResponse:
+        answer = await exchange.healthy()
+        return web.Response(status=403) if exchange.kind is Kind.MANIFEST and answer.status != 401 else answer
+
+    async with known_image(GITEA, tmp_path) as scene:
+        scene.answer_with(forbid)
+        assert await scene.verdict() == REJECTED
+
+
+@pytest.mark.parametrize(
     ("message", "challenge"),
     [
         ("project failed not found", ""),
+        ("project unexpected EOF not found", ""),
+        ("read/tcp:FATAL not found", ""),
         (f"project {NO_DATABASE} not found", ""),
         (f"un-recognized request: GET /v2/{NO_DATABASE}", ""),
         (f"unauthorized to access repository: {NO_DATABASE}, action: pull", 'Basic realm="harbor"'),
@@ -164,6 +193,8 @@ async def test_a_quoted_name_is_no_sign(message: str, challenge: str, tmp_path: 
         {"username": "failed to connect to `user", "password": "x"},
         {"username": "FATAL", "password": " terminating connection "},
         {"username": "x", "password": "driver: bad connection"},
+        {"username": "unexpected EOF", "password": "x"},
+        {"username": "read tcp ", "password": "x"},
         {"registrytoken": "driver: bad connection"},
     ],
 )

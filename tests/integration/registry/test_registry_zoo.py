@@ -84,6 +84,7 @@ async def test_the_verdicts_are_the_same(profile: Profile, tmp_path: Path) -> No
         assert {name: await pod_verdict(webhook, f"{registry.host}/{name}") for name in expected} == expected
         # Without an image, nothing proves that a 403 means "absent".
         code = "NotFound" if profile.absent == 404 else "Unauthorized"
+        code = "NoEvidence" if Oddity.UNKNOWN_DIGEST_500 in profile.oddities else code
         assert await pod_verdict(webhook, f"{registry.host}/shop/tag@{Digest.of(b'not pushed')}") == (False, [code])
     assert bool(registry.storage.requests) == bool(profile.storage)
     assert bool(registry.token_service.requests.authorized) == bool(profile.token_hosts)

@@ -32,6 +32,8 @@ class _Tokens(TokenAuthentication):
         super().__init__(*accounts, clock=lambda: asyncio.get_running_loop().time())
         self._oddities = oddities
         self._passwords = BasicAuthentication(*accounts, realm="harbor")
+        if Oddity.NO_TOKEN_LIFETIME in oddities:
+            self.lifetime = 24 * 3600
 
     def challenge(self, request: web.Request, scope: TokenScope) -> str | None:
         challenge = super().challenge(request, scope)
@@ -53,6 +55,8 @@ class _Tokens(TokenAuthentication):
             return self.token_without_rights()
         document = json.loads(answer.text or "")
         document.pop("token" if Oddity.ACCESS_TOKEN in self._oddities else "access_token", None)
+        if Oddity.NO_TOKEN_LIFETIME in self._oddities:
+            document.pop("expires_in", None)
         return web.json_response(document, status=answer.status)
 
     def token_without_rights(self) -> web.Response:
@@ -186,9 +190,15 @@ class ZooRegistry(EmbeddedRegistry):
     def _before_authentication(self, request: web.Request) -> web.Response | None:
         path = request.match_info.get("name", "")
         project = path.partition("/")[0]
-        if path and self._has(Oddity.UNKNOWN_PROJECT_401) and "Authorization" in request.headers:
-            exists = any(each.startswith(f"{project}/") for each in self._repositories)
-            return None if exists else harbor_401(f"project {project} not found", "")
+        if (
+            path
+            and "Authorization" in request.headers
+            and not any(each.startswith(f"{project}/") for each in self._repositories)
+        ):
+            if self._has(Oddity.UNKNOWN_PROJECT_401):
+                return harbor_401(f"project {project} not found", "")
+            if self._has(Oddity.UNKNOWN_OWNER_404):
+                return web.Response(status=404, text="Not found.")
         is_unknown = path and self._has(Oddity.UNKNOWN_REPOSITORY_401) and path not in self._repositories
         is_blob_head = request.method == "HEAD" and kind_of(request.path) is Kind.BLOB
         if is_unknown or (is_blob_head and self._has(Oddity.BLOB_HEAD_401)):
@@ -212,8 +222,8 @@ class ZooRegistry(EmbeddedRegistry):
             self.authenticate(request)
             answer = await (special[kind](request, handler) if kind in special else handler(request))
         except web.HTTPUnauthorized:
-            if self._has(Oddity.DENIES_WITH_403) and "Authorization" in request.headers:
-                return _error(403, "DENIED")
+            if "Authorization" in request.headers and (denial := self._denial()) is not None:
+                return denial
             raise
         except web.HTTPNotFound:
             answer = self._missing(request)
@@ -221,6 +231,13 @@ class ZooRegistry(EmbeddedRegistry):
             answer.headers["ratelimit-limit"] = f"{PULL_LIMIT};w=21600"
             answer.headers["ratelimit-remaining"] = f"{PULL_LIMIT - self.pulls};w=21600"
         return answer
+
+    def _denial(self) -> web.Response | None:
+        """Return the answer for credentials without access, if it is not the usual challenge."""
+        if self._has(Oddity.PRIVATE_OWNER):
+            challenge = {"WWW-Authenticate": 'Basic realm="Gitea Package API"'}
+            return web.Response(status=401, text="reqPackageAccess", headers=challenge)
+        return _error(403, "DENIED") if self._has(Oddity.DENIES_WITH_403) else None
 
     def _has(self, oddity: Oddity) -> bool:
         return oddity in self.profile.oddities
@@ -262,6 +279,10 @@ class ZooRegistry(EmbeddedRegistry):
                 return web.Response(body=image.content, content_type=image.media_type)
         if self._has(Oddity.UNKNOWN_REPOSITORY_404) and request.match_info.get("name") not in self._repositories:
             return unknown_repository()
+        if self._has(Oddity.UNKNOWN_DIGEST_500) and tag.startswith("sha256:"):
+            return _error(500, "UNKNOWN")
+        if self._has(Oddity.PLAIN_404) and kind_of(request.path) is Kind.REFERRERS:
+            return web.Response(status=404, text="404 page not found")
         if self._has(Oddity.HTML_404):
             return web.Response(status=404, text="<html>Not found</html>", content_type="text/html")
         code = "NOT_FOUND" if self._has(Oddity.OWN_ERROR_CODE) else "MANIFEST_UNKNOWN"

@@ -24,6 +24,7 @@ _NO_SESSIONS: Final = (
     "failed to connect to `user=postgres database=registry`: 127.0.0.1:5432 (127.0.0.1): "
     'server error: FATAL: database "registry" is not currently accepting connections (SQLSTATE 55000)'
 )
+_NO_SERVER_LOGIN: Final = "FATAL: server login has been failing, try again later (server_login_retry) (SQLSTATE 08P01)"
 READ_ONLY: Final = "System is currently read-only. Pulls will succeed but all write operations are currently suspended."
 _CONTENT: Final = frozenset({Kind.MANIFEST, Kind.BLOB, Kind.REFERRERS, Kind.TAGS})
 
@@ -105,13 +106,21 @@ async def _bad_gateway(_: Exchange) -> web.StreamResponse:
     return _web_page(502)
 
 
-def _harbor_without_database(message: str) -> Behaviour:
+def harbor_without_database(message: str) -> Behaviour:
     async def behave(exchange: Exchange) -> web.StreamResponse:
         if exchange.kind is Kind.TOKEN:
             return exchange.token_without_rights()
         return harbor_401(message, "") if exchange.kind in _CONTENT and exchange.has_login else await exchange.healthy()
 
     return behave
+
+
+async def _harbor_with_cached_project(exchange: Exchange) -> web.StreamResponse:
+    return (
+        harbor_401("unauthorized to access repository", 'Basic realm="harbor"')
+        if exchange.kind in _CONTENT and exchange.has_login
+        else await harbor_without_database(NO_DATABASE)(exchange)
+    )
 
 
 async def _harbor_with_hanging_database(exchange: Exchange) -> web.StreamResponse:
@@ -190,6 +199,16 @@ async def _zot_without_storage(exchange: Exchange) -> web.StreamResponse:
     return web.Response(status=500) if exchange.request.path == CATALOG else await _zot_without_content(exchange)
 
 
+async def _zot_without_one_store(exchange: Exchange) -> web.StreamResponse:
+    """The default store works. The catalog begins there, unless `last` names a repository in another one."""
+    begins_in_failed_store = exchange.request.query.get("last", "").startswith(("shop/", "private/"))
+    return await (_zot_without_storage if begins_in_failed_store else _zot_without_content)(exchange)
+
+
+async def _zot_without_storage_and_catalog(exchange: Exchange) -> web.StreamResponse:
+    return oci_error(401, "UNAUTHORIZED") if exchange.request.path == CATALOG else await _zot_without_content(exchange)
+
+
 async def _zot_without_ldap(exchange: Exchange) -> web.StreamResponse:
     if not exchange.has_login:
         return await exchange.healthy()
@@ -197,18 +216,44 @@ async def _zot_without_ldap(exchange: Exchange) -> web.StreamResponse:
     return web.json_response({"code": "UNAUTHORIZED"}, status=401, headers={"WWW-Authenticate": 'Basic realm="zot"'})
 
 
-async def _zot_without_upstream(exchange: Exchange) -> web.StreamResponse:
+async def _cache_without_upstream(exchange: Exchange) -> web.StreamResponse:
     is_tag = exchange.kind is Kind.MANIFEST and ":" not in exchange.request.match_info["reference"]
     if is_tag or exchange.kind is Kind.REFERRERS:
         await exchange.hang()
     return await exchange.healthy()
 
 
+def _gitea_without_database(*, requires_sign_in: bool) -> Behaviour:
+    async def behave(exchange: Exchange) -> web.StreamResponse:
+        if exchange.request.headers.get("Authorization") == "Bearer anonymous":
+            return web.Response(status=500)
+        if exchange.has_login:
+            return web.Response(status=401, text="Failed to authenticate user")
+        if exchange.kind is Kind.TOKEN:
+            return oci_error(401, "UNAUTHORIZED") if requires_sign_in else web.json_response({"token": "anonymous"})
+        return await exchange.healthy()
+
+    return behave
+
+
+async def _gitea_with_unreadable_storage(exchange: Exchange) -> web.StreamResponse:
+    answer = await exchange.healthy()
+    return web.Response(status=500) if exchange.kind in {Kind.MANIFEST, Kind.BLOB} and answer.status == 200 else answer
+
+
+async def _without_stored_content(exchange: Exchange) -> web.StreamResponse:
+    answer, code = (
+        await exchange.healthy(),
+        {Kind.MANIFEST: "MANIFEST_UNKNOWN", Kind.BLOB: "BLOB_UNKNOWN"}.get(exchange.kind),
+    )
+    return oci_error(404, code) if code and answer.status == 200 else answer
+
+
 HARBOR_DATABASE: Final = Failure(
     "database down",
     "401 with an empty challenge and the database driver's error; tokens have no rights",
     Seen.OUTAGE,
-    _harbor_without_database(NO_DATABASE),
+    harbor_without_database(NO_DATABASE),
 )
 QUAY_KEY: Final = Failure(
     "service key expired", "401 `Unknown service key`, also for a new token", Seen.OUTAGE, _quay_with_expired_key
@@ -219,12 +264,20 @@ ZOT_STORAGE: Final = Failure(
 FAILURES: Final[Mapping[str, tuple[Failure, ...]]] = {
     "Harbor": (
         HARBOR_DATABASE,
-        Failure("database refuses sessions", "the same", Seen.OUTAGE, _harbor_without_database(_NO_SESSIONS)),
+        Failure("database refuses sessions", "the same", Seen.OUTAGE, harbor_without_database(_NO_SESSIONS)),
         Failure(
             "database ends a running query",
             "the same",
             Seen.OUTAGE,
-            _harbor_without_database("FATAL: terminating connection due to administrator command (SQLSTATE 57P01)"),
+            harbor_without_database("FATAL: terminating connection due to administrator command (SQLSTATE 57P01)"),
+        ),
+        Failure("database down behind PgBouncer", "the same", Seen.OUTAGE, harbor_without_database(_NO_SERVER_LOGIN)),
+        Failure("database crashes", "the same", Seen.OUTAGE, harbor_without_database("unexpected EOF")),
+        Failure(
+            "database down, with `cache.enabled` and a robot account",
+            "a new token has no rights, and gets an ordinary 401",
+            Seen.REJECTION,
+            _harbor_with_cached_project,
             is_observed=False,
         ),
         Failure("database hangs", "no answer, except for `/v2/`", Seen.OUTAGE, _harbor_with_hanging_database),
@@ -263,6 +316,14 @@ FAILURES: Final[Mapping[str, tuple[Failure, ...]]] = {
     ),
     "zot": (
         ZOT_STORAGE,
+        Failure("one of `storage.subPaths` down", "the same", Seen.OUTAGE, _zot_without_one_store, is_observed=False),
+        Failure(
+            "storage down, with a token service (`http.auth.bearer`)",
+            "the same 404s, and 401 for the catalog",
+            Seen.DELETION,
+            _zot_without_storage_and_catalog,
+            is_observed=False,
+        ),
         Failure(
             "storage directory empty, as after a failed mount",
             "the same 404s; assumed: the catalog works",
@@ -271,7 +332,39 @@ FAILURES: Final[Mapping[str, tuple[Failure, ...]]] = {
         ),
         Failure("LDAP down", "401 after 28 s, so after `limits.readTimeout`", Seen.OUTAGE, _zot_without_ldap),
         Failure(
-            "cache, upstream registry down", "tags and referrers take over a minute", Seen.OUTAGE, _zot_without_upstream
+            "cache, upstream registry down", "tags and referrers take over a minute", Seen.OUTAGE, _cache_without_upstream
+        ),
+    ),
+    "distribution as a cache": (
+        Failure(
+            "upstream registry answers 429 or 503",
+            "404 for a tag that is not stored",
+            Seen.DELETION,
+            _without_stored_content,
+        ),
+        Failure(
+            "packets to the upstream registry are dropped",
+            "no answer in time, even for stored tags",
+            Seen.OUTAGE,
+            _cache_without_upstream,
+        ),
+    ),
+    "Gitea": (
+        Failure(
+            "database down",
+            "401 `Failed to authenticate user` for a user, and 500 for the anonymous attempt",
+            Seen.OUTAGE,
+            _gitea_without_database(requires_sign_in=False),
+        ),
+        Failure(
+            "database down, with `REQUIRE_SIGNIN_VIEW = true`",
+            "the same 401, as for a wrong password, and no anonymous token",
+            Seen.REJECTION,
+            _gitea_without_database(requires_sign_in=True),
+        ),
+        Failure("storage unreadable", "500 for existing content", Seen.OUTAGE, _gitea_with_unreadable_storage),
+        Failure(
+            "storage directory missing", "404 `MANIFEST_UNKNOWN` or `BLOB_UNKNOWN`", Seen.DELETION, _without_stored_content
         ),
     ),
 }

@@ -32,6 +32,11 @@ class Oddity(StrEnum):
     UNKNOWN_PROJECT_401 = "an unknown project gets 401 with an empty challenge"
     UNKNOWN_REPOSITORY_401 = "an unknown repository gets 401"
     UNKNOWN_REPOSITORY_404 = "an unknown repository gets 404 `NAME_UNKNOWN`"
+    UNKNOWN_OWNER_404 = "an unknown owner gets 404 in plain text"
+    UNKNOWN_DIGEST_500 = "an unknown digest gets 500"
+    PLAIN_404 = "the 404 for referrers is plain text"
+    NO_TOKEN_LIFETIME = "a token has no `expires_in`"
+    PRIVATE_OWNER = "a token without access gets a Basic challenge"
     BLOB_HEAD_403 = "`HEAD` of a blob: 403 without `ecr:BatchCheckLayerAvailability`"
     BLOB_HEAD_401 = "`HEAD` of a blob: 401"
     STORAGE_ONLY_FOR_GET = "the storage answers 403 to `HEAD`"
@@ -91,6 +96,12 @@ QUAY: Final = Profile(
     observed="after 3.18.0, self-hosted",
 )
 ZOT: Final = Profile("zot", 200, (Oddity.UNKNOWN_REPOSITORY_404,), login="Basic", observed="after 2.1.20")
+GITEA: Final = Profile(
+    "Gitea",
+    404,
+    (Oddity.STAR_SCOPE, Oddity.NO_TOKEN_LIFETIME, Oddity.PRIVATE_OWNER, Oddity.PLAIN_404, Oddity.UNKNOWN_OWNER_404),
+    observed="1.25.5",
+)
 PROFILES: Final = (
     DOCKER_HUB,
     Profile("GHCR", 404, _GHCR, storage="`pkg-containers.githubusercontent.com`"),
@@ -133,7 +144,9 @@ PROFILES: Final = (
         token_hosts=("registry.example.com", "auth.example.com"),
         storage="its storage",
     ),
-    Profile("Gitea, Forgejo", 404, (Oddity.STAR_SCOPE,), assumed="referrers API of the newest versions"),
+    Profile("distribution as a cache", 404, (Oddity.PLAIN_404, Oddity.UNKNOWN_DIGEST_500), login="none", observed="2.8.2"),
+    GITEA,
+    Profile("Forgejo", 404, (Oddity.STAR_SCOPE,), assumed="referrers API of the newest versions"),
     Profile(
         "Scaleway",
         404,
