@@ -291,12 +291,13 @@ class SigningService(Shape, frozen=True):
 class OutageCoverage(Shape, frozen=True):
     """How many running images a new replica would admit with the stored evidence, while their registries are unavailable.
 
-    - `running`: the images of Pods and templates that a policy matches. It is the sum of the other numbers.
+    - `running`: the images of Pods and templates that a policy matches. It is the sum of the next five numbers.
     - `covered`: those that can start.
     - `noRoom`: their evidence does not fit.
     - `incomplete`: their evidence was not read or written yet, or the shared cache has lost it.
     - `refused`: a policy denies them anyway, or their Pods keep the tag.
     - `unknown`: their Pods name only a tag, which the operator cannot resolve until the registry answers.
+    - `mirrorsAlone`: the running images whose verdict rests on mirrors alone, which may lack a newer scan.
     """
 
     running: int
@@ -305,6 +306,7 @@ class OutageCoverage(Shape, frozen=True):
     incomplete: int
     refused: int
     unknown: int = 0
+    mirrors_alone: int = 0
 
 
 class Status(Shape, frozen=True, tag_field="kind", tag="Status"):

@@ -278,3 +278,60 @@ async def test_a_web_page_of_the_registry_removes_nothing_and_is_no_outage(night
     for _ in range(2):
         night.expire()
         assert await night.result("All", onUnavailable="Warn") == (Verdict.DENY, ["Malformed"])
+
+
+def answer_listing(host: FaultyRegistry, *entries: dict[str, Any]) -> None:
+    host.inject(faults.content(json.dumps({"schemaVersion": 2, "manifests": entries}).encode()), Kind.REFERRERS)
+
+
+async def test_a_mirrors_api_cannot_give_a_known_failing_scan_a_type_that_is_not_read(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.attest(ok=False, style=Style.BUNDLE)
+    assert await night.result("All") == FAILED
+    good, bad = (each.descriptor() for each in night.registry.referrers(night.image.path, night.image.digest))
+    answer_listing(night.cache, good, bad | UNREAD)
+    night.fail_listings(503)
+    for _ in range(2):
+        night.expire()
+        assert await night.result("All") == FAILED
+
+
+async def test_a_mirrors_api_counts_although_its_fallback_tag_fails(night: Mirrored) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.signer = Signer(night.cache)
+    night.attest(ok=False, style=Style.BUNDLE)
+    night.cache.inject(faults.status(503), path=r"/sha256-[0-9a-f]+$")
+    assert await night.result("All") == FAILED
+
+
+def newest_content(night: Mirrored, kind: Kind) -> str:
+    referrer = night.registry.referrers(night.image.path, night.image.digest)[-1]
+    return str(referrer.digest if kind is Kind.MANIFEST else json.loads(referrer.content)["layers"][0]["digest"])
+
+
+@pytest.mark.parametrize("kind", [Kind.MANIFEST, Kind.BLOB])
+@pytest.mark.parametrize(
+    ("status", "code"), [(429, ""), (503, ""), (404, "NoEvidence"), (401, "Unauthorized"), (412, "BlockedByRegistry")]
+)
+async def test_the_cache_serves_an_entry_that_it_does_not_list_only_in_an_outage(
+    night: Mirrored, kind: Kind, status: int, code: str
+) -> None:
+    night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
+    content, body = newest_content(night, kind), b'{"errors":[{"code":"PROJECTPOLICYVIOLATION"}]}' if status == 412 else b""
+    night.registry.inject(faults.status(status, body=body), path=content)
+    assert await night.result(require=SIGNED) == ((Verdict.DENY, [code]) if code else ADMITTED)
+    assert any(content in request.path for request in night.cache.requests) == (not code)
+
+
+@pytest.mark.parametrize("kind", [Kind.MANIFEST, Kind.BLOB])
+@pytest.mark.parametrize(
+    "answer", [faults.status(404), faults.status(401), faults.content(b"{}")], ids=["404", "401", "other"]
+)
+async def test_a_mirror_that_does_not_serve_a_failing_scan_does_not_erase_it(
+    night: Mirrored, kind: Kind, answer: faults.Behaviour
+) -> None:
+    night.attest(style=Style.BUNDLE)
+    night.attest(ok=False, style=Style.BUNDLE)
+    night.registry.inject(faults.status(429), path=newest_content(night, kind))
+    night.cache.inject(answer, path=newest_content(night, kind))
+    assert await night.result("All") == (Verdict.DENY, ["RateLimited"])

@@ -202,7 +202,7 @@ class _Secrets:
         self._documents[document["metadata"]["name"]] = document
 
 
-class _SharedCache:
+class SharedCacheServer:
     """The commands of Valkey that Sigward's user may send."""
 
     def __init__(self) -> None:
@@ -328,7 +328,7 @@ class _Running:
 class _Cluster:
     def __init__(self, setup: Setup) -> None:
         self.registry = Registry(setup)
-        self.shared_cache = _SharedCache()
+        self.shared_cache = SharedCacheServer()
         self._setup = setup
         self._secrets = _Secrets()
         self._running: dict[Process, _Running] = {}

@@ -21,7 +21,7 @@ class RecalledError(Exception):
 
 
 class LendingBudget(Budget):
-    """A budget for repeatable work, in which a namespace may use idle units beyond its share (ADR 0031).
+    """A budget for repeatable work, in which a namespace may use idle units beyond its share (ADR 0017).
 
     A namespace becomes a *borrower*, and may exceed its share, when a block of `unit` ends without an error. So if all its
     work hangs, it stays within its share. It stops being a borrower at a recall, or when it has no running or waiting work.

@@ -54,7 +54,8 @@ class RegistrySettings(SettingsPart):
         default=False,
         description=(
             "The `mirrors` together have all images and evidence that the cluster needs, so the registry itself is never "
-            "asked. Evidence that every mirror lacks counts as absent."
+            "asked. Evidence that every mirror lacks counts as absent. A proxy cache is complete only if the registry "
+            "keeps all evidence in tags."
         ),
     )
     lookaside: tuple[Annotated[str, AfterValidator(_check_lookaside)], ...] = Field(

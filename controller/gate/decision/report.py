@@ -16,6 +16,7 @@ from msgspec import Struct
 from controller.base.errors import Clue, Code, Reason
 from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Reference, Repository
+from controller.base.model.source import MirrorFacts
 from controller.base.model.verified import Agreement, Opinion, Signer, Verified
 from controller.policy.api.field_types import Mode, Platforms
 from controller.policy.compile.compiled import NO_HELP, Help, PolicyId, Revision, TrustException
@@ -347,7 +348,7 @@ class EvidencePlaces(Struct, frozen=True, gc=False):
 
 
 class OutageNeeds(Struct, frozen=True, gc=False):
-    """The keys of the stored answers with which a replica can repeat an evaluation in an outage (ADR 0075).
+    """The keys of the stored answers with which a replica can repeat an evaluation in an outage (ADR 0023).
 
     Attributes:
         scope: Identifies the logins.
@@ -397,6 +398,7 @@ class Report(Struct, frozen=True, gc=False):
         places: Where evidence is searched. Set only if the image did not pass, and `remap` or `mirrors` applies to it.
         registry_digest: The digest of the tag in the registry. Set only for a denied image that the registry lacks, and that
             has no evidence: a mirror has then answered for the tag.
+        mirrors: Set if a result rests on mirrors alone, or a mirror has rejected the credentials.
         outage_needs: Set only by the operator, for the store for outages.
         lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.
         earlier_problem: What has kept the earlier evidence from admitting, for people; empty if it was not stored.
@@ -416,6 +418,7 @@ class Report(Struct, frozen=True, gc=False):
     revocation_check_error: Reason | None = None
     places: EvidencePlaces | None = None
     registry_digest: Digest | None = None
+    mirrors: MirrorFacts | None = None
     outage_needs: OutageNeeds | None = None
     lacks_earlier: bool = False
     earlier_problem: str = ""

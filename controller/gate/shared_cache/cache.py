@@ -45,7 +45,7 @@ _WRITE_OVERHEAD_BYTES: Final = 4 * KIB
 _FULL_SERVER_PAUSE: Final = 6
 """With `sharedCache.outages`, a replica stores nothing for this many `cache.evidenceTtl` after the server was full.
 
-Its entries expire meanwhile, and the operator stores the content for outages in their place (ADR 0091).
+Its entries expire meanwhile, and the operator stores the content for outages in their place (ADR 0023).
 """
 _LEASE_HELD_REPLIES: Final = (None, 1)
 """While another replica holds the lease, the server answers None to `SET … NX`, and 1 to `EXISTS`."""

@@ -1,4 +1,4 @@
-"""The bytes of stored answers on the server of the shared cache, with `sharedCache.outages` (ADR 0075).
+"""The bytes of stored answers on the server of the shared cache, with `sharedCache.outages` (ADR 0023).
 
 A replica asks for an entry only if the operator's Secrets point to it. So the server cannot bring back what the operator has
 removed, and can only withhold. The name of an entry depends on its content and the key alone, so it survives upgrades.

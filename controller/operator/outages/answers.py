@@ -6,6 +6,7 @@ Of an answer that does not fit, it keeps all but the bytes. So it knows the size
 import asyncio
 import zlib
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from cachetools import TTLCache
@@ -68,6 +69,7 @@ class HeldAnswers:
         # The sizes of the answers whose evaluation may still run. Only its report tells whether they deserve room.
         self._unreported: TTLCache[bytes, int] = TTLCache(_UNPLACED_BYTES, 2 * settings.limits.lookup_timeout, clock, int)
         self._early_absences: dict[bytes, set[bytes]] | None = {}  # arguments of `note_absence`, queued until `inherit`
+        self.inherited = asyncio.Event()
 
     @property
     def count(self) -> int:
@@ -77,7 +79,13 @@ class HeldAnswers:
     @property
     def has_inherited(self) -> bool:
         """Whether `inherit` was called."""
-        return self._early_absences is None
+        return self.inherited.is_set()
+
+    async def wait_for_inherited(self) -> None:
+        """Wait until `inherit` is called, for at most `limits.objectTimeout`."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._settings.limits.object_timeout):
+                await self.inherited.wait()
 
     # Answers of registries.
 
@@ -203,6 +211,7 @@ class HeldAnswers:
         for blob, absences in early_absences.items():
             for absence in absences:
                 self.note_absence(blob, absence)
+        self.inherited.set()
 
     def by_secret(self) -> list[Answers]:
         """Return what each Secret should hold."""

@@ -1,4 +1,4 @@
-"""Keeps the content of stored answers on the server of the shared cache, and knows what the server has lost (ADR 0075).
+"""Keeps the content of stored answers on the server of the shared cache, and knows what the server has lost (ADR 0023).
 
 Content is identified by the fingerprint of its answer.
 """
@@ -23,7 +23,7 @@ _LOSS_MEMORY_SHARE: Final = 1 / 4
 _RETRY_AFTER_REJECTION: Final = 2
 """Content that a full server has rejected is tried once more after this many `cache.evidenceTtl`.
 
-The replicas' lookups may have used the memory. Replicas stop storing in a full server, so these have expired (ADR 0091).
+The replicas' lookups may have used the memory. Replicas stop storing in a full server, so these have expired (ADR 0023).
 """
 _SHARE_AFTER_RESTART: Final = 1 / 10
 """A server with no more than this share of its entries was emptied. It has received these since."""

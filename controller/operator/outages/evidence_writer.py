@@ -1,4 +1,4 @@
-"""Stores the answers that registries give to the operator (ADR 0023, ADR 0075).
+"""Stores the answers that registries give to the operator (ADR 0023).
 
 While a registry is unavailable, the replicas of the webhook verify images with these answers. An "answer" is a response of a
 registry, such as a manifest, a blob or a list of referrers. The answers are spread over a fixed set of Secrets by their key.
@@ -29,6 +29,7 @@ from controller.kube.writer import Writer
 from controller.operator.outages.answers import RENEWALS, HeldAnswers
 from controller.operator.outages.content_uploads import ContentUploads
 from controller.operator.outages.placement import pointer_bytes
+from controller.registry.replay.answer_format import SharedAnswer
 
 if TYPE_CHECKING:
     from controller.json_models.status_models import OutageCoverage
@@ -72,7 +73,6 @@ class EvidenceWriter:
         self._telemetry = telemetry
         self._clock = clock
         self._woken = asyncio.Event()
-        self._inherited = asyncio.Event()
         self._written: dict[int, Answers] = {}  # by the number of the Secret
         self._unwritten: set[int] = set()  # the Secrets whose write is in progress or has failed
         self._is_changed = True
@@ -85,8 +85,13 @@ class EvidenceWriter:
         self.on_coverage: Callable[[OutageCoverage | None, OutageCoverage], None] = lambda _earlier, _new: None
         self.refill: Callable[[Collection[Hashable]], None] = lambda _: None
         self._refilling: set[Hashable] = set()
-        gate.read, gate.writer, gate.on_report = secrets.answer, self.answers, self.answers.note_report
+        gate.read, gate.writer, gate.on_report = self._read, self.answers, self.answers.note_report
         telemetry.evidence_pending.set_function(self._count_pending)
+
+    async def _read(self, key: bytes) -> SharedAnswer | None:
+        """Prefer the copy in memory. The Secrets lag behind it, and the mirrors' entries are added to the latest listing."""
+        held = self.answers.find(key)
+        return held if held and held.packed else await self._secrets.answer(key)
 
     def _count_pending(self) -> int:
         has_work = self._is_changed or self._woken.is_set() or (self._uploads is not None and self._uploads.is_busy)
@@ -117,7 +122,7 @@ class EvidenceWriter:
     async def begin_round(self, *, is_requested: bool) -> None:
         """Find what the round must download for the server. If a user has requested it, try what did not fit, too."""
         self.answers.images.is_in_round = True
-        if self._uploads and self._inherited.is_set():
+        if self._uploads and self.answers.has_inherited:
             if is_requested:
                 self._uploads.forget_losses()
             await self.answers.check_server()
@@ -154,18 +159,17 @@ class EvidenceWriter:
                     await asyncio.sleep(_RETRY)
 
     async def _watch_server(self) -> None:
-        await self._inherited.wait()
+        await self.answers.inherited.wait()
         while True:
             await self.answers.check_server()
             await asyncio.sleep(_SERVER_CHECK)
 
     async def _write_and_wait(self) -> None:
         now = asyncio.get_running_loop().time
-        if not self._inherited.is_set():
+        if not self.answers.has_inherited:
             for number in range(len(self._written), EVIDENCE_SECRETS):
                 self._written[number] = await self._secrets.read(number)
             self.answers.inherit({key: each for answers in self._written.values() for key, each in answers.items()})
-            self._inherited.set()
         self._woken.clear()
         finished_round = self.answers.images.has_finished_round
         is_due = self._is_changed or self._renewals_due <= now()

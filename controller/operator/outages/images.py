@@ -42,6 +42,7 @@ class _Image(Struct, gc=False):
     is_running: bool
     seen_at: float
     counted_as: tuple[Repository, Digest] | str | None = None
+    rests_on_mirrors: bool = False
 
 
 class EvaluatedImages:
@@ -80,6 +81,7 @@ class EvaluatedImages:
             is_running=True,
             seen_at=now,
             counted_as=earlier.counted_as if earlier else None,
+            rests_on_mirrors=bool(report.mirrors and report.mirrors.unheard),
         )
         if is_counted and report.reference:
             image.counted_as = (
@@ -159,6 +161,7 @@ class EvaluatedImages:
             incomplete=counts[State.INCOMPLETE],
             refused=counts[State.REFUSED],
             unknown=counts[State.UNKNOWN],
+            mirrors_alone=len({image.counted_as for image in self._images.values() if image.rests_on_mirrors} - {None}),
         )
 
 

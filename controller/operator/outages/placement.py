@@ -1,4 +1,4 @@
-"""Chooses the answers that the Secrets hold (ADR 0075). No I/O.
+"""Chooses the answers that the Secrets hold (ADR 0023). No I/O.
 
 *Content* is a manifest or blob that is named by its digest. Every other answer is a *record*: a tag, a listing, or the
 answer that something does not exist. A *pointer* is content without its bytes, which the server of the shared cache has.

@@ -1,4 +1,4 @@
-"""Save pulls at registries that announce a quota (ADR 0031).
+"""Save pulls at registries that announce a quota (ADR 0017).
 
 Docker Hub counts each `GET` of a manifest, and no `HEAD` (https://docs.docker.com/docker-hub/usage/pulls/). So manifests are
 cached, and a `HEAD` with the caller's own login shows whether the registry would send the same bytes again.

@@ -186,6 +186,9 @@ class Secrets:
     def __init__(self) -> None:
         self.answers: dict[bytes, SharedAnswer] = {}
 
+    async def wait_for_inherited(self) -> None:
+        """There is no earlier process."""
+
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         raw, needs, _ = content
         self.answers[key] = SharedAnswer(time, zlib.compress(raw), fingerprint(raw), needs, namespace)

@@ -17,6 +17,7 @@ from msgspec import Struct
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
+from controller.base.model.source import MirrorFacts
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision.basis import basis_of, next_change
@@ -308,7 +309,7 @@ class _Evaluation:
         if isinstance(step, Inquiry):
             case.live, self._has_widened = step, True
             return ()
-        if step:
+        if step and not (inquiries.prefers_earlier(policy, step, view, case.result, known) and self._may_pass_earlier(case)):
             return [step]
         if not inquiries.may_use_earlier(view, case.result, known):
             case.earlier = None
@@ -317,6 +318,10 @@ class _Evaluation:
             case.earlier, self._has_widened = inquiries.earlier_inquiry(case.live, known), True
             return ()
         return [*view.overdue, *self._decide_with_earlier(case, case.earlier)]
+
+    def _may_pass_earlier(self, case: _Case) -> bool:
+        """Whether the earlier evidence passes, or has not been tried yet."""
+        return case.earlier is None or self._result(case.policy, case.earlier)[0].outcome is Outcome.PASS
 
     def _decide_with_earlier(self, case: _Case, inquiry: Inquiry) -> Sequence[Need]:
         known, view = self._known, self._views[inquiry]
@@ -397,6 +402,10 @@ class _Evaluation:
             report = replace(
                 report, earlier_problem="the earlier evidence needs a feed of advisories that is missing or stale"
             )
+        if facts := [each.mirrors for case in cases for each in case.view.evidence.values() if each.mirrors]:
+            if all(case.view.earlier_from or case.result.is_undecided for case in cases):  # the mirrors have not sufficed
+                facts = [MirrorFacts(rejecting=each.rejecting) for each in facts]
+            report = replace(report, mirrors=MirrorFacts.joined(facts))
         return replace(report, stale=True) if resolved.stale or origins else report
 
     def _need_for_absence(self, report: Report) -> ExplanationNeed | None:

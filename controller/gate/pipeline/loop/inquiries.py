@@ -11,7 +11,8 @@ A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in o
     needs the manifest or the platforms           read deeper
     does not pass with an old or shared answer    ask the registry
 
-If no step is left and a source has failed, a second inquiry tries the earlier evidence (law 3). This module does no I/O.
+If no step is left and a source has failed, a second inquiry tries the earlier evidence (law 3). `prefers_earlier` says
+when it does so before a round. This module does no I/O.
 """
 
 from collections.abc import Callable, Iterator
@@ -25,6 +26,7 @@ from controller.gate.pipeline.checks.verification import PayloadDropped
 from controller.gate.pipeline.loop.needs import EvidenceNeed, Known, RoundNeed, Rounds
 from controller.gate.pipeline.loop.views import Inquiry, View
 from controller.gate.pipeline.memory.answers import AskedBy
+from controller.gate.pipeline.memory.place_hints import is_pass_final
 from controller.policy.api.field_types import Select
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
@@ -35,6 +37,7 @@ from controller.policy.compile.requirements import (
     CompiledVulnerabilities,
 )
 from controller.policy.compile.sources import Sources
+from controller.registry.reading_order import is_labelled_as_attestation
 from controller.registry.rounds import next_round
 
 DecideWithout = Callable[[set[str]], PolicyResult]
@@ -257,6 +260,14 @@ def may_use_earlier(view: View, result: PolicyResult, known: Known) -> bool:
     if any(failure.is_of_image and failure.reason.code not in UNANSWERED for failure in view.failures):
         return False
     return any(known.is_half_time or not failure.is_overdue for failure in unanswered)
+
+
+def prefers_earlier(policy: CompiledPolicy, need: RoundNeed, view: View, result: PolicyResult, known: Known) -> bool:
+    """Whether to try earlier signatures before a round of attestations, in which a failing registry hardly serves one."""
+    is_outage = all(failure.reason.code in UNAVAILABLE and not failure.is_overdue for failure in view.failures)
+    if not (is_outage and may_use_earlier(view, result, known) and is_pass_final([policy])):
+        return False
+    return all(is_labelled_as_attestation(entry.descriptor) for entry in need.entries)
 
 
 def earlier_inquiry(live: Inquiry, known: Known) -> Inquiry:

@@ -1,4 +1,4 @@
-"""Name the stored answers that a replica would need to repeat an evaluation during an outage (ADR 0075). No I/O.
+"""Name the stored answers that a replica would need to repeat an evaluation during an outage (ADR 0023). No I/O.
 
 Only the operator does this. The result decides what the Secrets keep if they are full, and changes no verdict.
 """

@@ -11,6 +11,7 @@ from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Evidence
 from controller.base.model.locations import EntryKey
 from controller.base.model.reference import Digest
+from controller.base.model.source import MirrorFacts
 from controller.base.structs import replace
 from controller.registry.evidence_kinds import kinds_in_referrer
 from controller.registry.rounds import remaining_gaps
@@ -63,6 +64,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         unused_documents: Documents that were seen, but not used as evidence.
         parsed: All content that the lookup has read, also that whose pieces were left out afterwards.
         stored_keys: For each lookup, the keys of its answers in the operator's Secrets, and the digests of content.
+        mirrors: What the lookup has noticed about mirrors.
     """
 
     pieces: tuple[Evidence, ...] = ()
@@ -74,6 +76,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     unused_documents: tuple[UnusedDocument, ...] = ()
     parsed: tuple[ParsedContent, ...] = ()
     stored_keys: tuple[Mapping[bytes, Digest | None], ...] = ()
+    mirrors: MirrorFacts | None = None
 
     @property
     def is_settled(self) -> bool:

@@ -20,7 +20,7 @@ from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import Evidence
 from controller.base.model.locations import KIND_AT, REFERRERS, Entries, Listed, Location, OnListing, Place
 from controller.base.model.reference import Reference
-from controller.base.model.source import Source
+from controller.base.model.source import MirrorFacts, Source
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Settings
 from controller.base.structs import replace, shared
@@ -39,7 +39,9 @@ from controller.gate.pipeline.memory.pieces import FetchedEvidence
 from controller.gate.pipeline.memory.store import EvidenceStore
 from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
 from controller.registry.discovery import Search
+from controller.registry.mirrors import collecting_facts
 from controller.registry.reading_order import TYPE_HINTS
+from controller.registry.referrer_entries import without_mirrors
 from controller.registry.replay.shared_answers import ReplayedSource, with_stored_keys
 from controller.registry.rounds import fetch_round
 from controller.registry.stored_documents import DocumentQuery, DocumentSearch
@@ -207,6 +209,27 @@ class EvidenceLookups:
         on_search: Callable[[Search], None] | None = None,
     ) -> FetchedEvidence:
         """Read and parse the newest evidence of sources that share a listing."""
+        if not self._has_mirrors(locations[0]):
+            return await self._read_first_round(source, locations, without_mirrors(on_listing), known, on_search)
+        with collecting_facts() as facts:
+            evidence = await self._read_first_round(source, locations, on_listing, known, on_search)
+        return replace(evidence, mirrors=MirrorFacts.joined(facts)) if facts else evidence
+
+    def _has_mirrors(self, location: Location) -> bool:
+        """Whether a lookup may ask mirrors beside their registry. That of documents also reads the image's repository."""
+        registries = [
+            self.settings.registries.get(each.registry) for each in (location.repository, location.image_repository)
+        ]
+        return any(each and each.mirrors and not each.mirrors_complete for each in registries)
+
+    async def _read_first_round(
+        self,
+        source: Source,
+        locations: Locations,
+        on_listing: OnListing,
+        known: KnownContent,
+        on_search: Callable[[Search], None] | None,
+    ) -> FetchedEvidence:
         location, limits = locations[0], self.settings.limits
         source, keys = with_stored_keys(source)
         if isinstance(location.place, DocumentPlace):
@@ -348,6 +371,7 @@ class EvidenceLookups:
         location, limits = locations[0], self.settings.limits
         source, keys = with_stored_keys(source)
         if isinstance(location.place, DocumentPlace):
+            on_listing = on_listing if self._has_mirrors(location) else without_mirrors(on_listing)
             search = DocumentSearch(
                 source, _query(location, location.place), limits, self.payload_bytes, on_listing, known.parsed
             )

@@ -1,0 +1,90 @@
+"""A registry with mirrors, and the engines of an operator and of replicas that read its stored answers."""
+
+import asyncio
+import itertools
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Any
+
+from controller.base import settings as settings_file
+from controller.base.model.reference import Repository
+from controller.base.telemetry import Telemetry
+from controller.gate.admission.subject import Subject, Workload
+from controller.gate.decision.report import Report, Verdict
+from controller.gate.engine import Engine
+from controller.operator.outages.answers import HeldAnswers
+from controller.registry.auth.credentials import Anonymous
+from controller.registry.replay.answer_format import SharedAnswer
+from tests.support.drivers.gates import Clock, snapshot
+from tests.support.scenes.shared_evidence import ATTESTED
+from tests.support.servers.registry import FaultyRegistry
+
+REACH = {"insecure": True, "privateAddress": True}
+
+
+class _Stranger:
+    """Has no credentials, and shares no answers with any other."""
+
+    _numbers = itertools.count()
+
+    def __init__(self) -> None:
+        self.scope = f"stranger {next(self._numbers)}"
+
+    async def find(self, repository: Repository) -> None:
+        await Anonymous().find(repository)
+
+    def note(self, repository: Repository) -> str:
+        return Anonymous().note(repository)
+
+
+class Engines:
+    """An operator and two replicas. `begin` lets all of them start without knowledge, and costs less than new ones."""
+
+    def __init__(self, document: dict[str, Any]) -> None:
+        self.clock, self._policies = Clock(), snapshot(ATTESTED)
+        self._settings, self._telemetry = settings_file.parse(document), Telemetry()
+        self._telemetry.add_operator_metrics()
+        self.all = self.operator, self.first, self.second = [
+            Engine(self._settings, self._telemetry, self.clock, in_cluster=True, is_replica=is_replica)
+            for is_replica in (False, True, True)
+        ]
+        for engine in self.all:
+            engine.gate.read = self._read
+        self.begin()
+
+    def begin(self) -> None:
+        self._credentials, gate = _Stranger(), self.operator.gate
+        gate.writer = self._stored = HeldAnswers(
+            gate.seen, None, self._settings, self._telemetry, self.clock, changed=lambda: None, renewed=lambda: None
+        )
+        self._stored.inherit({})
+
+    async def _read(self, key: bytes) -> SharedAnswer | None:
+        return self._stored.find(key)
+
+    async def report(self, engine: Engine, image: object) -> Report:
+        subject, deadline = Subject(str(image), "/0", Workload(), "c"), asyncio.get_running_loop().time() + 600
+        (report,) = await engine.gate.evaluate([subject], self._policies, engine.source_with(self._credentials), deadline)
+        return report
+
+    async def admits(self, engine: Engine, image: object) -> bool:
+        return (await self.report(engine, image)).verdict is not Verdict.DENY
+
+
+def mirror_settings(registry: FaultyRegistry, mirrors: Sequence[FaultyRegistry], **own: Any) -> dict[str, Any]:
+    """Return a settings file. `own` has further keys for the registry."""
+    hosts = [mirror.host for mirror in mirrors]
+    return {
+        "registries": {registry.host: {**REACH, "mirrors": hosts, **own}, **{host: dict(REACH) for host in hosts}},
+        "limits": {"retries": 0, "connectTimeout": "60s"},
+        "roots": {"refresh": "0s"},
+    }
+
+
+@asynccontextmanager
+async def running_engines(document: dict[str, Any]) -> AsyncIterator[Engines]:
+    async with AsyncExitStack() as stack:
+        engines = Engines(document)
+        for engine in engines.all:
+            stack.push_async_callback(engine.close)
+        yield engines
