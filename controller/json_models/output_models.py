@@ -128,7 +128,8 @@ class Image(Shape, frozen=True):
     `image` is the name as written, and `pointer` its JSON pointer in `object`. On the command line, `object` is null and
     `pointer` is empty. `reference` is the canonical name and `digest` the evaluated digest; both are empty if unknown.
     `stale` is true if the registry is unavailable and earlier evidence was used. `enforced` is the verdict if every mode
-    were Enforce. `next` is the next step after a denial or a warning.
+    were Enforce. `next` is the next step after a denial or a warning. `mirrorsAlone` is true if the verdict rests on
+    mirrors alone, which may lack a newer scan. `rejectingMirrors` are the mirrors that have rejected the credentials.
     """
 
     image: str
@@ -144,6 +145,8 @@ class Image(Shape, frozen=True):
     reason: Reason | None
     next: str
     policies: list[Policy]
+    mirrors_alone: bool = False
+    rejecting_mirrors: list[str] = []
 
 
 class Summary(Shape, frozen=True):

@@ -9,7 +9,7 @@ from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.messages import findings
+from controller.messages import findings, mirror_notes
 from controller.messages.denial import help_texts
 from controller.output import templating
 from controller.output.tables import Table
@@ -149,6 +149,7 @@ def _facts(title: str, report: Report) -> dict[str, str]:
         "container": container_image.container,
         "at": container_image.pointer,
         "stale": "evaluated with earlier evidence, because the registry is unavailable" if report.stale else "",
+        "mirror": "; ".join(mirror_notes.of_image(report.mirrors)),
     }
     return {name: value for name, value in facts.items() if value}
 

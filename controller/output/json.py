@@ -107,6 +107,8 @@ def image(report: gate_report.Report, where: output_models.Object | None = None)
         reason=reason(report.reason),
         next=_next_step(report),
         policies=[_policy(policy) for policy in report.policies],
+        mirrors_alone=bool(report.mirrors and report.mirrors.unheard),
+        rejecting_mirrors=sorted(report.mirrors.rejecting) if report.mirrors else [],
     )
 
 

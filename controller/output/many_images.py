@@ -8,6 +8,7 @@ from msgspec import Struct, field
 
 from controller.base.wording import counted
 from controller.gate.decision.report import Report, Verdict
+from controller.messages import mirror_notes
 from controller.messages.findings import Finding, findings, refusals, short_digests, warning_findings
 from controller.output import text
 from controller.output.tables import Table
@@ -47,7 +48,8 @@ def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> lis
     """
     problems: dict[Hashable, _Problem] = {}
     groups: dict[tuple[str, tuple[int, ...]], _Users] = {}
-    for workload, report in sorted(reports, key=_rank):
+    ranked = sorted(reports, key=_rank)
+    for workload, report in ranked:
         image, numbers = report.container_image.image, set()
         for mark, finding in _marked_findings(report):
             step = finding.command_line_step
@@ -72,7 +74,7 @@ def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> lis
         used_by = f", used by {counted(count, 'workload')}" if count else ""
         title = f"Allowed without a warning: {counted(len(allowed), 'distinct image')}{used_by}"
         paragraphs.append(draw(Branch(title, Mark.GOOD), style))
-    return paragraphs
+    return paragraphs + [draw(Branch(note, Mark.NOTE), style) for note in mirror_notes.of_images(each for _, each in ranked)]
 
 
 def _rows(result: str, problems: Sequence[int], users: _Users) -> list[tuple[str, ...]]:

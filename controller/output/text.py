@@ -14,6 +14,7 @@ from controller.base.errors import Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.messages import mirror_notes
 from controller.messages.findings import (
     Finding,
     findings_with_steps,
@@ -96,6 +97,7 @@ def _image_fields(report: Report) -> Iterator[Field]:
         yield Field("at", report.container_image.pointer)
     if report.stale:
         yield Field("stale", "evaluated with earlier evidence, because the registry is unavailable")
+    yield from (Field("mirror", note) for note in mirror_notes.of_image(report.mirrors))
     if report.reason:
         yield from _reason_fields(report.reason)
 

@@ -11,7 +11,7 @@ from controller.cli.commands.status import account_text, caveats, headline, revo
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
 from controller.json_models import status_models
-from controller.messages import outage_coverage
+from controller.messages import mirror_notes, outage_coverage
 from controller.output.tree import Branch, Field, Mark, draw
 
 _MARKS: Final = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}
@@ -100,6 +100,7 @@ def _outages_branch(coverage: status_models.OutageCoverage, caveat: str, *, has_
     texts = {
         "why not": outage_coverage.causes(coverage),
         "next": outage_coverage.MORE_ROOM if coverage.no_room else step,
+        "mirror": mirror_notes.of_cluster(coverage),
         "limit": outage_coverage.NEEDS_FEEDS if has_feeds else "",
     }
     fields = tuple(Field(name, text) for name, text in texts.items() if text)
