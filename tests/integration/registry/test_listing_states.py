@@ -214,5 +214,7 @@ async def test_stored_evidence_repeats_the_verdict_of_the_last_round() -> None:
             in_round = await engines.admits(engines.operator, scene.image)
             scene.answer(itertools.repeat(Says.FAILS))
             in_outage = await engines.admits(engines.first, scene.image)
-            has_mirror = not set(state.listings[2:]).isdisjoint(WITH_GOOD)
-            assert in_outage is in_round if has_mirror else in_outage <= in_round, (earlier, state)
+            assert in_round or not in_outage, (earlier, state)
+            # A stored entry has one type for both listings. So it may still be read after the registry has relabelled it.
+            if set(state.listings[2:]) & set(WITH_GOOD) and Says.MISLABELS not in earlier.listings[:2]:
+                assert in_outage is in_round, (earlier, state)
