@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 
 from controller.json_models.cluster_report_models import ClusterReport
+from controller.json_models.key_models import KeyPlaces, KeyRemoval
 from controller.json_models.output_models import VERSION, Batch, Bundle, Demo, Error, Impact, Lint, Tests, Tree, Verification
 from controller.json_models.search_models import SearchResult
 from controller.json_models.status_models import FailingWorkloads, History, Status
@@ -27,6 +28,8 @@ Document = (
     | History
     | Lint
     | Error
+    | KeyPlaces
+    | KeyRemoval
 )
 
 

@@ -118,8 +118,6 @@ class ClusterImpact(Struct, frozen=True):
     def document(self) -> output_models.Impact:
         """Return the result for `--output json`."""
         workloads = [workload.document() for workload in self.workloads]
-        passing = (workload for workload in workloads if workload.result == "Pass")
-        warned = sum(any(image.enforced == "Warn" for image in workload.images) for workload in passing)
         results = [workload.result for workload in workloads]
         # If a part of the cluster could not be read, the overall result is at best Undecided.
         gaps = left_out.gaps(self.left_out)
@@ -128,7 +126,7 @@ class ClusterImpact(Struct, frozen=True):
             version=json.FORMAT_VERSION,
             result=overall,
             exit_code=json.exit_code(overall),
-            summary=json.summary(results, warned),
+            summary=json.summary(results, self._count_warned()),
             unmatched=self._count_unmatched(),
             workloads=workloads,
             idle=[workload.document() for workload in self.idle],
@@ -193,11 +191,18 @@ class ClusterImpact(Struct, frozen=True):
         """Count the workloads with an image that no policy matches."""
         return sum(workload.has_unmatched_image for workload in self.workloads)
 
+    def _count_warned(self) -> int:
+        """Count the workloads that Enforce would admit only with a warning."""
+        passing = (workload for workload in self.workloads if workload.result == "Pass")
+        return sum(any(report.enforced is Verdict.WARN for report in workload.reports) for workload in passing)
+
     def _remarks(self) -> Iterator[str]:
         yield from left_out.lines(self.left_out)
         if count := self._count_unmatched():
             workloads_have = "workload has" if count == 1 else "workloads have"
             yield f"{count} {workloads_have} an image that no cluster policy matches"
+        if count := self._count_warned():
+            yield f"{count} {'workload is' if count == 1 else 'workloads are'} admitted only with a warning"
 
     def _headline(self) -> str:
         counts = json.summary([workload.result for workload in self.workloads])

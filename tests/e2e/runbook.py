@@ -10,6 +10,7 @@ The form of a page:
 
 - A step is a section with a heading such as `## 2. Publish the feed`. Its fenced blocks are followed in their order.
 - A block `yaml`, `json` or `sh` is a file. Its name is the last one in backticks before it, such as `feed.yaml`.
+- A block `diff` shows a change that readers make in their own files. The test supplies it in `Day.edits`.
 - A block `console` has commands after `$ `. Lines that begin with `> `, or follow a backslash, continue a command.
 - A command without output runs once, and must succeed. Its variables stay set. It is repeated only after a conflict.
 - A command with output is a check. It is repeated until it prints this output (standard error first), with any exit status.
@@ -22,7 +23,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -87,6 +88,7 @@ class Day:
         folder: The working directory.
         steps: The text of each step that is still to be followed.
         values: Replaces texts of the page, such as the example of a digest. `registry.example.com` is preset.
+        edits: A function for each block `diff` that is still to be followed.
     """
 
     shop: Shop
@@ -100,6 +102,7 @@ class Day:
     _loop: Loop
     _stack: ExitStack
     _arrivals: dict[str, _Arrivals] = field(default_factory=dict)
+    edits: list[Callable[[], None]] = field(default_factory=list)
 
     def step(self, number: int, *, starting: Sequence[Image | str] = (), refused: Sequence[Image | str] = ()) -> list[str]:
         """Follow the next step, and then call `expect`. Return the output of each command."""
@@ -117,6 +120,8 @@ class Day:
                 for lines, output in _COMMAND.findall(block):
                     command = lines.replace("\n> ", "\n")
                     outputs.append(self.check(command, output) if output.strip() else self.must(command))
+            elif language == "diff":
+                self.edits.pop(0)()
             elif language in {"yaml", "json", "sh"}:
                 names = re.findall(rf"`([\w/.-]+\.{language})`", prose)
                 assert names, f"the page names no file for:\n{block}"
@@ -290,11 +295,18 @@ def _terminal(home: Path, host: str, replica: Replica) -> dict[str, str]:
         case "$1" in verify|explain|find|report|suggest|record|tree) set -- "$@" --insecure-registry {host};; esac
         exec "{sys.executable}" -m controller "$@"
     """
+    cosign = f"""
+        case "$1" in
+            sign|attest) set -- "$@" {offline};;
+            verify-attestation) set -- "$@" --insecure-ignore-tlog --allow-http-registry;;
+        esac
+        exec "{tools.find("cosign3")}" "$@"
+    """
     scripts = {
         "sigward": sigward,
         "kubectl-sigward": sigward,
         "kubectl": f'case " $* " in *" logs "*) exec cat "{replica.log}";; esac; exec "{tools.find("kubectl")}" "$@"',
-        "cosign": f'case "$1" in sign|attest) set -- "$@" {offline};; esac; exec "{tools.find("cosign3")}" "$@"',
+        "cosign": cosign,
         "oras": f'exec "{tools.find("oras")}" "$@" --plain-http',
     }
     (home / "bin").mkdir()

@@ -1,8 +1,6 @@
 """The runbooks for a leaked key, a rotation and break-glass, followed while Pods keep arriving."""
 
 import json
-import re
-import shlex
 from pathlib import Path
 
 import yaml
@@ -11,15 +9,21 @@ from controller.policy.advisories.file_format import ARTIFACT_TYPE
 from controller.tools.demo.images import Image
 from tests.e2e.background import Loop
 from tests.e2e.replicas import CHART, REPOSITORY, VALIDATING
-from tests.e2e.runbook import EXCLUDED, INSTALLATION, Day, following, steps_of
-from tests.e2e.scenes.runbooks import inline, require_signatures, trust_release_elsewhere
+from tests.e2e.runbook import EXCLUDED, INSTALLATION, Day, following
+from tests.e2e.scenes.policy_files import PolicyFiles
+from tests.e2e.scenes.runbooks import inline, released, require_signatures, trust_release_elsewhere, write_sbom
 from tests.support.advisories import osv_record
+from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import at, exception
 from tests.support.drivers.gates import policy
 from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_feed
 
 ROTATION = "guides/operations/key-rotation.md"
 LEAK = "guides/operations/leaked-key.md"
+CLEAN, DENIED = "koa@2.0.0", "event-stream@3.3.6"
+SBOM = {"name": "sbom", "sbom": {"select": "All", "packages": {"deny": [f"pkg:npm/{DENIED}"]}}}
+"""It leaves `onMissing` at its default, so an image is admitted if its SBOM is not trusted."""
+WITHOUT_KEY = "sigward verify --running --without-key release.pub"
 
 
 def assert_only_the_key_was_replaced(day: Day) -> None:
@@ -30,11 +34,19 @@ def assert_only_the_key_was_replaced(day: Day) -> None:
 
 
 def assert_the_feed_stops_the_removal(day: Day) -> None:
-    """The script's failure must also be that of each command line, in a shell without `pipefail`."""
-    pages = "".join(text for page in (ROTATION, LEAK) for text in steps_of(page).values())
-    for command in sorted(set(re.findall(r"^\$ (sh change-key.sh (?:try|remove) .*)", pages, re.MULTILINE))):
-        done = day.run(f"sh -c {shlex.quote(command)}")
-        assert (done.returncode, f"{FEED_PATH}:latest depends on the old key" in done.stderr) == (1, True), done.stderr
+    done = day.run(WITHOUT_KEY)
+    assert (done.returncode, "AdvisoryFeed daily would be discarded" in done.stdout) == (1, True), done.stderr + done.stdout
+
+
+def assert_the_files_can_be_applied(day: Day, files: PolicyFiles) -> None:
+    files.spec("corp")["match"]["images"].append(f"{day.shop.registry.host}/new/**")
+    files.apply()
+    day.must("kubectl diff -f policies/")
+
+
+def attest(day: Day, image: Image, key: str, document: object) -> None:
+    (day.folder / "document.json").write_text(json.dumps(document), encoding="utf-8")
+    day.must(f"cosign attest --key {key}.key --type cyclonedx --predicate document.json {image.pinned}")
 
 
 def fingerprint(day: Day, key: str) -> str:
@@ -46,17 +58,14 @@ def of_vendor(day: Day, package: str) -> Image:
     image = day.shop.unsigned(f"vendor/{package}")
     component = {"type": "library", "name": package, "version": "1.0.0", "purl": f"pkg:npm/{package}@1.0.0"}
     sbom = {"bomFormat": "CycloneDX", "specVersion": "1.5", "components": [component]}
-    (day.folder / "sbom.json").write_text(json.dumps(sbom), encoding="utf-8")
-    day.must(f"cosign attest --key vendor.key --type cyclonedx --predicate sbom.json {image.pinned}")
+    attest(day, image, "vendor", sbom)
     return image
 
 
 def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
     with following(LEAK, tmp_path, loop) as day:
         shop = day.shop
-        require_signatures(day)
-        script = steps_of(ROTATION)[1].partition("```sh\n")[2].partition("```")[0]
-        (day.folder / "change-key.sh").write_text(script, encoding="utf-8")
+        require_signatures(day, SBOM)
 
         def thief_publishes_feed() -> None:
             feed = f"registry.example.com/{FEED_PATH}:latest"
@@ -67,8 +76,11 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         for file, package in (("advisories/own.json", "malware"), ("harmless.json", "other")):
             (day.folder / file).write_text(json.dumps(osv_record("MAL-2026-1", "npm", package)), encoding="utf-8")
         thief_publishes_feed()
-        web, legacy, forged = (day.signed(f"shop/{name}", "release") for name in ("web", "legacy", "retired"))
+        web, legacy, forged = (released(day, f"shop/{name}", CLEAN) for name in ("web", "legacy", "retired"))
         bought = day.signed("shop/web", "vendor", tag="bought")
+        attest(day, bought, "vendor", syft_cyclonedx(CLEAN))
+        bad = day.signed("shop/bad", "vendor")  # only an SBOM by the leaked key refuses it
+        attest(day, bad, "release", syft_cyclonedx(DENIED))
         clean, malware, unmatched = of_vendor(day, "clean"), of_vendor(day, "malware"), shop.unsigned("other/tool")
         require = [{"name": "sbom", "onMissing": "Deny", "sbom": {"advisories": ["daily"]}}]
         match = {"images": [f"{shop.registry.host}/vendor/**"]}
@@ -81,7 +93,14 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         leaked = fingerprint(day, "release")
         day.values |= {"5f" * 32: leaked, "5f" * 6: leaked[:12]}
         day.values["sha256:WEB_DIGEST"] = str(web.digest)
-        day.expect(starting=[web, legacy, forged, bought, clean, malware, unmatched], refused=[shop.unsigned()])
+        day.expect(starting=[web, legacy, forged, bought, clean, malware, unmatched], refused=[shop.unsigned(), bad])
+        files = PolicyFiles(day)
+
+        def keep_rules_in_force() -> None:
+            files.spec("corp")["require"][-1]["onMissing"] = "Deny"
+            files.add_next_key()
+
+        day.edits += [keep_rules_in_force, files.remove_old_key]
 
         day.step(1)
         day.step(2, refused=[web, legacy, forged, malware])
@@ -91,20 +110,32 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         day.run("kubectl sigward recheck")
         day.check("kubectl get advisoryfeed daily -o json", '…"reason": "Revoked"…')
         day.step(3)
+        write_sbom(day, CLEAN)
         day.step(4, starting=[web])
+        day.check("kubectl sigward status --failing shop > /dev/null; echo $?", "0")
         day.step(5, starting=[legacy])
         assert_the_feed_stops_the_removal(day)
         day.must("oras tag $FEED@$DIGEST latest")
         day.step(6)
         assert_only_the_key_was_replaced(day)
+        assert_the_files_can_be_applied(day, files)
 
 
 def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
     with following(ROTATION, tmp_path, loop) as day:
-        unsigned = day.shop.unsigned()
+        unsigned, bad = day.shop.unsigned(), day.shop.unsigned("shop/bad")
         day.deploy("unsigned", str(unsigned.pinned))
-        require_signatures(day)
-        web, night, retired = (day.signed(f"shop/{name}", "release") for name in ("web", "night", "retired"))
+        day.deploy("bad", str(bad.pinned))
+        require_signatures(day, SBOM)
+        day.must(f"cosign sign --key release.key {bad.pinned}")
+        for package in (DENIED, CLEAN):
+            attest(day, bad, "release", syft_cyclonedx(package))
+        web = released(day, "shop/web", CLEAN)
+        for scan in ({"vulnerabilities": [{"id": "CVE-2026-1"}]}, {"metadata": {"tools": [{"name": "grype"}]}}):
+            attest(day, web, "release", syft_cyclonedx(CLEAN) | scan)
+        day.key("stranger")
+        attest(day, web, "stranger", syft_cyclonedx("forged@1.0.0"))
+        night, retired = (day.signed(f"shop/{name}", "release") for name in ("night", "retired"))
         bought = day.signed("shop/web", "vendor", tag="bought")
         day.deploy("bought", bought)
         day.deploy("web", web)
@@ -116,29 +147,42 @@ def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
         feed = push_feed(day.shop.registry, naming("unrelated", hours_old=5), key=None)
         day.must(f"cosign sign --key release.key {feed.pinned}")
         day.shop.cluster.apply(advisory_feed(day.shop.registry, authority={"keys": inline(day, "spare", "release")}))
-        day.expect(starting=[web, night, retired, bought, in_secret, of_tenant], refused=[unsigned, ended])
-        day.values |= {"2 of 3 workloads": "4 of 5 workloads", "1 of 3 workloads": "1 of 5 workloads"}
+        day.expect(starting=[web, night, retired, bought, in_secret, of_tenant], refused=[unsigned, ended, bad])
+        files = PolicyFiles(day)
+        day.edits += [files.add_next_key, files.remove_old_key]
         build = day.shop.unsigned("shop/web", "2")
         day.values["sha256:NEW_BUILD_DIGEST"] = str(build.digest)
 
-        listing, *_ = day.step(1, starting=[build])
-        for line in ("Policy secret, ", "TrustPolicy shop/tenant, ", "ended, authority ci, key valid until", "Feed daily"):
-            assert line in listing
-        day.must(f"cosign sign --key next.key {ended.pinned}")
-        ends = day.must("kubectl get ctp ended -o jsonpath='{.spec.authorities[0].keys[*].notAfter}'").split()
-        assert ends == [ends[0]] * 2, "the new key does not reopen an authority"
+        day.step(1, starting=[build])
+        day.must(f"cosign sign --key next.key {ended.pinned}")  # it must stay refused
         assert_the_feed_stops_the_removal(day)
         day.must(f"cosign sign --key next.key {feed.pinned}")
-        for wrong in ("remove release.pub vendor.pub", "remove release.key next.pub", "remove next.pub next.pub"):
-            done = day.run(f"sh change-key.sh {wrong}")
-            assert (done.returncode != 0, done.stdout) == (True, ""), wrong
-        day.step(2)
-        tried = {item["metadata"]["name"] for item in json.loads(day.must("cat next-policies.json"))["items"]}
-        assert tried == {"corp", "storefront", "secret", "tenant", "ended", "unrelated", "daily"}
+        assert "Deployment shop/night (idle)" in day.step(2)[0]
         day.step(3)
+        by_new_key = day.must(f"cosign verify-attestation --key next.pub --type cyclonedx {web.pinned}")
+        assert len(by_new_key.splitlines()) == 1, "neither a scan nor an unverified SBOM is copied"
+        day.values["0 of … workloads would get worse"] = "1 of 7 workloads would get worse (1 already refused)"
+        day.step(4)
+        assert day.run(f"sigward verify --key next.pub {bad.pinned}").returncode == 1
+
+        comparison = day.steps[5].partition("\n```\n")[0] + "\n```\n"
+        new_key = files.spec("secret")["authorities"][0]["keys"][-1]
+        new_key["notAfter"] = at(86400 * 365)
+        files.apply()
+        assert json.loads(day.follow(comparison)[0])["name"] == "secret"
+        del new_key["notAfter"]
+        files.apply()
         day.values["sleep 20"] = "sleep 1"  # `cache.refusalTtl` of this installation
-        day.step(4, refused=[retired])
+        assert day.step(5, refused=[retired])[0] == ""
         assert_only_the_key_was_replaced(day)
+        day.must(f"cosign sign --key next.key {bad.pinned}")
+        assert '"PackageDenied"' in day.run(f"sigward verify -n shop {bad.pinned} -o json").stdout
+        assert_the_files_can_be_applied(day, files)
+
+        # The upgrade steps repair what the script in the manual of 0.5.0 has left behind.
+        day.must("kubectl get ctp corp -o json | kubectl replace -f -")
+        assert "resourceVersion" in day.run("kubectl apply -f policies/").stderr
+        day.must("kubectl apply set-last-applied --create-annotation -f policies/ && kubectl apply -f policies/")
 
 
 def excluded_namespaces(day: Day) -> set[str]:

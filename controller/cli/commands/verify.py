@@ -20,9 +20,10 @@ from controller.output.tree import write
 from controller.policy.api.files import Document
 
 if TYPE_CHECKING:
-    from controller.cli.evaluation import printed_exceptions, printed_revocations
+    from controller.cli.evaluation import key_questions, printed_exceptions, printed_revocations
     from controller.output import yaml as yaml_output
 else:
+    key_questions = on_demand.module("controller.cli.evaluation.key_questions")
     printed_exceptions = on_demand.module("controller.cli.evaluation.printed_exceptions")
     printed_revocations = on_demand.module("controller.cli.evaluation.printed_revocations")
     yaml_output = on_demand.module("controller.output.yaml")
@@ -40,6 +41,8 @@ _EXAMPLES: Final = """\
   sigward verify registry.example.com/shop/legacy:1 -n shop --print-exception --reason unsigned --owner alice --duration 3d
   sigward verify --key leaked.pub --print-revocation > revocation.yaml
   sigward verify --running --policy my-policies/                   what Enforce would refuse in your cluster
+  sigward verify --where-trusted cosign.pub                        the policies, feeds and Signers that list this key
+  sigward verify --running --without-key cosign.pub                what would get worse without this key
   helm template shop charts/shop | sigward verify -f - --policy my-policies/ --namespace shop
   sigward verify -f manifests/ --policy my-policies/ --output json
   sigward verify -f images.txt --key cosign.pub --junit report.xml
@@ -49,11 +52,27 @@ exit status: 0 every image would be admitted, perhaps with a warning
              1 at least one image would be denied
              2 wrong usage or input
              3 no image would be denied, but at least one result is unknown, or a policy in a subfolder matches
+With --without-key, 1 means that something would get worse. With it and --where-trusted, 3 means an incomplete answer.
 """
 
 
 def configure(parser: argparse.ArgumentParser) -> None:
     """Add the arguments."""
+    add_image_checks(parser)
+    group = parser.add_argument_group("before a key is changed (KEY is the file or the fingerprint of a public key)")
+    group.add_argument(
+        "--where-trusted",
+        action="append",
+        metavar="KEY",
+        help="list the cluster's policies, feeds and Signers with this key",
+    )
+    group.add_argument(
+        "--without-key", action="append", metavar="KEY", help="with --running: list what would get worse without this key"
+    )
+
+
+def add_image_checks(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments that `verify-attestation` has too."""
     options.describe(
         parser,
         "Check whether the webhook would admit these images. Images that no policy matches are denied,\n"
@@ -96,14 +115,20 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: The images could not be checked.
     """
     _check_flags(arguments)
+    if getattr(arguments, "where_trusted", None):
+        return key_questions.where_trusted(arguments)
+    if getattr(arguments, "without_key", None):
+        return key_questions.without_key(arguments)
     if getattr(arguments, "print_revocation", False):
         return printed_revocations.run(arguments)
     if getattr(arguments, "print_exception", False):
         return printed_exceptions.run(arguments)
     if arguments.running:
         return running.run(arguments, brief=True)
-    if arguments.print_policy:
-        return _print_policy(arguments)
+    return _print_policy(arguments) if arguments.print_policy else _check_images(arguments)
+
+
+def _check_images(arguments: argparse.Namespace) -> int:
     evaluation = evaluate.evaluate(arguments)
     document = evaluation.document()
     if arguments.junit:

@@ -24,8 +24,8 @@ exit status: 0 verified, 1 not verified, 2 wrong usage or input, 3 unknown (try 
 
 def configure(parser: argparse.ArgumentParser) -> None:
     """Add the arguments."""
-    # Take all flags of `verify`, and replace its description. `run` rejects the flags that do not apply here.
-    verify.configure(parser)
+    # Take the flags of `verify`, and replace its description. `run` rejects the flags that do not apply here.
+    verify.add_image_checks(parser)
     options.describe(parser, "Check that a key or an identity has attested these images. They need no signature.", _EXAMPLES)
     parser.set_defaults(needs_signature=False)
 

@@ -6,14 +6,14 @@ as an authority does, and reads neither a cluster nor a registry.
 
 import argparse
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.model.kms import KMS_PREFIXES
 from controller.inspection.inputs.flag_policy import read_key
+from controller.inspection.keys.revocation import revoking_policy
 from controller.output import exit_codes
 from controller.output.yaml import as_yaml
-from controller.policy.api.field_types import API_VERSION
 from controller.verify.keys import parse
 
 _FLAG: Final = "--print-revocation"
@@ -42,7 +42,9 @@ def run(arguments: argparse.Namespace) -> int:
     # A file with several keys is refused, because usually only one of them has leaked.
     keys = [read_key(Path(file)) for file in arguments.key]
     fingerprints = dict.fromkeys(parse(key.pem.encode()).spki_sha256 for key in keys)
-    print(as_yaml(*map(_revocation, fingerprints)), end="")
+    # Each policy is named after its key, so that applying it never replaces the revocation of another key.
+    policies = (revoking_policy(f"revoked-{each[:_DIGITS_IN_NAME]}", each) for each in fingerprints)
+    print(as_yaml(*policies), end="")
     return exit_codes.PASS
 
 
@@ -57,16 +59,3 @@ def _check_flags(arguments: argparse.Namespace) -> None:
     if any(value.startswith(KMS_PREFIXES) for value in arguments.key):
         expected = "a file: export the key with `cosign public-key --key REFERENCE > cosign.pub`"
         raise Invalid(Code.INVALID_USAGE, "reads no key from a KMS", field=_FLAG, expected=expected)
-
-
-def _revocation(fingerprint: str) -> dict[str, Any]:
-    """Return a policy that is named after the key, so that applying it never replaces the revocation of another key.
-
-    A cluster policy revokes in every mode. In mode Audit, it causes no image to be pinned or looked up.
-    """
-    return {
-        "apiVersion": API_VERSION,
-        "kind": "ClusterTrustPolicy",
-        "metadata": {"name": f"revoked-{fingerprint[:_DIGITS_IN_NAME]}"},
-        "spec": {"mode": "Audit", "match": {"images": ["*/**"]}, "revoked": {"keys": [f"sha256:{fingerprint}"]}},
-    }

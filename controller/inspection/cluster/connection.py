@@ -117,6 +117,7 @@ class LiveCluster(Struct, frozen=True):
         has_settings: Whether the settings of the installation could be read.
         left_out: The parts of the settings and the policies that could not be read so far.
         namespaces: The Namespaces that were read so far, by name.
+        documents: The objects from which `policies` has compiled its result.
     """
 
     client: "ClusterClient"
@@ -124,6 +125,7 @@ class LiveCluster(Struct, frozen=True):
     has_settings: bool
     left_out: list[LeftOut] = field(default_factory=list)
     namespaces: dict[str, Document] = field(default_factory=dict)
+    documents: list[Document] = field(default_factory=list)
 
     @property
     def namespace(self) -> str:
@@ -131,11 +133,17 @@ class LiveCluster(Struct, frozen=True):
         return self.client.namespace
 
     async def policies(
-        self, namespaces: Collection[str], added: Collection[Document] = (), *, fetches_feeds: bool = True
+        self,
+        namespaces: Collection[str],
+        added: Collection[Document] = (),
+        *,
+        fetches_feeds: bool = True,
+        all_feeds: bool = False,
     ) -> Snapshot:
         """Return the policies for images in `namespaces`. `added` are Namespaces that the cluster may not have yet.
 
         An invalid policy denies the images that it matches, as in the webhook. A verdict requires `fetches_feeds`.
+        `all_feeds` reads the AdvisoryFeeds even if no policy names one.
 
         Raises:
             SigwardError: The policies could not be read. The message names the flags that replace them.
@@ -143,9 +151,12 @@ class LiveCluster(Struct, frozen=True):
         from controller.inspection.cluster.policies import read_policies  # noqa: PLC0415 - an extra
 
         with _suggesting_flags():
-            cluster_objects = await read_policies(self.client, namespaces, self.settings.limits, self.namespaces)
+            cluster_objects = await read_policies(
+                self.client, namespaces, self.settings.limits, self.namespaces, all_feeds=all_feeds
+            )
         self.note_left_out(cluster_objects.left_out)
         documents = [*cluster_objects.documents, *new_namespaces(added, cluster_objects.documents)]
+        self.documents[:] = documents
         return compile_fetching(documents, _SNAPSHOT_NUMBER, CommandRoots(self.settings), fetches_feeds=fetches_feeds)
 
     async def enforcement(self, policies: Snapshot) -> "Enforcement":

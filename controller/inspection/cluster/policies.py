@@ -53,9 +53,16 @@ class ClusterPolicies(Struct, frozen=True):
 
 
 async def read_policies(
-    client: ClusterClient, namespaces: Collection[str], limits: Limits, known: Mapping[str, Document]
+    client: ClusterClient,
+    namespaces: Collection[str],
+    limits: Limits,
+    known: Mapping[str, Document],
+    *,
+    all_feeds: bool = False,
 ) -> ClusterPolicies:
     """Read the cluster policies, and the policies of `namespaces`. `known` has Namespaces that were already read.
+
+    Without `all_feeds`, the AdvisoryFeeds are read only if a policy names one.
 
     Raises:
         Invalid: `InvalidPolicy`: the cluster has no resources of Sigward.
@@ -63,14 +70,15 @@ async def read_policies(
     """
     documents: list[Document] = []
     for resource in (resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS):
-        documents += await _list(client, resource, _ALL_NAMESPACES, limits)
+        documents += await list_documents(client, resource, _ALL_NAMESPACES, limits)
     documents += await _tenant_policies(client, namespaces, limits)
     further, unreadable = await read_namespaces(client, set(namespaces) - known.keys(), limits)
     documents += [document for name, document in {**known, **further}.items() if name in namespaces]
-    documents += await _feeds(client, documents, limits, unreadable)
-    documents += await _referenced_objects(client, documents, limits)
+    if all_feeds or any(map(_names_feed, documents)):
+        documents += await _feeds(client, limits, unreadable)
+    documents += await read_referenced_objects(client, documents, limits)
     try:
-        documents += await _list(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
+        documents += await list_documents(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
     except Undecided as error:  # an exception can only admit an image, so it is safe to continue without them
         unreadable.append(left_out.unreadable("Exceptions", "exceptions", error.reason))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
@@ -79,9 +87,13 @@ async def read_policies(
 async def _tenant_policies(client: ClusterClient, namespaces: Collection[str], limits: Limits) -> list[Document]:
     if len(namespaces) > _FEW_NAMESPACES:
         with suppress(Undecided):  # the user may have rights only in these namespaces
-            listed = await _list(client, resources.TRUST_POLICIES, _ALL_NAMESPACES, limits)
+            listed = await list_documents(client, resources.TRUST_POLICIES, _ALL_NAMESPACES, limits)
             return [policy for policy in listed if policy.namespace in namespaces]
-    return [policy for name in sorted(namespaces) for policy in await _list(client, resources.TRUST_POLICIES, name, limits)]
+    return [
+        policy
+        for name in sorted(namespaces)
+        for policy in await list_documents(client, resources.TRUST_POLICIES, name, limits)
+    ]
 
 
 async def read_namespaces(
@@ -129,25 +141,22 @@ async def with_cluster_objects(client: ClusterClient, given: Sequence[Document],
 
     for resource in (resources.TRUST_ROOTS, resources.TRUST_EXCEPTIONS):
         try:
-            add_unless_in_files(await _list(client, resource, _ALL_NAMESPACES, limits))
+            add_unless_in_files(await list_documents(client, resource, _ALL_NAMESPACES, limits))
         except Invalid:  # Sigward is not installed yet
             continue
         except Undecided as error:
             what: LeftOutKind = "Exceptions" if resource is resources.TRUST_EXCEPTIONS else "Policies"
             unreadable.append(left_out.unreadable(what, resource.plural, error.reason))
-    add_unless_in_files(await _feeds(client, documents, limits, unreadable))
-    add_unless_in_files(await _referenced_objects(client, documents, limits))
+    if any(map(_names_feed, documents)):
+        add_unless_in_files(await _feeds(client, limits, unreadable))
+    add_unless_in_files(await read_referenced_objects(client, documents, limits))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
 
 
-async def _feeds(
-    client: ClusterClient, documents: Sequence[Document], limits: Limits, unreadable: list[LeftOut]
-) -> list[Document]:
-    """Return the AdvisoryFeeds if a policy names any. Without them, the requirements that name them are undecided."""
-    if not any(map(_names_feed, documents)):
-        return []
+async def _feeds(client: ClusterClient, limits: Limits, unreadable: list[LeftOut]) -> list[Document]:
+    """Return the AdvisoryFeeds. Without them, the requirements that name them are undecided."""
     try:
-        return await _list(client, resources.ADVISORY_FEEDS, _ALL_NAMESPACES, limits)
+        return await list_documents(client, resources.ADVISORY_FEEDS, _ALL_NAMESPACES, limits)
     except Invalid:  # the cluster has no definition of the kind
         return []
     except Undecided as error:
@@ -195,14 +204,14 @@ async def read_settings(client: ClusterClient, limits: Limits) -> str:
 
 async def _find_webhook_service(client: ClusterClient, limits: Limits) -> tuple[str, str] | None:
     """Return namespace and name of the Service that the webhook configurations name; None unless there is exactly one."""
-    configurations = await _list(client, resources.VALIDATING_WEBHOOKS, _ALL_NAMESPACES, limits)
+    configurations = await list_documents(client, resources.VALIDATING_WEBHOOKS, _ALL_NAMESPACES, limits)
     hooks = (hook for configuration in configurations for hook in configuration.value.get("webhooks") or ())
     services = (hook["clientConfig"].get("service") for hook in hooks if hook["name"] == VALIDATING_WEBHOOK)
     called = {(service["namespace"], service["name"]) for service in services if service}
     return called.pop() if len(called) == 1 else None
 
 
-async def _list(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
+async def list_documents(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
     """Return all objects of a resource, page by page."""
 
     def parse(answer: ApiResponse) -> Mapping[str, Any]:
@@ -223,7 +232,7 @@ async def _list(client: ClusterClient, resource: ApiResource, namespace: str, li
     return [Document(resources.kept_fields(resource, item)) async for item in items]
 
 
-async def _referenced_objects(client: ClusterClient, documents: Sequence[Document], limits: Limits) -> list[Document]:
+async def read_referenced_objects(client: ClusterClient, documents: Sequence[Document], limits: Limits) -> list[Document]:
     """Read the Secrets and ConfigMaps that the documents name. A command reads them by name and never lists them."""
     references = find_references(documents, limits)
     # Merge the references of cluster-scoped resources and of all namespaces, so that each object is read once. By object:

@@ -27,6 +27,7 @@ from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.json_models import output_models
 from controller.json_models.output_models import LeftOut
+from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 
@@ -81,6 +82,8 @@ class Purpose(Enum):
     """Do these images pass? By default, an image that no policy matches is denied."""
     RUNNING = auto()
     """Which running workloads would be refused? Idle workloads are kept apart."""
+    KEY_REMOVAL = auto()
+    """What gets worse without a key? This includes idle workloads and all AdvisoryFeeds, which the caller fetches."""
     REPORT = auto()
     """What is the state of all workloads?"""
     FIND = auto()
@@ -101,6 +104,7 @@ class Inventory(Struct, frozen=True):
         cluster: None if files supply workloads and policies.
         enforcement: Where the policies are enforced; None if they come from files.
         has_settings: Whether the settings come from a file or an installation, and not from defaults.
+        documents: The objects behind `policies`, if these are the policies of the cluster.
     """
 
     workloads: Workloads
@@ -111,6 +115,7 @@ class Inventory(Struct, frozen=True):
     cluster: output_models.Cluster | None = None
     enforcement: "Enforcement | None" = None
     has_settings: bool = False
+    documents: Sequence[Document] = ()
 
 
 def read_inventory(sources: Sources, purpose: Purpose, *, needs_policies: bool = True) -> Inventory:
@@ -165,7 +170,13 @@ async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_polici
         elif sources.names_policies and purpose is not Purpose.RUNNING:
             omissions.append(left_out.POLICIES_FROM_FILES)
         described = cluster.document(workloads.namespace_names)
-        return replace(inventory, left_out=left_out.in_order(omissions), cluster=described, enforcement=enforcement)
+        return replace(
+            inventory,
+            left_out=left_out.in_order(omissions),
+            cluster=described,
+            enforcement=enforcement,
+            documents=cluster.documents,
+        )
 
 
 def _read_given(
@@ -195,13 +206,18 @@ async def _read_policies(
     sources: Sources, purpose: Purpose, cluster: LiveCluster, workloads: Workloads, *, is_needed: bool
 ) -> Snapshot | None:
     """Return the policies of the flags, of the files, or else of the cluster; None if the purpose can do without."""
-    fetches_feeds = purpose is not Purpose.FIND
+    fetches_feeds = purpose not in {Purpose.FIND, Purpose.KEY_REMOVAL}
     if policies := _compile_flags(sources, cluster.settings):
         return policies
     if sources.policy_files:
         return await _compile_for_cluster(sources.policy_files, cluster, workloads, fetches_feeds=fetches_feeds)
     try:
-        return await cluster.policies(workloads.namespace_names, workloads.namespaces, fetches_feeds=fetches_feeds)
+        return await cluster.policies(
+            workloads.namespace_names,
+            workloads.namespaces,
+            fetches_feeds=fetches_feeds,
+            all_feeds=purpose is Purpose.KEY_REMOVAL,
+        )
     except SigwardError as error:
         # `Invalid` means that Sigward is not installed. The output of `suggest` says that no policies were read.
         if purpose is Purpose.SUGGEST or (isinstance(error, Invalid) and not is_needed):

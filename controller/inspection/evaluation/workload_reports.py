@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 from itertools import compress, islice
 from typing import TYPE_CHECKING, Final
@@ -60,6 +60,31 @@ async def evaluate_workloads(
             results = await map_parallel(evaluate, [workloads[position] for position in order], parallel, "workloads")
             by_position = dict(zip(order, results, strict=True))
             return [by_position[position] for position in range(len(workloads))]
+        finally:
+            await digests.close()
+
+
+async def evaluate_under_each(
+    snapshots: Sequence[Snapshot],
+    inventory: Inventory,
+    time_limit: float,
+    parallel: int,
+    on_reports: Callable[[OwnedWorkload, Sequence[Sequence["Report"]]], None],
+) -> None:
+    """Evaluate all workloads under snapshots with different numbers, which share the fetched evidence.
+
+    `on_reports` gets each workload with a list of reports per snapshot. Each list is parallel to `workload.subjects`.
+    """
+    settings = session.for_one_pass(inventory.settings)
+    digests = DigestResolver(settings, time.time, _ignore_cache_metric)
+    workloads = sorted(inventory.workloads.items, key=lambda workload: [each.image for each in workload.subjects])
+    async with session.open_session(settings, time_limit, inventory.policies.named_registries) as gate_session:
+
+        async def evaluate(workload: OwnedWorkload) -> None:
+            on_reports(workload, [await _evaluate_pods(workload, each, gate_session, digests) for each in snapshots])
+
+        try:
+            await map_parallel(evaluate, workloads, parallel, "workloads")
         finally:
             await digests.close()
 

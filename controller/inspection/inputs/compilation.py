@@ -32,20 +32,28 @@ else:
 
 
 def compile_fetching(
-    documents: Sequence[Document], number: int, roots: CommandRoots, *, fetches_feeds: bool = True
+    documents: Sequence[Document],
+    number: int,
+    roots: CommandRoots,
+    *,
+    fetches_feeds: bool = True,
+    more_feeds: Sequence[str] = (),
 ) -> Snapshot:
-    """Fetch the trusted roots, KMS keys and feeds that the policies name, and compile all policies, also invalid ones."""
+    """Fetch the trusted roots, KMS keys and feeds that the policies name, and compile all policies, also invalid ones.
+
+    `more_feeds` are fetched even if no policy names them.
+    """
     documents = roots.kms_keys.add_to(documents)  # the compiler reads each key and each feed from a further document
     snapshot = compile_policies(documents, number, roots.limits, roots.built_in, roots.mirrored)
-    if not fetches_feeds or not _feeds_to_fetch(snapshot):
+    if not fetches_feeds or not _feeds_to_fetch(snapshot, more_feeds):
         return snapshot
-    documents += _fetched_feed_documents(snapshot, roots.settings, documents)
+    documents += _fetched_feed_documents(snapshot, roots.settings, documents, more_feeds)
     return compile_policies(documents, number, roots.limits, roots.built_in, roots.mirrored)
 
 
-def _feeds_to_fetch(snapshot: Snapshot) -> list[str]:
-    """Return the names of the valid AdvisoryFeeds that a policy names."""
-    return sorted(snapshot.named_feeds & snapshot.feed_signers.keys())
+def _feeds_to_fetch(snapshot: Snapshot, more_feeds: Sequence[str]) -> list[str]:
+    """Return the names of the valid AdvisoryFeeds that a policy or `more_feeds` names."""
+    return sorted(snapshot.named_feeds.union(more_feeds) & snapshot.feed_signers.keys())
 
 
 async def fetch_feeds(
@@ -55,8 +63,9 @@ async def fetch_feeds(
     clock: Callable[[], float] = time.time,
     statuses: Callable[[], StatusSource | None] = lambda: None,
     documents: Sequence[Document] = (),
+    more_feeds: Sequence[str] = (),
 ) -> dict[str, LoadedFeed | Reason]:
-    """Fetch and verify the feeds that policies name.
+    """Fetch and verify the feeds that policies name, and `more_feeds`.
 
     `statuses` returns a source of certificate statuses for each feed. If an AdvisoryFeed among `documents` comes from a
     cluster, the newest build in its status counts, as in a replica.
@@ -64,11 +73,13 @@ async def fetch_feeds(
     recorded = {document.name: recorded_build(document) for document in documents if document.kind == ADVISORY_FEED}
     return {
         name: await fetch.fetch_feed(snapshot, name, source, settings, clock, statuses, recorded.get(name))
-        for name in _feeds_to_fetch(snapshot)
+        for name in _feeds_to_fetch(snapshot, more_feeds)
     }
 
 
-def _fetched_feed_documents(snapshot: Snapshot, settings: Settings, documents: Sequence[Document]) -> list[Document]:
+def _fetched_feed_documents(
+    snapshot: Snapshot, settings: Settings, documents: Sequence[Document], more_feeds: Sequence[str]
+) -> list[Document]:
     """Fetch the feeds that policies name from their registries, and return the documents for the next compilation.
 
     The call blocks. A feed that cannot be fetched is no error: its `onStale` decides, as in the webhook.
@@ -77,7 +88,7 @@ def _fetched_feed_documents(snapshot: Snapshot, settings: Settings, documents: S
     async def fetch_all() -> dict[str, LoadedFeed | Reason]:
         async with RegistryTransport(settings, private_allowed=snapshot.named_registries.__contains__) as transport:
             source = RegistryClient(transport, command_credentials(settings))
-            return await fetch_feeds(snapshot, source, settings, documents=documents)
+            return await fetch_feeds(snapshot, source, settings, documents=documents, more_feeds=more_feeds)
 
     # `asyncio.run` fails in a thread that already runs an event loop, as some callers do. So use another thread.
     with ThreadPoolExecutor(1) as thread:

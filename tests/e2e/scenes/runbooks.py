@@ -47,12 +47,15 @@ def storefront(day: Day, images: str = "shop/web") -> dict[str, Any]:
     )
 
 
-def require_signatures(day: Day) -> None:
-    """Enforce `corp` for the images below `shop`, and `storefront` for `shop/web`. One authority's signature is enough."""
+def require_signatures(day: Day, *more: dict[str, Any]) -> None:
+    """Enforce `corp` for the images below `shop`, and `storefront` for `shop/web`. One authority's signature is enough.
+
+    `more` are additional requirements of `corp`.
+    """
     corp = day.shop.corp(
         match={"images": [f"{day.shop.registry.host}/shop/**"]},
         authorities=trusted_keys(day),
-        require=_signed_by("vendor", "release"),
+        require=[*_signed_by("vendor", "release"), *more],
     )
     day.shop.cluster.apply(storefront(day))
     day.shop.enforce(corp)

@@ -1,0 +1,65 @@
+"""The folder `policies/` of a reader, and the changes that the key runbooks ask for."""
+
+import base64
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from tests.e2e.runbook import Day
+
+
+class PolicyFiles:
+    """Writes the cluster's policies and feeds to files, and manages them with client-side `kubectl apply` from then on."""
+
+    def __init__(self, day: Day) -> None:
+        self._day = day
+        self._resources = {
+            item["metadata"]["name"]: {
+                **{field: item[field] for field in ("apiVersion", "kind", "spec")},
+                "metadata": {field: value for field, value in item["metadata"].items() if field in {"name", "namespace"}},
+            }
+            for item in day.shop.cluster.get("ctp,trustpolicies,advisoryfeeds", "-A")["items"]
+        }
+        (day.folder / "policies").mkdir()
+        self.apply()
+
+    def spec(self, name: str) -> Any:
+        return self._resources[name]["spec"]
+
+    def apply(self) -> None:
+        self._write()
+        self._day.must("kubectl apply -f policies/")
+
+    def add_next_key(self) -> None:
+        pem = (self._day.folder / "next.pub").read_text(encoding="utf-8")
+        for place, keys, index in self._places_of_old_key():
+            entry = {limit: place[limit] for limit in ("notBefore", "notAfter") if place[limit]}
+            if place["storedIn"] == "Inline":
+                keys.append({**entry, "pem": pem})
+                continue
+            is_secret = place["storedIn"] == "Secret"
+            field = "secretKeyRef" if is_secret else "configMapKeyRef"
+            reference = keys[index][field]
+            patch = json.dumps({"data": {"next.pub": base64.b64encode(pem.encode()).decode() if is_secret else pem}})
+            namespace = reference.get("namespace", place["namespace"])
+            self._day.shop.cluster.kubectl("-n", namespace, "patch", place["storedIn"], reference["name"], "-p", patch)
+            keys.append({**entry, field: {**reference, "key": "next.pub"}})
+        self._write()
+
+    def remove_old_key(self) -> None:
+        for _, keys, index in self._places_of_old_key():
+            del keys[index]
+        self._write()
+
+    def _places_of_old_key(self) -> Iterator[tuple[Any, list[Any], int]]:
+        """Yield only what Sigward lists, each with its list `keys` in the files and its position."""
+        for place in json.loads(self._day.must("sigward verify --where-trusted release.pub -o json"))["places"]:
+            spec = self.spec(place["name"])
+            authority = spec.get("authority") or next(
+                each for each in spec["authorities"] if each["name"] == place["authority"]
+            )
+            yield place, authority["keys"], int(place["field"].rpartition("[")[2].removesuffix("]"))
+
+    def _write(self) -> None:
+        for name, resource in self._resources.items():
+            (self._day.folder / "policies" / f"{name}.json").write_text(json.dumps(resource), encoding="utf-8")
