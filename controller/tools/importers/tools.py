@@ -14,8 +14,6 @@ from controller.tools.importers import (
     containers,
     differences,
     kustomize,
-    kyverno,
-    kyverno_cel,
     notary,
     openshift,
     output,
@@ -23,6 +21,7 @@ from controller.tools.importers import (
     ratify,
     ratify_executors,
 )
+from controller.tools.importers.kyverno import image_validating, verify_images
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Translation
 
@@ -33,10 +32,10 @@ _BY_KIND: Final[Mapping[tuple[str, str], Translator]] = {
     ("policy.sigstore.dev", "TrustRoot"): policy_controller.translate,
     ("config.openshift.io", "ClusterImagePolicy"): openshift.translate,
     ("config.openshift.io", "ImagePolicy"): openshift.translate,
-    ("kyverno.io", "ClusterPolicy"): kyverno.translate,
-    ("kyverno.io", "Policy"): kyverno.translate,
-    ("policies.kyverno.io", "ImageValidatingPolicy"): kyverno_cel.translate,
-    ("policies.kyverno.io", "NamespacedImageValidatingPolicy"): kyverno_cel.translate,
+    ("kyverno.io", "ClusterPolicy"): verify_images.translate,
+    ("kyverno.io", "Policy"): verify_images.translate,
+    ("policies.kyverno.io", "ImageValidatingPolicy"): image_validating.translate,
+    ("policies.kyverno.io", "NamespacedImageValidatingPolicy"): image_validating.translate,
 }
 _BY_FIELD: Final[Mapping[str, Translator]] = {
     "application": connaisseur.translate,

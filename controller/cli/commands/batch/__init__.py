@@ -1,1 +1,1 @@
-"""The entries of `sigward batch` and `sigward verify-file` that are not images: read them and their trusted signers."""
+"""`sigward batch`: its flags and output are in `command.py`, and the verification is in `inspection/batch/`."""

@@ -4,7 +4,7 @@ Sigward evaluates an image alone. So `images.containers.filter(x, A).map(x, B).a
 `B > 0` and `C`, both with the *guard* `A`. A guard selects the images that a check applies to, and later becomes a match
 condition. So it must not need *evidence*: signatures, attestations or the image's configuration.
 
-Expressions are trees of `kyverno_syntax.Term(kind, value, parts)`. Operators have CEL's internal names, such as `_&&_`,
+Expressions are trees of `syntax.Term(kind, value, parts)`. Operators have CEL's internal names, such as `_&&_`,
 `!_` and `_?_:_`. The comment above a `case` shows the CEL that it matches. Every step keeps the meaning, or raises
 `CelError`.
 """
@@ -14,8 +14,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.tools.importers.kyverno_syntax import CelError, Term, call, operands, substitute, walk
-from controller.tools.importers.kyverno_values import IMAGE, LABELS
+from controller.tools.importers.kyverno.syntax import CelError, Term, call, operands, substitute, walk
+from controller.tools.importers.kyverno.values import IMAGE, LABELS
 
 SIGNATURES: Final = "verifyImageSignatures"
 ATTESTATIONS: Final = "verifyAttestationSignatures"

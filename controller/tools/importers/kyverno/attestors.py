@@ -16,7 +16,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.tools.importers import kyverno_keys, signers, sigstore
+from controller.tools.importers import signers, sigstore
+from controller.tools.importers.kyverno import keys as kyverno_keys
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, Translation, UntranslatableError
 from controller.verify.certificates import FULCIO_CLAIMS

@@ -1,7 +1,7 @@
 """Translates Kyverno's demand for an attestation into Sigward's requirement `attestation`.
 
-It serves both kinds of Kyverno's policies: `verifyImages` rules (`kyverno`) and ImageValidatingPolicy
-(`kyverno_requirements`). `attestation_types.in_toto` or `referrer` translates the type into fields, such as
+It serves both kinds of Kyverno's policies: `verifyImages` rules (`verify_images.py`) and ImageValidatingPolicy
+(`requirements.py`). `attestation_types.in_toto` or `referrer` translates the type into fields, such as
 `{"predicateType": "vuln"}`. `require_quorums` then adds requirements with these fields to the draft of the policy.
 
 `run` is the state of the import, and a `Node` is a field of the original policy. `run.laxer` tells the user that the
@@ -11,7 +11,7 @@ translation may admit images that Kyverno refuses. `run.stricter` tells the oppo
 from collections.abc import Sequence
 
 from controller.base.model import media_types
-from controller.tools.importers.kyverno_attestors import Quorum
+from controller.tools.importers.kyverno.attestors import Quorum
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, Translation, UntranslatableError, enough_signers
 

@@ -16,8 +16,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from controller.base.structs import replace
-from controller.tools.importers import kyverno_attestors, kyverno_keys, kyverno_syntax, kyverno_values, signers, sigstore
-from controller.tools.importers.kyverno_syntax import CelError, Term
+from controller.tools.importers import signers, sigstore
+from controller.tools.importers.kyverno import attestors, keys, syntax
+from controller.tools.importers.kyverno import values as kyverno_values
+from controller.tools.importers.kyverno.syntax import CelError, Term
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import REGISTRY_ACCESS_ADVICE, Draft, Json, Translation, UntranslatableError
 
@@ -63,7 +65,7 @@ def _cosign_authority(run: Translation, draft: Draft, node: Node, values: "_Valu
     log_root = private_root if private_root and instance.log else instance.log_root(run, draft, node)
     if not node["key"]:
         certificate = node["certificate"].required()
-        return kyverno_keys.cosign_certificates(
+        return keys.cosign_certificates(
             run, values.constant(certificate["cert"]), values.constant(certificate["certChain"]), log_root, sct=instance.sct
         )
     return signers.key_authority(run, node["key"], _keys(run, draft, node["key"], values), log_root)
@@ -86,7 +88,7 @@ class _ValueReader:
         if not expression:
             return written
         try:
-            term = kyverno_syntax.parse(expression.text(), self._definitions)
+            term = syntax.parse(expression.text(), self._definitions)
         except CelError as error:
             raise UntranslatableError(expression, str(error), _WRITE_OUT_ADVICE) from None
         match term:
@@ -117,7 +119,7 @@ class _ValueReader:
         texts = [self._text(argument) for argument in arguments]
         match texts:
             case ["v1", resource, namespace, name] if resource == f"{kind.lower()}s" and all(texts):
-                return kyverno_keys.reference(self._run, node, kind, namespace=namespace, name=name, key=key)
+                return keys.reference(self._run, node, kind, namespace=namespace, name=name, key=key)
             case _:
                 raise error
 
@@ -147,12 +149,12 @@ def _keys(run: Translation, draft: Draft, key: Node, values: _ValueReader) -> li
     if source:
         return signers.first_key(run, source, source.text())
     # Text that is no address of a KMS may still be another reference of cosign, such as `k8s://NAMESPACE/SECRET`.
-    return kyverno_keys.kms_key(run, draft, kms, kms.text()) or signers.first_key(run, kms, kms.text())
+    return keys.kms_key(run, draft, kms, kms.text()) or signers.first_key(run, kms, kms.text())
 
 
 def _keyless(run: Translation, draft: Draft, node: Node, instance: sigstore.Instance, private_root: str) -> Json:
     """Return a keyless authority. `private_root` names the attestor's TrustRoot; if it is empty, `instance` has the keys."""
-    claims = kyverno_attestors.claims(node)
+    claims = attestors.claims(node)
     identities = [signers.identity(run, identity) | claims for identity in node["identities"]]
     for identity in node["identities"]:
         subject = identity["subject"]

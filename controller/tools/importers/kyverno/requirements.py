@@ -1,6 +1,6 @@
 """Turns the checks of Kyverno's ImageValidatingPolicy into the requirements of Sigward's policies.
 
-A check (`kyverno_checks.ImageCheck`) is a CEL condition on an image, with *guards* that select the images it applies to.
+A check (`checks.ImageCheck`) is a CEL condition on an image, with *guards* that select the images it applies to.
 A *draft* is a Sigward policy under construction. Guards become match conditions, which apply to a whole policy. So every
 set of guards gets a separate draft. Kyverno's *attestors*, the trusted signers, become Sigward's authorities.
 
@@ -23,17 +23,14 @@ from msgspec import Struct
 
 from controller.base.structs import replace
 from controller.policy.cel import variables
-from controller.tools.importers import (
-    attestation_types,
-    kyverno_attestations,
-    kyverno_attestors,
-    kyverno_cel_attestors,
-    kyverno_values,
-)
-from controller.tools.importers.kyverno_attestors import Quorum
-from controller.tools.importers.kyverno_checks import ATTESTATIONS, METADATA, NEVER, PAYLOADS, SIGNATURES, ImageCheck, calls
-from controller.tools.importers.kyverno_syntax import CelError, Term, operands, rewrite, sigward_cel, walk
-from controller.tools.importers.kyverno_values import IMAGE
+from controller.tools.importers import attestation_types
+from controller.tools.importers.kyverno import attestations as kyverno_attestations
+from controller.tools.importers.kyverno import attestors as kyverno_attestors
+from controller.tools.importers.kyverno import cel_attestors, values
+from controller.tools.importers.kyverno.attestors import Quorum
+from controller.tools.importers.kyverno.checks import ATTESTATIONS, METADATA, NEVER, PAYLOADS, SIGNATURES, ImageCheck, calls
+from controller.tools.importers.kyverno.syntax import CelError, Term, operands, rewrite, sigward_cel, walk
+from controller.tools.importers.kyverno.values import IMAGE
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, Translation
 
@@ -134,19 +131,19 @@ class Requirements:
     def condition(self, node: Node, term: Term) -> str:
         """Translate a term that selects images or workloads into a match condition, and report how its meaning differs."""
         # Pinning changes the name of an image, so a test of the name must hold for each form of it.
-        term = kyverno_values.with_canonical_prefixes(term)
-        widened = kyverno_values.for_every_spelling(term)
-        text = kyverno_values.expression(widened, variables.CONDITION, self._run.limits, only_pods=self._only_pods)
+        term = values.with_canonical_prefixes(term)
+        widened = values.for_every_spelling(term)
+        text = values.expression(widened, variables.CONDITION, self._run.limits, only_pods=self._only_pods)
         if widened != term:
             problem = "a condition on the image's name applies if it holds for any spelling, before or after pinning"
             self._run.stricter(node, problem, "prefer startsWith('REGISTRY/PATH'), or the parts of image(NAME)")
-        if kyverno_values.reads_digest(term):
+        if values.reads_digest(term):
             problem = "a Pod that Sigward pins has a digest when this condition is evaluated"
             self._run.laxer(node, problem, "check that no rule relies on the absence of a digest")
         if "image.registry" in text:
             problem = "all spellings of a registry are equal, such as those with capitals or the port 443"
             self._run.laxer(node, problem, "check that no rule relies on a spelling")
-        if kyverno_values.may_fail(term):
+        if values.may_fail(term):
             problem = "if a field is absent, Kyverno may refuse the workload, and Sigward verifies its images"
             self._run.laxer(node, problem, "test for the field with has()")
         return text
@@ -223,7 +220,7 @@ class Requirements:
             attestor = self._find_by_name("attestors", name)
             self.used_attestors.add(name)
             with self._run.attempt(attestor):
-                authority = kyverno_cel_attestors.authority(self._run, draft, attestor, self._definitions)
+                authority = cel_attestors.authority(self._run, draft, attestor, self._definitions)
                 annotations = {key: value.text() for key, value in attestor["cosign"]["annotations"].fields().items()}
                 members.append([Quorum([draft.trust(name, authority)], count=1, annotations=annotations)])
         return members
@@ -256,7 +253,7 @@ class Requirements:
         if term.parts != (payload,) or term.kind not in {"field", "optional", "has"}:
             return None
         if term.value in _STATEMENT:
-            return kyverno_values.member(term.kind, _STATEMENT[term.value])
+            return values.member(term.kind, _STATEMENT[term.value])
         # No statement has this member. The author probably meant a member of the predicate, so it is read from there.
         problem = f"Kyverno's payload is the whole statement, which has no `{term.value}`, and Sigward reads the predicate"
         self._run.laxer(node, problem, "check that the rule is meant for the predicate")
@@ -266,7 +263,7 @@ class Requirements:
         """Return an item of Sigward's `validations`. `names` are the variables that its expression may use."""
         if calls(condition, *METADATA):
             raise CelError("of the metadata of an image, Sigward reads only the labels, the user and the creation time")
-        text = kyverno_values.expression(condition, names, self._run.limits, only_pods=self._only_pods)
+        text = values.expression(condition, names, self._run.limits, only_pods=self._only_pods)
         message = _message(validation)
         return {"expression": text, "message": message} if message else {"expression": text}
 
@@ -368,7 +365,7 @@ def _config_value(term: Term) -> Term | None:
     # `User` and `Labels` are in a second `config` inside the configuration, and `created` is at its top.
     inner_configurations = [Term("field", "config", (configuration,)) for configuration in configurations]
     if term.value in _CONFIG and term.parts[0] in inner_configurations:
-        return kyverno_values.omitted_if_empty(term.kind, _CONFIG[term.value])
+        return values.omitted_if_empty(term.kind, _CONFIG[term.value])
     if (term.kind, term.value) == ("field", "created") and term.parts[0] in configurations:
         return sigward_cel("string(config.created)")
     return None

@@ -22,7 +22,8 @@ from msgspec import Struct
 
 from controller.base.structs import replace
 from controller.gate.decision.match_conditions import NAME_LABEL
-from controller.tools.importers import kyverno_conditions, scopes, selectors
+from controller.tools.importers import scopes, selectors
+from controller.tools.importers.kyverno import conditions as kyverno_conditions
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, NoteLevel, Translation
 

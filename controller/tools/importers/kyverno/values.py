@@ -1,6 +1,6 @@
 """Rewrites the CEL of Kyverno's ImageValidatingPolicy so that it reads Sigward's variables.
 
-Expressions are trees of `kyverno_syntax.Term`. `sigward_cel(text)` is a leaf with CEL that is translated already. Examples:
+Expressions are trees of `syntax.Term`. `sigward_cel(text)` is a leaf with CEL that is translated already. Examples:
 
     Kyverno                            Sigward
     object.metadata.namespace          namespace.name
@@ -23,7 +23,7 @@ from controller.base.errors import Invalid
 from controller.base.settings import Limits
 from controller.policy.cel import compile_expression
 from controller.tools.importers import scopes
-from controller.tools.importers.kyverno_syntax import CelError, Term, call, rewrite, sigward_cel, substitute, to_text, walk
+from controller.tools.importers.kyverno.syntax import CelError, Term, call, rewrite, sigward_cel, substitute, to_text, walk
 
 IMAGE: Final = sigward_cel("image.name")
 """An item of Kyverno's lists of images: the name as the workload has it."""

@@ -4,7 +4,7 @@ Its validations are CEL programs about lists of images, such as
 
     images.containers.map(image, verifyImageSignatures(image, [attestors.release])).all(count, count > 0)
 
-`kyverno_syntax` parses them, `kyverno_checks` splits them into checks of one image, and `kyverno_requirements` turns these
+`syntax.py` parses them, `checks.py` splits them into checks of one image, and `requirements.py` turns these
 into requirements: here, a signature by `release`. This module reads the rest of the policy, and builds *drafts*: Sigward
 policies that are not yet validated.
 
@@ -21,17 +21,10 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from controller.base.structs import replace
-from controller.tools.importers import (
-    kyverno,
-    kyverno_checks,
-    kyverno_match,
-    kyverno_required,
-    kyverno_values,
-    scopes,
-    selectors,
-)
-from controller.tools.importers.kyverno_requirements import Requirements
-from controller.tools.importers.kyverno_syntax import CelError, operands, parse
+from controller.tools.importers import scopes, selectors
+from controller.tools.importers.kyverno import checks, matching, required, values, verify_images
+from controller.tools.importers.kyverno.requirements import Requirements
+from controller.tools.importers.kyverno.syntax import CelError, operands, parse
 from controller.tools.importers.source import Node, object_name
 from controller.tools.importers.translation import (
     EVERY_IMAGE,
@@ -61,7 +54,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                 spec[name].mark_read()
             definitions = {variable["name"].text(): variable["expression"].text() for variable in spec["variables"]}
             run.leave_out(spec, ["credentials"], REGISTRY_ACCESS_ADVICE)
-            kyverno.report_webhook_options(run, spec, is_enforced=base.mode == "Enforce")
+            verify_images.report_webhook_options(run, spec, is_enforced=base.mode == "Enforce")
             resources = _apply_constraints(run, base, spec)
             requirements = Requirements(run, base, spec, definitions, only_pods=resources == {"pods"})
             base.images = _images(run, spec, requirements)
@@ -73,7 +66,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
             requirements.finish()
             _report_coverage(run, spec, requirements)
             refusals += _add_drafts(run, spec, requirements)
-    kyverno_required.spare_verified_images(run, refusals, run.drafts[first_draft:])
+    required.spare_verified_images(run, refusals, run.drafts[first_draft:])
 
 
 def _base_draft(document: Node) -> Draft:
@@ -100,13 +93,13 @@ def _apply_constraints(run: Translation, draft: Draft, spec: Node) -> set[str]:
     for rule in rules:
         for name in ("apiGroups", "apiVersions", "scope"):
             rule[name].mark_read()
-        run.leave_out(rule, ["resourceNames"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
+        run.leave_out(rule, ["resourceNames"], matching.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
 
-    are_workloads = resources <= {"*", *(f"{kind.lower()}s" for kind in kyverno_match.WORKLOADS)}
+    are_workloads = resources <= {"*", *(f"{kind.lower()}s" for kind in matching.WORKLOADS)}
     custom_image_fields = spec["images"].mark_read()
     if custom_image_fields.value or not are_workloads:
         run.untranslated(
-            spec["images"] or rules, "Sigward does not see these images by default", kyverno_match.IMAGE_PATHS_ADVICE
+            spec["images"] or rules, "Sigward does not see these images by default", matching.IMAGE_PATHS_ADVICE
         )
     if spec["evaluation"]["mode"].text("Kubernetes") != "Kubernetes":
         run.untranslated(spec["evaluation"]["mode"], "Sigward checks only workloads of Kubernetes", "use `sigward verify`")
@@ -121,9 +114,9 @@ def _apply_constraints(run: Translation, draft: Draft, spec: Node) -> set[str]:
     if resources == {"pods"}:
         draft.selectors["objectSelector"] = selectors.terms(constraints["objectSelector"])
     elif constraints["objectSelector"].value:
-        run.leave_out(constraints, ["objectSelector"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
+        run.leave_out(constraints, ["objectSelector"], matching.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     constraints["matchPolicy"].choice("Equivalent", "Exact")  # only validates the field, and marks it as read
-    run.leave_out(constraints, ["excludeResourceRules"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
+    run.leave_out(constraints, ["excludeResourceRules"], matching.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     return resources
 
 
@@ -134,12 +127,12 @@ def _images(run: Translation, spec: Node, requirements: Requirements) -> list[Im
     for reference in references:
         if reference["glob"]:
             globs += _expand_braces(reference["glob"])
-    images = scopes.possible_images(kyverno.image_scopes(run, globs, _NAMING))
+    images = scopes.possible_images(verify_images.image_scopes(run, globs, _NAMING))
     for reference in references:
         if reference["glob"]:
             continue
         try:
-            term = kyverno_values.matched_image(parse(reference["expression"].text(), definitions={}))
+            term = values.matched_image(parse(reference["expression"].text(), definitions={}))
             images.append(ImageSet(EVERY_IMAGE.patterns, requirements.condition(reference, term)))
         except CelError as error:
             run.stricter(reference.mark_read(), f"{error}, so the policy matches every image", "write match.images")
@@ -168,7 +161,7 @@ def _add_match_condition(
     try:
         draft.conditions.append(requirements.condition(expression, parse(expression.text(), definitions)))
     except CelError as error:
-        run.stricter(node, f"is left out: {error}", kyverno_match.WIDER_MATCH_ADVICE)
+        run.stricter(node, f"is left out: {error}", matching.WIDER_MATCH_ADVICE)
 
 
 def _add_validation(run: Translation, validation: Node, requirements: Requirements, definitions: Mapping[str, str]) -> None:
@@ -178,14 +171,14 @@ def _add_validation(run: Translation, validation: Node, requirements: Requiremen
     node = validation["expression"].required()
     try:
         for term in operands(parse(node.text(), definitions), "_&&_"):
-            if kyverno_checks.demands_an_image(term):
+            if checks.demands_an_image(term):
                 problem = "Kyverno may refuse a workload in which this list has no matching image, and Sigward does not"
                 run.laxer(node, problem, "to refuse other images, set unmatchedImages: Deny")
                 continue
-            if kyverno_checks.reads_only_labels(term):
+            if checks.reads_only_labels(term):
                 run.laxer(node, "a rule about the workload's labels checks no image, and is left out", "keep it in Kyverno")
                 continue
-            for check in kyverno_checks.image_checks(term):
+            for check in checks.image_checks(term):
                 requirements.add(validation, check)
     except CelError as error:
         raise UntranslatableError(node, str(error), _ADVICE) from None
@@ -219,8 +212,8 @@ def _add_drafts(run: Translation, spec: Node, requirements: Requirements) -> lis
     refusals = []
     if options["required"].flag(default=True) and not requirements.verifies_every_image and not base.blockers:
         if checks_something:
-            refusals.append(kyverno_required.refusal(base))
+            refusals.append(required.refusal(base))
         else:  # `required` is the policy's only effect, and a Sigward policy cannot express it
-            kyverno.block_unverified(run, base, spec["validations"])
-    kyverno.add_drafts(run, base, options, [*guarded, *refusals])
+            verify_images.block_unverified(run, base, spec["validations"])
+    verify_images.add_drafts(run, base, options, [*guarded, *refusals])
     return refusals

@@ -19,8 +19,9 @@ from typing import Final
 
 from controller.base.settings import Limits
 from controller.policy.cel import variables as cel_variables
-from controller.tools.importers import kyverno_values, scopes
-from controller.tools.importers.kyverno_syntax import CelError
+from controller.tools.importers import scopes
+from controller.tools.importers.kyverno import values
+from controller.tools.importers.kyverno.syntax import CelError
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import UntranslatableError
 
@@ -93,7 +94,7 @@ def to_cel(condition: Node, variables: Collection[str], limits: Limits) -> str:
     if not expression:
         raise UntranslatableError(condition, f"the operator {operator} is not translated for this value", _ADVICE)
     try:
-        return kyverno_values.validate_expression(expression, cel_variables.VALIDATION, limits)
+        return values.validate_expression(expression, cel_variables.VALIDATION, limits)
     except CelError as error:
         raise UntranslatableError(condition, str(error), _ADVICE) from None
 
@@ -126,7 +127,7 @@ def precondition(condition: Node, *, only_pods: bool) -> str:
             subject = "namespace.name"
         # The CEL reads an absent label as the empty text. Kyverno does so only if the key ends with `|| ''`.
         case ["request", "object", "metadata", "labels", label] if only_pods and key["default"] == "":
-            subject = f'{kyverno_values.POD}.?metadata.?labels[?"{label}"].orValue("")'
+            subject = f'{values.POD}.?metadata.?labels[?"{label}"].orValue("")'
         case _:
             return ""
     return _among_test(subject, words) if must_be_among else f"!({_among_test(subject, words)})"

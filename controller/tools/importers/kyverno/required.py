@@ -9,7 +9,7 @@ draft demands a trusted signer.
 from collections.abc import Sequence
 from typing import Final
 
-from controller.tools.importers import kyverno
+from controller.tools.importers.kyverno import verify_images
 from controller.tools.importers.translation import EVERY_IMAGE, Draft, Translation
 
 _MODES: Final = ("Audit", "Warn", "Enforce")
@@ -36,7 +36,7 @@ def spare_verified_images(run: Translation, refusals: Sequence[Draft], drafts: S
         if not _narrow(draft, [other for other in verifying if _applies_wherever(other, draft)]):
             run.drafts[:] = [kept for kept in run.drafts if kept is not draft]
         elif (draft.conditions, draft.excluded) == original_match:  # it refuses every image, which needs a person's decision
-            kyverno.block_unverified(run, draft, validations)
+            verify_images.block_unverified(run, draft, validations)
         else:
             problem = "with `required`, a policy refuses the matching images that no imported policy verifies"
             advice = "Kyverno does so from 1.19 on; to admit them, set validationConfigurations.required: false"

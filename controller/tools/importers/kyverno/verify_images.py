@@ -20,19 +20,10 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from controller.base.structs import replace
-from controller.tools.importers import (
-    attestation_types,
-    kyverno_actions,
-    kyverno_attestations,
-    kyverno_attestors,
-    kyverno_conditions,
-    kyverno_keys,
-    kyverno_match,
-    scopes,
-    selectors,
-    signers,
-    sigstore,
-)
+from controller.tools.importers import attestation_types, scopes, selectors, signers, sigstore
+from controller.tools.importers.kyverno import actions, attestations, keys, matching
+from controller.tools.importers.kyverno import attestors as kyverno_attestors
+from controller.tools.importers.kyverno import conditions as kyverno_conditions
 from controller.tools.importers.source import Node, object_name
 from controller.tools.importers.translation import (
     REGISTRY_ACCESS_ADVICE,
@@ -82,7 +73,7 @@ def report_webhook_options(run: Translation, spec: Node, *, is_enforced: bool) -
     """
     deprecated, webhook = spec["failurePolicy"], spec["webhookConfiguration"]
     webhook["timeoutSeconds"].mark_read()
-    run.leave_out(webhook, ["matchConditions"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
+    run.leave_out(webhook, ["matchConditions"], matching.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     node = webhook["failurePolicy"] or deprecated
     if node.choice("Fail", "Ignore") == "Ignore" and is_enforced:
         run.stricter(node, "is left out", "to admit images during an outage, set onUnavailable: Warn")
@@ -124,7 +115,7 @@ def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[
 
 def _digest_draft(base: Draft) -> Draft:
     """Return a draft that refuses the images of `base` that are named without a digest."""
-    draft = kyverno_match.narrowed(base.addition("digest"), [f"!{scopes.HAS_DIGEST}"])
+    draft = matching.narrowed(base.addition("digest"), [f"!{scopes.HAS_DIGEST}"])
     draft.reject("Name this image by its digest.")
     return draft
 
@@ -164,9 +155,9 @@ def _translate_rule(run: Translation, document: Node, rule: Node, names: tuple[s
             run.leave_out(rule, [other], "keep it in Kyverno")
     if rule["imageExtractors"]:
         run.untranslated(
-            rule["imageExtractors"].mark_read(), "Sigward does not see these images", kyverno_match.IMAGE_PATHS_ADVICE
+            rule["imageExtractors"].mark_read(), "Sigward does not see these images", matching.IMAGE_PATHS_ADVICE
         )
-    alternatives = kyverno_match.alternatives(run, rule)
+    alternatives = matching.alternatives(run, rule)
     origin = (document["kind"].text(), *names)
     for check in rule["verifyImages"]:
         globs = [check["image"], *check["imageReferences"]] if check["image"] else check["imageReferences"].required()
@@ -182,7 +173,7 @@ def _translate_rule(run: Translation, document: Node, rule: Node, names: tuple[s
             block_unverified(run, draft, check)
         for variant in _with_modes(run, draft, spec, rule):
             for filters in alternatives:
-                add_drafts(run, kyverno_match.narrowed(variant, filters), check)
+                add_drafts(run, matching.narrowed(variant, filters), check)
 
 
 def _with_modes(run: Translation, draft: Draft, spec: Node, rule: Node) -> list[Draft]:
@@ -193,15 +184,15 @@ def _with_modes(run: Translation, draft: Draft, spec: Node, rule: Node) -> list[
         spec["validationFailureAction"].mark_read()
         spec["validationFailureActionOverrides"].mark_read()
         return [replace(draft, mode="Audit")]
-    draft.mode = "Enforce" if kyverno_actions.is_enforced(run, spec, rule, draft.node) else unenforced_mode
+    draft.mode = "Enforce" if actions.is_enforced(run, spec, rule, draft.node) else unenforced_mode
     namespace_modes: dict[str, str] = {}
     other_overrides = []
-    for override in kyverno_actions.overrides(spec):
-        names = [] if draft.namespace else kyverno_actions.exact_namespaces(override)
-        mode = "Enforce" if kyverno_actions.enforces(override["action"]) else unenforced_mode
+    for override in actions.overrides(spec):
+        names = [] if draft.namespace else actions.exact_namespaces(override)
+        mode = "Enforce" if actions.enforces(override["action"]) else unenforced_mode
         if mode == "Enforce" != draft.mode:
-            kyverno_actions.note_preceding_action(run, spec, override)
-        if not names or (mode != "Enforce" and not kyverno_actions.certainly_audits(spec, names)):
+            actions.note_preceding_action(run, spec, override)
+        if not names or (mode != "Enforce" and not actions.certainly_audits(spec, names)):
             other_overrides.append(override)
         elif mode != draft.mode:
             namespace_modes |= dict.fromkeys(names, mode)
@@ -223,17 +214,16 @@ def _docker_hub_scopes(run: Translation, globs: Iterable[Node]) -> Iterable[scop
 def _enforcing_copies(run: Translation, draft: Draft, overrides: Iterable[Node]) -> Iterable[Draft]:
     """Yield an enforcing copy of the draft per override with the action Enforce, limited to its namespaces."""
     for override in overrides:
-        filters: list[kyverno_match.Filter] = [
-            kyverno_match.SelectorFilter("namespaceSelector", term)
-            for term in selectors.terms(override["namespaceSelector"])
+        filters: list[matching.Filter] = [
+            matching.SelectorFilter("namespaceSelector", term) for term in selectors.terms(override["namespaceSelector"])
         ]
         if override["namespaces"].value:
-            filters.append(kyverno_match.namespaces(override["namespaces"]))
+            filters.append(matching.namespaces(override["namespaces"]))
         # An override that only audits would have to exempt its namespaces from the draft. That is left to the user.
-        if not kyverno_actions.enforces(override["action"]):
+        if not actions.enforces(override["action"]):
             run.stricter(override, "is left out", "list the names of these namespaces in namespaceModes")
         elif draft.mode != "Enforce":  # a draft that enforces everywhere needs no copy
-            yield kyverno_match.narrowed(replace(draft, name=f"{draft.name}-enforced", mode="Enforce"), filters)
+            yield matching.narrowed(replace(draft, name=f"{draft.name}-enforced", mode="Enforce"), filters)
 
 
 def _add_requirements(run: Translation, draft: Draft, check: Node, context: Node) -> None:
@@ -241,7 +231,7 @@ def _add_requirements(run: Translation, draft: Draft, check: Node, context: Node
     # With `SigstoreBundle`, Sigward is stricter: Kyverno takes any bundle for a signature, even one with only provenance.
     # Sigward is also laxer: it accepts signatures in other formats, too.
     if check["type"].choice("Cosign", "SigstoreBundle", "Notary") == "SigstoreBundle" and check["attestors"].value:
-        kyverno_attestations.report_bundles(run, check["attestors"])
+        attestations.report_bundles(run, check["attestors"])
     if check["type"].text() == "SigstoreBundle":
         run.laxer(check["type"], "signatures outside of bundles count, too", "check what else these signers have signed")
     draft.repositories.append(check["repository"].text())
@@ -273,7 +263,7 @@ def _deprecated_signers(run: Translation, draft: Draft, check: Node, context: No
     """
     if key := check["key"]:
         read_keys = signers.first_key if check["attestations"].value else signers.public_keys  # see `quorums`
-        public_keys = kyverno_keys.from_context(run, key, context) or read_keys(run, key, key.text())
+        public_keys = keys.from_context(run, key, context) or read_keys(run, key, key.text())
         authorities = [signers.key_authority(run, key, [public_key], sigstore.PUBLIC) for public_key in public_keys]
     elif check["issuer"] or check["subject"]:
         authorities = [signers.keyless_authority(run, check, [kyverno_attestors.identity(run, check)], sigstore.PUBLIC)]
@@ -297,7 +287,7 @@ def _require_attestation(
     type_field, deprecated_type_field = node["type"], node["predicateType"]  # this marks both as read
     attested_type = type_field or deprecated_type_field
     if check["type"].text() == "Notary":
-        fields = kyverno_attestations.referrer(run, attested_type)
+        fields = attestations.referrer(run, attested_type)
     else:
         fields = attestation_types.in_toto(run, attested_type, has_short_names=False)
     # The rule's context and the named attestations define variables. A condition that reads one cannot be translated.
@@ -312,7 +302,7 @@ def _require_attestation(
         # Kyverno compares the identity of every keyless attestation of the type (`FetchAttestations`).
         problem = "an image with a trusted attestation passes, even if another identity has attested the same type"
         run.report_missing_check(node, "all-signatures", problem, "revoke images with revoked.digests")
-    kyverno_attestations.require_quorums(run, draft, node, node["name"].text("attested"), quorums, fields)
+    attestations.require_quorums(run, draft, node, node["name"].text("attested"), quorums, fields)
 
 
 def _validations(run: Translation, draft: Draft, conditions: Node, variables: set[str]) -> list[Json]:
