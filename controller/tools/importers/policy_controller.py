@@ -18,6 +18,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from controller.base.model.evidence import COSIGN_SIGN_PREDICATE
 from controller.base.structs import replace
 from controller.tools.importers import attestation_types, cue, scopes, selectors, signers, sigstore
 from controller.tools.importers.source import Node, object_name
@@ -43,6 +44,8 @@ _OPT_IN_LABEL: Final = "policy.sigstore.dev/include"
 # GitHub's instance, as its chart names it (https://github.com/github/artifact-attestations-helm-charts).
 _GITHUB_TUF: Final = "https://tuf-repo.github.com"
 _GITHUB_FULCIO: Final = "https://fulcio.githubapp.com"
+_SIGNATURE: Final[Json] = {}
+"""Stands for a signature among the attestations that an authority demands."""
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
@@ -138,24 +141,36 @@ def _add_authorities(run: Translation, draft: Draft, authorities: Node, roots: M
         draft.reject(static[0]["static"]["message"].text("The policy refuses these images."))
         return
     names: list[str] = []
-    required_attestations: list[Json] = []
+    required: list[Json] = []
     for node in verifying:
         with run.attempt(node):
             authority = _authority(run, draft, node, roots)
-            attestations = [_attestation(run, draft, item) for item in node["attestations"]]
-            # `names` collects the authorities of which any one suffices. They must all demand the same single attestation,
-            # or none. With two attestations, Sigward would accept them from different authorities, unlike the original.
-            is_compatible = attestations == required_attestations and len(required_attestations) <= 1
+            demanded = _demanded_evidence(run, draft, node)
+            # `names` collects the authorities of which any one suffices. They must all demand the same single piece of
+            # evidence. With two pieces, Sigward would accept them from different authorities, unlike the original.
+            is_compatible = demanded == required and len(required) == 1
             if names and not is_compatible:
                 problem = "this alternative is left out: Sigward has no choice between sets of requirements"
                 run.stricter(node.mark_read(), problem, "give its images a policy of their own")
                 continue
-            required_attestations = attestations
+            required = demanded
             names.append(draft.trust(node["name"].text("authority"), authority))
-    for attestation in required_attestations:
-        draft.require("attested", {"attestation": {"of": enough_signers(authorities, names, 1), **attestation}})
-    if not required_attestations:
-        draft.require_signature(authorities, names)
+    for evidence in required or [_SIGNATURE]:
+        if evidence == _SIGNATURE:
+            draft.require_signature(authorities, names)
+        else:
+            draft.require("attested", {"attestation": {"of": enough_signers(authorities, names, 1), **evidence}})
+
+
+def _demanded_evidence(run: Translation, draft: Draft, authority: Node) -> list[Json]:
+    """Return the fields of each attestation that an authority demands, or `_SIGNATURE`.
+
+    policy-controller reads bundles only as attestations, so a rule for signatures by cosign 3 names their predicate type.
+    """
+    demanded = [_attestation(run, draft, item) for item in authority["attestations"]]
+    if authority["signatureFormat"].text() == "bundle":
+        demanded = [_SIGNATURE if each == {"predicateType": COSIGN_SIGN_PREDICATE} else each for each in demanded]
+    return demanded or [_SIGNATURE]
 
 
 def _attestation(run: Translation, draft: Draft, item: Node) -> Json:
