@@ -21,6 +21,13 @@ _TRIVY: Final = "aquasecurity:trivy:"
 """Prefix of Trivy's properties (pkg/sbom/cyclonedx/marshal.go)."""
 
 
+def is_image_report_by_grype(bom: Mapping[str, Any]) -> bool:
+    """Whether Grype alone wrote the document, and about an image. Unlike Trivy, Grype writes no SBOM without a scan."""
+    metadata = member(bom, "metadata")
+    is_only_tool = cyclonedx.tools(bom) == {"grype"} and not member(metadata, "tools").get("services")
+    return is_only_tool and member(metadata, "component").get("type") == _CONTAINER
+
+
 def check_scan(bom: Mapping[str, Any]) -> None:
     """Check that the document is the report of a scanner.
 

@@ -80,7 +80,7 @@ def read_cyclonedx(predicate: Any) -> Scan:
     """Read the scan in a CycloneDX document.
 
     An empty list of vulnerabilities is not a scan: Trivy writes an empty list into every bill of materials. A scan without
-    findings is attested with cosign's type.
+    findings is attested with cosign's type, unless it is Grype's report on an image.
 
     Raises:
         NoScanError: The document is a bill of materials, or a VEX document.
@@ -91,7 +91,8 @@ def read_cyclonedx(predicate: Any) -> Scan:
     # A nested document without vulnerabilities is no scan, and gets the `NoScanError` below.
     if "bomFormat" not in bom and _holds_scan(bom):
         wrappers.refuse_if_wrapped(bom, DOCUMENT_NAME, ("bomFormat",))
-    if not as_list(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities"):
+    findings = as_list(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities")
+    if not findings and not cyclonedx_subject.is_image_report_by_grype(bom):
         raise NoScanError("a bill of materials without vulnerabilities")
     return _read_bom(bom, times=[])
 
@@ -117,7 +118,9 @@ def _database_built(predicate: Mapping[str, Any], report: Mapping[str, Any]) -> 
 
 def _read_report(report: Mapping[str, Any], times: list[Any]) -> Scan:
     """Read a report in CycloneDX, of Trivy or of Grype. `times` are the times in the predicate around it."""
-    if "bomFormat" in report and isinstance(report.get("vulnerabilities"), list):
+    if "bomFormat" in report and (
+        isinstance(report.get("vulnerabilities"), list) or cyclonedx_subject.is_image_report_by_grype(report)
+    ):
         return _read_bom(report, times)
     if "SchemaVersion" in report:
         created = earliest([*times, *optional_value(report, "CreatedAt")])
