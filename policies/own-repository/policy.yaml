@@ -5,7 +5,7 @@ metadata:
   name: own-repository
 spec:
   match:
-    # The expressions below read NAME from the third part. Add no pattern that has it elsewhere, such as that of a mirror.
+    # The validation below repeats the text before **. Change both together.
     images: ["ghcr.io/acme/**"]
   authorities:
     - name: workflows
@@ -24,9 +24,10 @@ spec:
         predicateType: slsaprovenance1
         validations:
           - expression: >-
-              signer.identity.lowerAscii().startsWith('https://github.com/acme/' + image.repository.split('/')[2] + '/')
+              (image.repository + '/').startsWith(
+              ('ghcr.io/acme/' + signer.identity.split('/')[4] + '/').lowerAscii())
             message: the workflow of another repository signed the provenance
           - expression: >-
               predicate.buildDefinition.externalParameters.workflow.repository.lowerAscii()
-              == 'https://github.com/acme/' + image.repository.split('/')[2]
+              == (signer.claims.sourceRepositoryOwnerURI + '/' + signer.identity.split('/')[4]).lowerAscii()
             message: the workflow ran for another repository

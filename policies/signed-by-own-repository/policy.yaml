@@ -5,7 +5,7 @@ metadata:
   name: signed-by-own-repository
 spec:
   match:
-    # The expression below reads NAME from the third part. Add no pattern that has it elsewhere, such as that of a mirror.
+    # The validation below repeats the text before **. Change both together.
     images: ["ghcr.io/acme/**"]
   authorities:
     - name: release
@@ -24,5 +24,6 @@ spec:
       signature:
         validations:
           - expression: >-
-              signer.claims.sourceRepositoryURI.lowerAscii() == 'https://github.com/acme/' + image.repository.split('/')[2]
+              (image.repository + '/').startsWith(
+              ('ghcr.io/acme/' + signer.claims.sourceRepositoryURI.split('/')[4] + '/').lowerAscii())
             message: the workflow ran for another repository

@@ -270,8 +270,10 @@ def _widen_regex(regex: str) -> str | None:
 def _compile(kind: Kind, text: str) -> "re2._Regexp":
     """Compile a glob or a regular expression with RE2, which matches in linear time."""
     if kind == "glob":
-        if text.count("*") > _MAX_WILDCARDS or "**" in text:
-            raise _invalid(kind, text, f"has at most {_MAX_WILDCARDS} '*', no two side by side")
+        if "**" in text:
+            raise _invalid(kind, text, "cannot have '**': to match several path segments, use regex with [^@]+ instead")
+        if text.count("*") > _MAX_WILDCARDS:
+            raise _invalid(kind, text, f"has at most {_MAX_WILDCARDS} '*'")
         text = "[^/@]*".join(re2.escape(part) for part in text.split("*"))
     options = re2.Options()
     options.log_errors = False

@@ -6,14 +6,19 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from controller.base.errors import Code
 from controller.gate.decision.report import Verdict
 from controller.policy.api.files import Document, read_text
 from controller.policy.compile import Roots, compile_policy
 from controller.policy.lint import LintSeverity, lint
+from controller.tools.demo.images import ImageBuilder
+from controller.tools.demo.registry import EmbeddedRegistry
+from controller.tools.demo.signer import Signer
 from tests.support.builders.evidence import attestation, bill, signature, statement
 from tests.support.builders.policies import LIMITS, config_map, reason_codes, verdict
+from tests.support.drivers.commandline import sigward
 from tests.support.signers import openpgp, pki
 from tests.support.signers.keys import signing_key
 
@@ -94,3 +99,20 @@ def test_reasons_exist() -> None:
 def test_links_within_the_page_work() -> None:
     anchors = {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in SECTIONS}
     assert set(re.findall(r"\]\(#([^)]+)\)", PAGE)) <= anchors
+
+
+async def test_a_team_can_try_its_own_policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    title = "Add a requirement in your team's namespace"
+    (command,) = re.findall(r"^sigward (.*)", SECTIONS[title], re.MULTILINE)
+    text = yaml.safe_dump_all(
+        [policy(title).value, config_map("team-keys", "shop", **{"qa.pub": SECURITY.public_pem}).value]
+    )
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "team").mkdir()
+    async with EmbeddedRegistry() as registry:
+        (tmp_path / "team/policy.yaml").write_text(text.replace("registry.example.com", registry.host), encoding="utf-8")
+        image = ImageBuilder(registry).image("shop/web", "1")
+        words = (*command.replace("IMAGE", str(image.reference)).split(), "--insecure-registry", registry.host)
+        assert (await sigward(*words)).code == 1
+        Signer(registry).sign(image, SECURITY)
+        assert (await sigward(*words)).code == 0
