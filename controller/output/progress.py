@@ -1,6 +1,7 @@
 """Work on many images at the same time, with a progress bar."""
 
 import asyncio
+import shutil
 import sys
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -15,14 +16,20 @@ _Result = TypeVar("_Result")
 
 
 async def map_parallel(
-    work: Callable[[_Item], Awaitable[_Result]], items: Sequence[_Item], parallel: int, unit: str
+    work: Callable[[_Item], Awaitable[_Result]],
+    items: Sequence[_Item],
+    parallel: int,
+    unit: str,
+    remark: Callable[[], str] = str,
 ) -> list[_Result]:
-    """Return the results in the order of the items. The bar is shown only if standard error is a terminal."""
+    """Return the results in the order of the items. A terminal on standard error shows a bar with the `remark`."""
+    width = shutil.get_terminal_size().columns
     waiting = enumerate(items)
     results: dict[int, _Result] = {}
 
     def show_bar() -> None:
-        _show(f"{bar(len(results), len(items))} {len(results)}/{len(items)} {unit}")
+        line = f"{bar(len(results), len(items))} {len(results)}/{len(items)} {unit}{remark()}"
+        _show(clean(line)[: width - 1])  # a line that wraps could not be erased
 
     async def run() -> None:
         for position, item in waiting:

@@ -351,3 +351,9 @@
   test: tests/integration/cli/test_running.py::test_only_a_resolved_tag_is_said_to_name_another_image
 - reason: A workload that arrived together with its pull secret was refused, so Flux never applied the secret.
   test: tests/e2e/test_credentials.py::test_a_new_application_arrives_with_its_credentials
+- reason: find exited with 0 although it had searched only ko's SBOM, which leaves out the base image.
+  test: tests/integration/cli/find/test_whole_image.py::test_the_sbom_of_ko_proves_no_absence
+- reason: find omitted a workload that runs the digest of a match under another name.
+  test: tests/integration/cli/find/test_whole_image.py::test_a_match_applies_to_every_name_of_the_digest
+- reason: find --signer called the images of a revoked key unreadable, and did not list them.
+  test: tests/integration/cli/find/test_unknown.py::test_a_second_signature_does_not_hide_a_revoked_signer

@@ -11,7 +11,7 @@ from controller.base.errors import Code, Invalid, Reason, Refused, Trait
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.inspection.find import listed
-from controller.inspection.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
+from controller.inspection.find.queries import ONLY_GO_MODULES, Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.inspection.inputs.advisory_omissions import ineffective_lines, omission_lines, partial_answers
 from controller.inspection.inputs.advisory_sources import AdvisorySources
 from controller.json_models.output_models import LeftOut
@@ -22,6 +22,7 @@ from controller.policy.compile.requirements import CompiledSbom
 from controller.policy.predicates.fields import first_few, text
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.reading import ReadContext, ReadResult
+from controller.policy.predicates.sbom import generators
 from controller.policy.predicates.sbom.check import SbomRule, components, read_sbom
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
@@ -91,7 +92,10 @@ class AdvisoryQuery(PredicateQuery):
             problem = Reason(Code.INVALID_FILE, "a record cannot match as written", found=first_few(self._ineffective))
         hits = tuple(Hit(_describe(match)) for match in matches if match.is_certain)
         answer = QueryAnswer(hits, _note(found), title=text(document.get("name")))
-        return replace(result, problem=problem or _doubt(matches, found), content=(answer,))
+        problem = problem or _doubt(matches, found)
+        if not problem and not hits and generators.is_by_ko(document):
+            problem = ONLY_GO_MODULES
+        return replace(result, problem=problem, content=(answer,))
 
 
 def _describe(match: Match) -> str:

@@ -210,7 +210,7 @@ class DocumentCollection:
             if document:
                 self.by_digest[subject].append(document)
         elif isinstance(tools.query, SignerQuery):
-            # People look for a signer after they have revoked it, so its signature is untrusted. If we ignored it, an image
+            # People look for a signer after they have removed it, so its signature is untrusted. If we ignored it, an image
             # with a second, trusted signature would be reported as "not found". Make the image unknown instead.
             document = unverified.read_evidence(tools.query, piece, subject, tools.limits)
             if document and document.answer.hits:

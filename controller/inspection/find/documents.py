@@ -21,9 +21,10 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, authority_results
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.revoked_signers import revoked_by
+from controller.gate.decision.revoked_signers import RevokedSigners, revoked_by
 from controller.inspection.find.known_statements import KnownStatements
 from controller.inspection.find.queries import (
+    Hit,
     PredicateQuery,
     Query,
     QueryAnswer,
@@ -136,7 +137,8 @@ class TrustedSigners:
         for policy, authority in self._authorities:
             if signature_repository is not None and signature_repository not in policy.repositories:
                 continue
-            for outcome in authority_results(findings, authority, revoked_by([policy]) | self._revoked_by_cluster):
+            revoked = revoked_by([policy]) | self._revoked_by_cluster
+            for outcome in authority_results(findings, authority, revoked):
                 # A document without a signature of its own has a holder: the signed manifest or index that contains it.
                 holder = outcome.evidence.holder
                 stored_as = holder.place.stored_as if holder else StoredAs.ATTESTATION
@@ -148,6 +150,8 @@ class TrustedSigners:
                     if document := self._document_of_fact(fact, trust):
                         is_stage = holder and describes_stage(holder, fact.predicate_type, {"name": document.answer.title})
                         yield document.of_build_stage() if is_stage else document
+            if isinstance(self._query, SignerQuery):
+                yield from _revoked_hits(self._query, findings, policy, authority, revoked)
 
     def _document_of_fact(self, fact: Verified, trust: DocumentTrust) -> SearchedDocument | None:
         """Return the answer of a verified signature or attestation; None if the query does not ask for its type."""
@@ -178,6 +182,19 @@ class TrustedSigners:
         if isinstance(self._query, SignerQuery) or is_unreadable_statement:
             return True
         return bool(self._query.matching_type(error.predicate_type))
+
+
+def _revoked_hits(
+    query: SignerQuery, findings: Findings, policy: CompiledPolicy, authority: CompiledAuthority, revoked: RevokedSigners
+) -> Iterator[SearchedDocument]:
+    """Yield the matching signatures that are valid but revoked. People search for a key after they have revoked it."""
+    trust = DocumentTrust(policy.id, authority.verifier.name, StoredAs.ATTESTATION)
+    for outcome in authority_results(findings, authority, revoked={}):
+        for fact in outcome.facts:
+            is_revoked = not revoked.keys().isdisjoint({fact.signer.id, *fact.depends_on})
+            if is_revoked and query.read_signer(fact.signer, trust.authority).hits:
+                name = f"{fact.signer.name} (revoked)"
+                yield SearchedDocument(QueryAnswer((Hit(name),)), signer=name, trust=trust)
 
 
 def _as_unread(reason: Reason) -> Reason:

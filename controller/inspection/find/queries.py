@@ -93,6 +93,9 @@ def inconclusive_reason(why: str) -> Reason:
     return Reason(Code.WRONG_PREDICATE_TYPE, why)
 
 
+ONLY_GO_MODULES: Final = inconclusive_reason("ko's SBOM leaves out the base image's packages and Go's standard library")
+
+
 def is_inconclusive(reason: Reason) -> bool:
     """Whether a problem has the code of `inconclusive_reason`. Any different code means that a part is unread."""
     return reason.code is Code.WRONG_PREDICATE_TYPE

@@ -44,13 +44,15 @@ class SbomPackages(Struct, frozen=True):
 
     @classmethod
     def of(cls, predicate: Any, context: ReadContext, limits: Limits) -> Self | None:
-        """Return None for an SBOM with a defect. Its answer depends on more than its components."""
+        """Return None for an SBOM with a defect, or by ko. Its answer depends on more than its components."""
         rule = SbomRule((_ANY_ENTRY,), LicenseLists(), requires_supplier=False, max_components=limits.sbom_components)
         try:
             result = rule.read(predicate, context)
             if result.problem:
                 return None
             sbom, document = read_sbom(predicate), listed.document(predicate)
+            if generators.is_by_ko(sbom):
+                return None
             rows = list(components(sbom, limits.sbom_components, ComponentFilter.skipping_nothing()))
             knows_groups = generators.knows_groups(sbom)
         except Refused:

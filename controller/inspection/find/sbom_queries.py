@@ -18,7 +18,7 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.inspection.find import listed
 from controller.inspection.find.package_values import PackageValue, without_separators, words_in
-from controller.inspection.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
+from controller.inspection.find.queries import ONLY_GO_MODULES, Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.inspection.find.sbom_packages import SbomPackages
 from controller.inspection.find.similar_names import PackageNames
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
@@ -80,7 +80,7 @@ class SbomQuery(PredicateQuery):
         problem = result.problem
         hits: tuple[Hit, ...] = ()
         if problem is None:  # the rule passes: there is no hit
-            problem = self._why_inconclusive(sbom)
+            problem = ONLY_GO_MODULES if generators.is_by_ko(sbom) else self._why_inconclusive(sbom)
         elif problem.trait is Trait.NO_COMPONENTS:
             problem = inconclusive_reason(problem.message)
         else:

@@ -15,7 +15,6 @@ import gc
 import sys
 import time
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -34,7 +33,7 @@ from controller.inspection.find.coverage import SearchedImage
 from controller.inspection.find.document_cache import open_cache
 from controller.inspection.find.image_query import ImageQuery
 from controller.inspection.find.package_values import PackageValue, read_values
-from controller.inspection.find.queries import Query, SignerQuery, SourceQuery, VulnerabilityQuery
+from controller.inspection.find.queries import PredicateQuery, Query, SignerQuery, SourceQuery, VulnerabilityQuery
 from controller.inspection.find.sbom_queries import LicenseQuery, PackageQuery, SbomQuery
 from controller.inspection.find.search import ImageSearch
 from controller.inspection.find.targets import SearchTarget, find_targets
@@ -167,7 +166,9 @@ def run(arguments: argparse.Namespace) -> int:
     finally:
         gc.set_threshold(*thresholds)
 
-    search_result = result.search_result(answers, inventory)
+    # `--image` and `--signer` also match names, which are not part of an image's content.
+    shown_answers = result.with_hits_of_same_digest(answers) if isinstance(query, PredicateQuery) else answers
+    search_result = result.search_result(shown_answers, inventory)
     search_result.notes.extend(records.notes if records else ())
     if isinstance(query, PackageQuery) and (hint := query.wider_search_hint(search_result.similar)):
         search_result.notes.append(hint)
@@ -203,11 +204,10 @@ async def _search(query: Query | ImageQuery, inventory: Inventory, arguments: ar
     async with session.open_session(settings, arguments.timeout, named_registries) as gate_session:
         cache = open_cache(arguments.cache_size * MIB)
         search = ImageSearch(query, gate_session.source, settings, arguments.timeout, cache, unverified=arguments.unverified)
+        early = _EarlyMatches(search, result_is_on_screen=sys.stdout.isatty() or arguments.print_policy)
         try:
             await search.look_up_digests(targets, arguments.parallel)
-            images = await progress.map_parallel(
-                partial(_answer_and_show, search, set()), targets, arguments.parallel, "images"
-            )
+            images = await progress.map_parallel(early.answer, targets, arguments.parallel, "images", early.remark)
         finally:
             await search.close()
     return [TargetAnswer(target, image) for target, image in zip(targets, images, strict=True)]
@@ -237,18 +237,32 @@ def _print_policies(answers: list[TargetAnswer], query: SbomQuery, inventory: In
         note("no policy is printed, because no trusted SBOM of an image itself has a match")
 
 
-async def _answer_and_show(search: ImageSearch, shown: set[str], target: SearchTarget) -> SearchedImage:
-    """Search an image, and show its first match at once. A template and its Pods share a line."""
-    image = await search.answer(target)
-    matches = (
-        hit.text if document.trust or not hit.needs_signer else f"{hit.text} (unverified)"
-        for _, document in image.documents
-        for hit in document.answer.hits
-    )
-    if match := next(matches, ""):
-        first, *others = target.workloads
-        line = f"found {match} in {target.image.partition('@')[0]}: {first.title}"
-        if line not in shown:
-            shown.add(line)
-            progress.show_above_bar(f"{line} and {len(others)} more" if others else line)
-    return image
+class _EarlyMatches:
+    """Shows matches during the search. If the result will repeat them on the screen, they appear only beside the bar."""
+
+    def __init__(self, search: ImageSearch, *, result_is_on_screen: bool) -> None:
+        self._search = search
+        self._result_is_on_screen = result_is_on_screen
+        self._shown: set[str] = set()
+        self._latest_workload = ""
+
+    def remark(self) -> str:
+        """Return the text beside the progress bar."""
+        return f", {len(self._shown)} found: {self._latest_workload}" if self._shown else ""
+
+    async def answer(self, target: SearchTarget) -> SearchedImage:
+        """Search an image, and show its first match. A template and its Pods share a line."""
+        image = await self._search.answer(target)
+        matches = (
+            hit.text if document.trust or not hit.needs_signer else f"{hit.text} (unverified)"
+            for _, document in image.documents
+            for hit in document.answer.hits
+        )
+        if match := next(matches, ""):
+            first, *others = target.workloads
+            line = f"found {match} in {target.image.partition('@')[0]}: {first.title}"
+            if line not in self._shown and not self._result_is_on_screen:
+                progress.show_above_bar(f"{line} and {len(others)} more" if others else line)
+            self._shown.add(line)
+            self._latest_workload = first.title
+        return image

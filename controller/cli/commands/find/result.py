@@ -4,7 +4,7 @@ A hit is something in a document that matches the query. An image is unknown if 
 lacks a usable document, or a part could not be read.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Final, Literal, NamedTuple
 
@@ -15,6 +15,7 @@ from controller.base.wording import counted
 from controller.inspection.evaluation.inventory import Inventory
 from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.find.coverage import SearchedImage
+from controller.inspection.find.documents import SearchedDocument  # noqa: TC001 - already loaded
 from controller.inspection.find.targets import SearchTarget
 from controller.inspection.inputs.left_out import as_incomplete, entry, in_order
 from controller.json_models.output_models import LeftOut
@@ -93,6 +94,19 @@ def search_result(answers: Sequence[TargetAnswer], inventory: Inventory) -> Sear
         left_out=omissions,
         similar=[] if matches else _similar(answers),
     )
+
+
+def with_hits_of_same_digest(answers: Sequence[TargetAnswer]) -> list[TargetAnswer]:
+    """Give each image the hits in the documents of its other names, because a digest has the same content everywhere."""
+    with_hits: dict[Hashable, dict[tuple[str, SearchedDocument], None]] = defaultdict(dict)
+    for answer in answers:
+        for platform, document in answer.image.documents:
+            if document.answer.hits:
+                with_hits[answer.identity][platform, document] = None
+    return [
+        TargetAnswer(answer.target, replace(answer.image, documents=[*answer.image.documents, *with_hits[answer.identity]]))
+        for answer in answers
+    ]
 
 
 def _without_repeated_templates(answers: Sequence[TargetAnswer]) -> list[TargetAnswer]:

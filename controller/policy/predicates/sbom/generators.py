@@ -27,3 +27,8 @@ def knows_groups(sbom: Mapping[str, Any]) -> bool:
     """Whether the groups in the names of Java components are reliable: all generators are known not to guess them."""
     generators = generator_names(sbom)
     return bool(generators) and generators <= _GENERATORS_KNOWING_GROUPS
+
+
+def is_by_ko(sbom: Mapping[str, Any]) -> bool:
+    """Whether ko is the only generator. It writes `Tool: ko v0.18.0`, and lists only the Go modules of the program."""
+    return {name.partition(" ")[0] for name in generator_names(sbom)} == {"ko"}

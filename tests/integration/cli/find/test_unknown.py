@@ -58,11 +58,14 @@ async def test_a_second_signature_does_not_hide_a_revoked_signer(scene: SearchSc
     scene.policies = [policy_trusting("release", "leaked", revoked={"keys": [str(Digest.of(leaked.public_der))]})]
     fingerprint = Digest.of(leaked.public_der).hex
 
-    assert await scene.answer("--signer", fingerprint) == (3, [], ["web"])
+    assert await scene.answer("--signer", fingerprint) == (1, ["web"], [])
+    marks = ["(revoked)" in (await scene.find("--signer", name)).out for name in (fingerprint, "release")]
+    assert marks == [True, False]
     assert await scene.answer("--signer", fingerprint, "--unverified") == (1, ["web"], [])
 
     scene.policies = [policy_trusting("release")]
     Signer(scene.registry).sign(scene.image("hinted"), leaked, style=Style.BUNDLE)
+    assert await scene.answer("--signer", fingerprint) == (3, [], ["hinted"])
     assert await scene.answer("--signer", fingerprint, "--unverified") == (1, ["hinted"], ["web"])
 
 
