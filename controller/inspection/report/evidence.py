@@ -10,6 +10,7 @@ from typing import Final, Literal
 
 from msgspec import Struct, field
 
+from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, Report
 from controller.json_models.cluster_report_models import EvidenceCounts, RegistryEvidence, ReportedSigner
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, IN_TOTO_VULNS, SPDX, VULN, matches_type
@@ -26,15 +27,22 @@ _PREDICATE_TYPES: Final[Mapping[_Kind, tuple[str, ...]]] = {
 }
 
 
-def by_registry(reports: Iterable[Report], snapshot: Snapshot) -> list[RegistryEvidence]:
+def by_registry(reports: Sequence[Report], snapshot: Snapshot) -> list[RegistryEvidence]:
     """Count the distinct images per registry by the results of their requirements."""
     required_kinds = _required_kinds(snapshot)
     images_by_registry: dict[str, dict[str, _Outcomes]] = defaultdict(dict)
+    # The tag of an image without a policy is not resolved. Count it as the digest that a Pod runs under this tag.
+    by_tag = {
+        str(replace(report.reference, digest=None)): _image_key(report)
+        for report in reports
+        if report.reference and (report.digest or report.reference.digest)
+    }
     for report in reports:
         if report.reference is None:
             continue
         outcomes_by_image = images_by_registry[report.reference.repository.registry]
-        outcomes = outcomes_by_image.setdefault(_image_key(report), defaultdict(set))
+        key = _image_key(report)
+        outcomes = outcomes_by_image.setdefault(by_tag.get(key, key), defaultdict(set))
         for policy in report.policies:
             for requirement_name, kind in required_kinds.get(policy.policy, {}).items():
                 requirement_outcomes = {result.outcome for result in policy.requirements if result.name == requirement_name}
@@ -78,8 +86,8 @@ def _kind_of(rule: Rule) -> _Kind | None:
 
 def _image_key(report: Report) -> str:
     """Return a text that is equal for all names of the same digest in a repository."""
-    if report.reference and report.digest:
-        return f"{report.reference.repository}@{report.digest}"
+    if report.reference and (digest := report.digest or report.reference.digest):
+        return f"{report.reference.repository}@{digest}"
     return str(report.reference)
 
 

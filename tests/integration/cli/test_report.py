@@ -16,7 +16,7 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import CYCLONEDX
 from controller.tools.demo.signer import Signer
 from tests.support.builders import policies, scans
-from tests.support.builders.reviews import pod
+from tests.support.builders.reviews import pod, pod_spec, workload
 from tests.support.drivers.cluster import VALIDATING, running_pod, webhook_configuration
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import authority, policy
@@ -245,3 +245,30 @@ async def test_the_demo_writes_a_report(tmp_path: Path) -> None:
     assert (ran.code, "1 of 5 workloads is verified" in (tmp_path / "report.html").read_text(encoding="ascii")) == (0, True)
     ran = await sigward("demo", "--only", "signed with cosign 3", "--report", tmp_path / "missing" / "report.html")
     assert (ran.code, "--report" in ran.err) == (2, True)
+
+
+async def test_a_workload_that_is_denied_today_cannot_restart(world: World) -> None:
+    world.start("bad")
+    world.api.put("clustertrustpolicies", world.policy(mode="Warn"))
+    assert "| Would be refused | 1 |" in (await world.run("-o", "markdown")).out
+    world.api.put("clustertrustpolicies", world.policy())
+    page = (await world.run()).out
+    assert ("Cannot restart" in page, "Would be refused" in page) == (True, False)
+    world.start("other")
+    world.api.put("clustertrustpolicies", world.policy(name="all", mode="Audit", match={"images": ["*/**"]}))
+    assert "1 cannot restart, 1 would be refused" in (await world.run()).out
+
+
+async def test_an_unpinned_image_without_a_policy_counts_once(world: World) -> None:
+    world.api.put("clustertrustpolicies", world.policy())
+    image = world.images["other"]
+    document = workload("StatefulSet", pod_spec(str(image.reference)), namespace="shop")
+    document["metadata"] |= {"name": "db", "uid": "uid-db"}
+    world.api.put("statefulsets", {**document, "status": {"replicas": 1}})
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "uid-db", "controller": True}
+    running = running_pod("db-0", str(image.reference), ownerReferences=[owner])
+    (container,) = running["spec"]["containers"]
+    running["status"]["containerStatuses"] = [{**container, "imageID": f"{image.repository}@{image.digest}"}]
+    world.api.put("pods", running)
+    world.start("other")
+    assert [each["images"] for each in (await world.report())["registries"]] == [1]

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from controller.base.structs import replace
 from controller.cli.commands.report.topics import topics_of_workloads
 from controller.inspection.inputs.left_out import is_usual
 from controller.json_models.cluster_report_models import ClusterReport, ReportState
@@ -98,7 +99,7 @@ WRITERS: Final[Mapping[str, Callable[[ClusterReport], str]]] = {
 def _template_values(report: ClusterReport) -> dict[str, Any]:
     return {
         "report": report,
-        "looks": LOOKS,
+        "looks": {**LOOKS, "Refused": _look_of_refused(report)},
         "warnings": [omission for omission in report.left_out if not is_usual(omission)],
         "headline": _headline(report),
         "consequences": _consequences(report),
@@ -110,6 +111,17 @@ def _template_values(report: ClusterReport) -> dict[str, Any]:
         "counted": _count_with_noun,
         "time_left": _time_left,
     }
+
+
+def _look_of_refused(report: ClusterReport) -> StateLook:
+    """Use the words of `status`, in which a workload that "would be refused" is still admitted."""
+    look = LOOKS["Refused"]
+    denied = sum(1 for each in report.workloads if each.state == "Refused" and each.denied and each.enforced)
+    if not denied:
+        return look
+    if admitted := report.total.states["Refused"] - denied:
+        return replace(look, label="Refused", meaning=f"{denied:,} cannot restart, {admitted:,} would be refused")
+    return replace(look, label="Cannot restart", meaning="its next Pod is denied")
 
 
 def _headline(report: ClusterReport) -> str:
