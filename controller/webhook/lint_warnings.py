@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from controller.base import on_demand
 from controller.base.errors import Code, Reason, SigwardError
 from controller.base.settings import Settings
+from controller.gate.admission.review import MAX_WARNING
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import CLUSTER, ReferencedObject
 from controller.kube.policies import PolicyWatch
@@ -90,9 +91,12 @@ class LintWarnings:
             self._busy_namespaces.discard(document.namespace)
         if result is None:
             return ()
-        texts = [str(finding) for finding in result.findings if finding.rule not in _RULES_WITHOUT_WARNING]
-        texts.append(result.incomplete)  # a note that not everything could be checked, or empty
-        return tuple(f"{document.kind} {document.name}: {text}" for text in texts if text)
+        prefix = f"{document.kind} {document.name}: "
+        shown = (finding for finding in result.findings if finding.rule not in _RULES_WITHOUT_WARNING)
+        warnings = [line for finding in shown for line in finding.as_warnings(prefix, MAX_WARNING)]
+        if result.incomplete:  # a note that not everything could be checked
+            warnings.append(prefix + result.incomplete)
+        return tuple(warnings)
 
     def close(self) -> None:
         """Cancel all work."""

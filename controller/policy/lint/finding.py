@@ -61,8 +61,18 @@ class LintFinding(Struct, frozen=True):
 
     def __str__(self) -> str:
         """Return the finding as one line. Field and problem come first, because the end of a long warning is cut off."""
+        return f"{self._problem}; {self.fix}"
+
+    def as_warnings(self, prefix: str, max_length: int) -> list[str]:
+        """Return the finding as one line, or with its correction on a second line if that would be cut off."""
+        if len(line := f"{prefix}{self}") <= max_length:
+            return [line]
+        return [f"{prefix}{self._problem}", f"To fix [{self.rule}]: {self.fix}"]
+
+    @property
+    def _problem(self) -> str:
         value = f"{self.found}: " if self.found else ""
-        return f"{self.field}: {value}{self.why} [{self.rule}]; {self.fix}"
+        return f"{self.field}: {value}{self.why} [{self.rule}]"
 
     @property
     def why(self) -> str:

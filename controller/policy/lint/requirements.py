@@ -67,8 +67,8 @@ def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
 def _check_lenient_settings(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
     """Report settings that admit an image although an attestation is missing or fails.
 
-    `select: Newest` and `All` are among them unless `maxAge` is set, because a registry can hide the attestation that would
-    fail.
+    `select: Newest` is among them unless `maxAge` is set, because a registry can hide the newest attestation. `All` is not:
+    it is the strictest choice, and with `maxAge` every old attestation would refuse the image.
     """
     if requirement.on_missing is OnFinding.IGNORE:
         yield policy.finding("missing-passes", f"{field}.onMissing", "Ignore")
@@ -80,7 +80,7 @@ def _check_lenient_settings(policy: LintedPolicy, requirement: Requirement, fiel
         yield policy.finding("failure-passes", f"{field}.onFailure", str(requirement.on_failure))
     for kind in ("attestation", "sbom", "vulnerabilities"):
         settings = getattr(requirement, kind)
-        if settings and settings.select not in {None, Select.ANY} and settings.max_age is None:
+        if settings and settings.select is Select.NEWEST and settings.max_age is None:
             yield policy.finding("select-trusts-the-listing", f"{field}.{kind}.select", settings.select.value)
 
 
