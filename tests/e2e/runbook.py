@@ -12,7 +12,7 @@ The form of a page:
 - A block `yaml`, `json` or `sh` is a file. Its name is the last one in backticks before it, such as `feed.yaml`.
 - A block `diff` shows a change that readers make in their own files. The test supplies it in `Day.edits`.
 - A block `console` has commands after `$ `. Lines that begin with `> `, or follow a backslash, continue a command.
-- A command without output runs once, and must succeed. Its variables stay set. It is repeated only after a conflict.
+- A command without output runs once, and must succeed. Its variables stay set.
 - A command with output is a check. It is repeated until it prints this output (standard error first), with any exit status.
   `…` stands for any text, and all white space is equal.
 
@@ -47,7 +47,6 @@ from tests.support.servers.registry import FaultyRegistry
 
 INSTALLATION: Final = "sigward-system"
 EXCLUDED: Final = ("kube-system", "batch")
-_CONFLICT: Final = "the object has been modified"
 _STEP: Final = re.compile(r"^#{2,3} (\d+)\. [^\n]*\n((?:^```.*?^```\n|(?!#)[^\n]*\n)*)", re.MULTILINE | re.DOTALL)
 _BLOCK: Final = re.compile(r"(.*?)^```(\w*)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
 _COMMAND: Final = re.compile(r"^\$ ((?:.*\\\n|.*\n(?=> ))*.*)\n((?:(?!\$ ).*\n)*)", re.MULTILINE)
@@ -182,9 +181,6 @@ class Day:
     def must(self, command: str) -> str:
         """Run a command line that must succeed. Return its standard output."""
         done = self.run(command)
-        for _ in range(3):  # the operator may write a status between `kubectl get` and `kubectl replace`
-            if _CONFLICT in done.stderr:
-                done = self.run(command)
         assert done.returncode == 0, f"{command}\n{done.stderr}{done.stdout}"
         return done.stdout
 

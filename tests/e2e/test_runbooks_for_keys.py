@@ -121,6 +121,16 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         assert_the_files_can_be_applied(day, files)
 
 
+def assert_another_time_limit_is_noticed(day: Day, files: PolicyFiles) -> None:
+    comparison = day.steps[5].partition("\n```\n")[0] + "\n```\n"
+    new_key = files.spec("secret")["authorities"][0]["keys"][-1]
+    new_key["notAfter"] = at(86400 * 365)
+    files.apply()
+    assert json.loads(day.follow(comparison)[0])["name"] == "secret"
+    del new_key["notAfter"]
+    files.apply()
+
+
 def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
     with following(ROTATION, tmp_path, loop) as day:
         unsigned, bad = day.shop.unsigned(), day.shop.unsigned("shop/bad")
@@ -165,13 +175,7 @@ def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
         day.step(4)
         assert day.run(f"sigward verify --key next.pub {bad.pinned}").returncode == 1
 
-        comparison = day.steps[5].partition("\n```\n")[0] + "\n```\n"
-        new_key = files.spec("secret")["authorities"][0]["keys"][-1]
-        new_key["notAfter"] = at(86400 * 365)
-        files.apply()
-        assert json.loads(day.follow(comparison)[0])["name"] == "secret"
-        del new_key["notAfter"]
-        files.apply()
+        assert_another_time_limit_is_noticed(day, files)
         day.values["sleep 20"] = "sleep 1"  # `cache.refusalTtl` of this installation
         assert day.step(5, refused=[retired])[0] == ""
         assert_only_the_key_was_replaced(day)

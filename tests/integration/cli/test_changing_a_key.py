@@ -185,13 +185,13 @@ async def test_an_idle_workload_and_the_sboms_of_platforms_count(site: Site) -> 
     index = ImageBuilder(site.registry).index("shop/night", "1")
     for platform in index.platforms:
         site.attest(platform, OLD, CLEAN)
-    idle = workload("Deployment", pod_spec(str(index.reference))) | {"metadata": {"name": "night", "namespace": "shop"}}
+    idle = workload("StatefulSet", pod_spec(str(index.reference))) | {"metadata": {"name": "night", "namespace": "shop"}}
     idle["spec"]["replicas"] = 0
-    site.api.put("deployments", idle)
+    site.api.put("statefulsets", idle)
     ran = await site.without_old()
     (image,) = ran.document["images"]
     references = {reference for each in image["requirements"] for reference in each["references"]}
-    assert (ran.code, image["idle"]) == (1, True)
+    assert (ran.code, image["idle"]) == (1, True), ran.document["leftOut"]
     assert references >= {f"{index.repository}@{platform.digest}" for platform in index.platforms}
 
 

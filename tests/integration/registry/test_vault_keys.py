@@ -15,6 +15,8 @@ from aiohttp.test_utils import TestServer
 
 from controller.tools.demo.images import Image
 from tests.support.drivers.commandline import CommandResult, sigward
+from tests.support.drivers.gates import policy
+from tests.support.servers.apiserver import ApiServer
 from tests.support.signers.keys import signing_key
 
 VARIABLES = ("VAULT_ADDR", "VAULT_TOKEN", "VAULT_CACERT", "BAO_ADDR", "BAO_TOKEN", "TRANSIT_SECRET_ENGINE_PATH")
@@ -111,3 +113,12 @@ async def test_a_flag_means_the_same_key_as_a_policy_and_never_a_file(
 async def test_two_names_of_one_key_are_one_signer(signed: Image) -> None:
     ran = await verify(signed, "hashivault://release", "--key", "openbao://release/1", "--threshold", "2")
     assert ran.code != 0, ran.out
+
+
+async def test_a_key_is_found_by_its_content_while_vault_serves_it(transit: Transit, api: ApiServer, tmp_path: Path) -> None:
+    api.put("clustertrustpolicies", policy(authorities=[{"name": "ci", "keys": [{"kms": "hashivault://release"}]}]))
+    command = ("verify", "--where-trusted", signing_key("release").fingerprint, "--kubeconfig", api.kubeconfig(tmp_path))
+    ran = await sigward(*command)
+    assert (ran.code, "KMS hashivault://release" in ran.out) == (0, True)
+    transit.key["soft_deleted"] = True
+    assert (await sigward(*command)).code == 3
