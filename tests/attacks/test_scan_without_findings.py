@@ -4,7 +4,6 @@ from typing import Any, Final
 
 import pytest
 
-from controller.base.model.evidence import Evidence
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
 from tests.support.builders import scans
@@ -34,7 +33,7 @@ def clean(*tools: str, subject: str = "container", version: str = "1", services:
 
 
 def result(select: str, *oldest_first: dict[str, Any], kind: str = CYCLONEDX) -> tuple[str, set[str]]:
-    evidence: list[Evidence] = []
+    evidence = []
     for minute, document in enumerate(oldest_first):
         bundle = bundled(
             SigningParties(signing_key("release"), T0 + 60 * minute, SIGSTORE.rekor1), statement(kind, document)

@@ -353,6 +353,8 @@
   test: tests/e2e/test_credentials.py::test_a_new_application_arrives_with_its_credentials
 - reason: find exited with 0 although it had searched only ko's SBOM, which leaves out the base image.
   test: tests/integration/cli/find/test_whole_image.py::test_the_sbom_of_ko_proves_no_absence
+- reason: Grype's CycloneDX report of an image without findings counted as a missing scan.
+  test: tests/attacks/test_scan_without_findings.py::test_a_clean_report_of_grype_counts_like_every_scan
 - reason: find omitted a workload that runs the digest of a match under another name.
   test: tests/integration/cli/find/test_whole_image.py::test_a_match_applies_to_every_name_of_the_digest
 - reason: find --signer called the images of a revoked key unreadable, and did not list them.
