@@ -21,7 +21,7 @@ from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_fe
 ROTATION = "guides/operations/key-rotation.md"
 LEAK = "guides/operations/leaked-key.md"
 CLEAN, DENIED = "koa@2.0.0", "event-stream@3.3.6"
-SBOM = {"name": "sbom", "sbom": {"select": "All", "packages": {"deny": [f"pkg:npm/{DENIED}"]}}}
+SBOM = {"name": "sbom", "sbom": {"of": ["vendor", "release"], "select": "All", "packages": {"deny": [f"pkg:npm/{DENIED}"]}}}
 """It leaves `onMissing` at its default, so an image is admitted if its SBOM is not trusted."""
 WITHOUT_KEY = "sigward verify --running --without-key release.pub"
 
