@@ -52,5 +52,5 @@ def test_other_workflows_need_no_claim(subject: dict[str, str]) -> None:
 async def test_the_finding_is_a_warning_of_kubectl_apply(api: ApiServer, tmp_path: Path) -> None:
     subject = {"glob": f"{BUILDER}@refs/tags/v*"}
     async with webhook_in_cluster(api, tmp_path, SETTINGS) as webhook:
-        assert "[any-caller]; set the claim sourceRepositoryURI" in await warnings(webhook, keyless(subject))
+        assert "To fix [any-caller]: set the claim sourceRepositoryURI" in await warnings(webhook, keyless(subject))
         assert await warnings(webhook, keyless(subject, claims=CALLER)) == ""
