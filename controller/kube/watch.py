@@ -5,10 +5,11 @@ this loop, and differ in who lists and who stores the objects.
 """
 
 import asyncio
+import itertools
 import math
 import random
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from controller.base.errors import Code, Reason, SigwardError
@@ -21,6 +22,8 @@ FIRST_RETRY_PAUSE: Final = 0.2
 _MAX_DOUBLINGS: Final = 16
 _SHORT_WATCH: Final = 1.0
 """Seconds. After a watch that ends earlier, even without an error, there is a pause before the next watch."""
+_STEADY_WATCH: Final = 5.0
+"""Seconds after which an open watch counts as working. The API server may take 3 to report that its cache is behind."""
 
 
 class Gone(Exception):  # noqa: N818 - a request to list again, not an error
@@ -70,9 +73,10 @@ class Watch:
         received: Called with every event, including bookmarks.
         failed: Called after every failure.
         resumed: Called at the end of an interruption.
+        check_version: Called before each request but the first after a list. It raises `Gone` if the version is lost.
 
     Attributes:
-        interruption: The last failure since the last event, bookmark or regular end of a request; None without one.
+        interruption: The last failure since the watch has last worked; None without one.
         version: The `resourceVersion` from which the watch continues.
         pause: The pauses before retries. They grow until the watch works again.
     """
@@ -90,6 +94,7 @@ class Watch:
         received: Callable[[WatchEvent], None],
         failed: Callable[[Reason], None],
         resumed: Callable[[], None] = lambda: None,
+        check_version: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self._client = client
         self._limits = limits
@@ -101,6 +106,7 @@ class Watch:
         self._received = received
         self._failed = failed
         self._resumed = resumed
+        self._check_version = check_version
         self._interrupted_at = math.inf  # monotonic seconds
         self.interruption: Reason | None = None
         self.version = ""
@@ -118,9 +124,11 @@ class Watch:
         and if `needs_list` says so before a further request.
         """
         self.version, listed_at = version, time.monotonic()
-        while True:
-            started = time.monotonic()
+        for earlier_requests in itertools.count():
             try:
+                if earlier_requests and self._check_version:
+                    await self._check_version(self.version)
+                started = time.monotonic()
                 await self._request()
             except Gone:
                 self.version = ""
@@ -163,13 +171,18 @@ class Watch:
             if status != OK:
                 raise status_error(what, status)
             self._connected()
-            async for line in lines:
-                value = read_shallow(line, what)
-                self.version = ""  # if this event is lost, only a list can replace it
-                event = _read_event(value, what)
-                self._received(event)
-                self.version = event.version
-                self._note_progress()
+            # A collection without changes may get neither events nor bookmarks.
+            steady = asyncio.get_running_loop().call_later(_STEADY_WATCH, self._note_progress)
+            try:
+                async for line in lines:
+                    value = read_shallow(line, what)
+                    self.version = ""  # if this event is lost, only a list can replace it
+                    event = _read_event(value, what)
+                    self._received(event)
+                    self.version = event.version
+                    self._note_progress()
+            finally:
+                steady.cancel()
 
     def _note_interruption(self, reason: Reason) -> None:
         self.interruption, self._interrupted_at = reason, min(self._interrupted_at, time.monotonic())

@@ -1,4 +1,4 @@
-"""The policies of a replica during and after a lost connection to the API server (row 38), and the size of its watches."""
+"""Watches during and after a lost connection to the API server (row 38), and the size of a replica's watches."""
 
 import base64
 import json
@@ -6,11 +6,19 @@ import re
 import time
 import urllib.request
 from collections.abc import Iterator, Sequence
+from contextlib import AsyncExitStack
+from functools import partial
+from pathlib import Path
 from typing import Any, Final
 
 import pytest
 import yaml
 
+from controller.base.settings import Limits
+from controller.base.telemetry import Telemetry
+from controller.kube import resources, waiting_workloads
+from controller.kube.client import ClusterClient
+from controller.kube.object_watch import ObjectWatch
 from tests.e2e.background import Loop
 from tests.e2e.cluster import Cluster, Own
 from tests.e2e.conftest import settings
@@ -20,6 +28,7 @@ from tests.e2e.processes import free_port, until
 from tests.e2e.replicas import Installation, Replica
 from tests.e2e.shop import OTHER, RELEASE, SCOPE, Shop, namespace_shop
 from tests.support.builders.policies import config_map, exception, secret
+from tests.support.drivers.webhook_in_cluster import until as eventually
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keyless import SHAPES, trust_root_of, trusting
 from tests.support.signers.sigstore import PrivateSigstore
@@ -114,6 +123,35 @@ def test_policies_stay_enforced_over_a_restart_of_the_api_server(shop: Shop, wat
     shop.cluster.apply(shop.corp(OTHER))
     shop.settles(good, admitted=False)
     until(lambda: cache_age(watching) < time.monotonic() - began, "everything is confirmed anew")
+
+
+@pytest.mark.parametrize("is_restored", [False, True], ids=["a short cut", "etcd was restored"])
+async def test_the_operators_watches_resume_with_the_default_limits(
+    cluster: Cluster, connection: Network, tmp_path: Path, *, is_restored: bool
+) -> None:
+    """The selector matches nothing, so no event ends the interruption. After a restore, a watch is ahead of the cluster."""
+    document = yaml.safe_load(cluster.kubeconfig.read_text(encoding="utf-8"))
+    document["clusters"][0]["cluster"]["server"] = f"https://127.0.0.1:{connection.place[1]}"
+    (tmp_path / "kubeconfig").write_text(yaml.safe_dump(document), encoding="utf-8")
+    limits, telemetry, query = Limits(), Telemetry(), {"labelSelector": "matches=nothing"}
+    outcomes: dict[str, str] = {}
+    async with await ClusterClient.connect(limits, tmp_path / "kubeconfig") as client, AsyncExitStack() as stack:
+        watches = []
+        for resource in (resources.PODS, *waiting_workloads.RESOURCES):
+            missed, resumed = (partial(outcomes.update, {resource.kind: outcome}) for outcome in ("listed", "resumed"))
+            watch = ObjectWatch(
+                client, resource, query, limits, telemetry, changed=lambda *_: None, missed=missed, resumed=resumed
+            )
+            stack.push_async_callback(watch.stop)
+            version = int((await client.get(resource.path(), query)).json()["metadata"]["resourceVersion"])
+            watch.start(str(version + 10**6 if is_restored else version))
+            watches.append(watch)
+        failures = partial(telemetry.registry.get_sample_value, "sigward_watch_disconnections_total")
+        with connection.cut():
+            await eventually(lambda: all(failures({"resource": each.resource.plural}) for each in watches))
+        await eventually(lambda: len(outcomes) == len(watches) or any(each.lasting_failure for each in watches))
+        assert [each.lasting_failure for each in watches] == [None] * len(watches)
+    assert set(outcomes.values()) == {"listed" if is_restored else "resumed"}
 
 
 def test_a_changed_namespace_label_takes_effect(shop: Shop) -> None:
