@@ -8,7 +8,7 @@ for every verified Pod, which notes a `Sighting` (an image with its signers), an
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
@@ -41,7 +41,8 @@ _Sightings = dict[tuple[str, str, str], tuple[Sighting, Regarding]]
 class HistoryWriter:
     """Collects running images, and compares and stores them in the background. It runs in the leader.
 
-    Nothing is compared or written before the stored histories are read. So an outage of the API server erases none.
+    Nothing is compared or written before the stored histories are read. So an outage of the API server erases none. A
+    history may be restored from a backup at any time, so it is read again before each write.
     """
 
     def __init__(
@@ -62,6 +63,7 @@ class HistoryWriter:
         self._unflushed: _Sightings = {}
         self._flushed: _Sightings = {}  # waiting for `run`
         self._due = asyncio.Event()
+        self._stored: dict[str, int] = {}  # by namespace, a hash of the history as it was last read or written
 
     def add(self, workload: Regarding, reports: Sequence[Report]) -> None:
         """Remember the signers of a Pod's images until `flush`.
@@ -98,6 +100,7 @@ class HistoryWriter:
     async def _load(self) -> Histories:
         """Read the stored histories, and try again until that succeeds."""
         history = Histories(self._settings.limits)
+        self._stored.clear()
         stored = None
         while stored is None:
             try:
@@ -105,12 +108,20 @@ class HistoryWriter:
             except SigwardError as error:
                 _LOG.warning("the signer histories could not be read, so no change is reported: %s", error.reason)
                 await asyncio.sleep(_RETRY)
+        self._take_over(history, stored)
+        return history
+
+    async def _read_again(self, history: Histories, namespace: str) -> None:
+        self._take_over(history, await read_histories(self._client, self._settings.limits, namespace))
+
+    def _take_over(self, history: Histories, stored: Mapping[str, HistorySpec | None]) -> None:
+        """Add the stored histories that somebody else has written. Our own would bring back the entries dropped since."""
         for namespace, spec in stored.items():
             if spec is None:
                 _LOG.warning("the signer history of namespace %s is invalid, and begins again", namespace)
-            else:
-                history.namespaces[namespace] = {entry.repository: entry for entry in spec.repositories}
-        return history
+            elif self._stored.get(namespace) != (content := _content_hash(spec)):
+                self._stored[namespace] = content
+                history.restore(namespace, spec.repositories)
 
     def _forget_deleted_namespaces(self, history: Histories) -> None:
         if snapshot := self._policies.current:
@@ -118,11 +129,15 @@ class HistoryWriter:
                 del history.namespaces[namespace]
                 history.unsaved.discard(namespace)
                 history.full.discard(namespace)
+                self._stored.pop(namespace, None)
 
     async def _record_flushed(self, history: Histories) -> None:
         """Add the flushed sightings to the histories, and report the changes."""
         flushed, self._flushed = self._flushed, {}
         sightings = [sighting for sighting, _workload in flushed.values()]
+        for namespace in {sighting.namespace for sighting in sightings} - history.namespaces.keys():
+            with contextlib.suppress(SigwardError):  # `_save` tries again, and writes nothing until that succeeds
+                await self._read_again(history, namespace)
         full_before = set(history.full)
         for changes in history.add(sightings, self._now()):
             for change in changes:
@@ -134,15 +149,17 @@ class HistoryWriter:
 
     async def _save(self, history: Histories) -> None:
         for namespace in sorted(history.unsaved):
-            spec = HistorySpec(repositories=list(history.namespaces[namespace].values()))
-            document = {
-                "apiVersion": SIGNER_HISTORIES.api_version,
-                "kind": SIGNER_HISTORIES.kind,
-                "metadata": {"name": NAME, "namespace": namespace},
-                "spec": spec.model_dump(mode="json"),
-            }
             try:
+                await self._read_again(history, namespace)
+                spec = HistorySpec(repositories=list(history.namespaces[namespace].values()))
+                document = {
+                    "apiVersion": SIGNER_HISTORIES.api_version,
+                    "kind": SIGNER_HISTORIES.kind,
+                    "metadata": {"name": NAME, "namespace": namespace},
+                    "spec": spec.model_dump(mode="json"),
+                }
                 await self._writer.apply(SIGNER_HISTORIES, document, namespace)
+                self._stored[namespace] = _content_hash(spec)
                 history.unsaved.discard(namespace)
             except SigwardError as error:
                 _LOG.warning("the signer history of namespace %s was not written: %s", namespace, error.reason)
@@ -204,6 +221,10 @@ def seen_signer(signer: Signer, builder: str, now: datetime) -> SeenSigner:
         first_seen=now,
         last_seen=now,
     )
+
+
+def _content_hash(spec: HistorySpec) -> int:
+    return hash(spec.model_dump_json())
 
 
 def _key(sighting: Sighting) -> tuple[str, str, str]:

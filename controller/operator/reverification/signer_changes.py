@@ -122,6 +122,16 @@ class Histories:
                 self._reported.update({(change.reason, *change.about): now for change in changes})
             yield changes
 
+    def restore(self, namespace: str, stored: Sequence[RepositoryHistory]) -> None:
+        """Take over a history that somebody else has stored, and keep what was recorded since, as far as it fits."""
+        histories = {history.repository: history for history in stored}
+        for repository, recorded in self.namespaces.get(namespace, {}).items():
+            if repository in histories:
+                histories[repository] = _merged(histories[repository], recorded)
+            elif len(histories) < self._limits.history_repositories:
+                histories[repository] = recorded
+        self.namespaces[namespace] = histories
+
     def _signer_changes(self, sighting: Sighting, now: datetime, *, is_known_repository: bool) -> Iterator[Change]:
         """Yield the changes for the signers that are new to the repository, and that no policy confirms.
 
@@ -218,6 +228,21 @@ class Histories:
             return False
         del histories[least_used_repository]
         return True
+
+
+def _merged(restored: RepositoryHistory, recorded: RepositoryHistory) -> RepositoryHistory:
+    """Return the signers and images of both histories, each with its earliest and its latest time."""
+    signers = {signer.key: signer for signer in restored.signers}
+    for signer in recorded.signers:
+        old_signer = signers.get(signer.key, signer)
+        first_seen, last_seen = min(old_signer.first_seen, signer.first_seen), max(old_signer.last_seen, signer.last_seen)
+        signers[signer.key] = signer.model_copy(update={"first_seen": first_seen, "last_seen": last_seen})
+    images = {image.digest: image for image in restored.images}
+    for image in recorded.images:
+        old_image = images.get(image.digest, image)
+        date, last_seen = min(old_image.date, image.date), max(old_image.last_seen, image.last_seen)
+        images[image.digest] = SeenImage(digest=image.digest, date=date, last_seen=last_seen)
+    return RepositoryHistory(repository=restored.repository, signers=list(signers.values()), images=list(images.values()))
 
 
 def _signer_changed(

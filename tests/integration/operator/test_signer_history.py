@@ -85,6 +85,42 @@ async def test_a_change_during_a_restart_is_reported(api: ApiServer, registry: E
     assert (await history(api, tmp_path, f"{registry.host}/shop/other")).code == 1
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("replaces", [False, True], ids=["before the workloads", "over the operator's own"])
+async def test_a_history_that_is_restored_while_the_operator_runs_is_kept(
+    api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path, *, replaces: bool
+) -> None:
+    then = "2020-01-01T00:00:00Z"
+    signers = [{**known_key(OLD), "label": "old", "firstSeen": then, "lastSeen": then}]
+    images = [{"digest": f"sha256:{'5b' * 32}", "date": then, "lastSeen": then}]
+    backup = [
+        {"repository": f"{registry.host}/shop/{name}", "signers": signers, "images": images} for name in ("idle", "web")
+    ]
+    async with operating(api, tmp_path, settings(registry)):
+        await until(lambda: api.asked("signerhistories"))
+        if replaces:
+            deploy(api, registry, "1", OLD)
+            await until(lambda: stored(api))
+        api.put("signerhistories", {"metadata": {"name": "sigward", "namespace": "shop"}, "spec": {"repositories": backup}})
+        deploy(api, registry, "2", OLD, NEW)
+        await until(lambda: known_key(NEW) in stored(api) and notes(api, "SignerChanged"))
+    idle, web = api.all("signerhistories")[0]["spec"]["repositories"]
+    assert (idle["images"], web["images"][:1], len(web["images"])) == (images, images, 2 + replaces)
+    assert web["signers"][0]["firstSeen"] == then < web["signers"][0]["lastSeen"]
+
+
+@pytest.mark.slow
+async def test_reading_a_history_again_brings_back_no_dropped_entry(
+    api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path
+) -> None:
+    limits = QUICK.model_copy(update={"history_signers": 1})
+    deploy(api, registry, "1", OLD)
+    async with operating(api, tmp_path, settings(registry).model_copy(update={"limits": limits})):
+        await until(lambda: stored(api))
+        deploy(api, registry, "2", NEW)
+        await until(lambda: stored(api) == [known_key(NEW)])
+
+
 async def test_a_confirmed_signer_is_stored_with_its_builder_and_not_reported(
     api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path
 ) -> None:
