@@ -178,6 +178,7 @@ class Leader:
             settings=settings,
             telemetry=self._telemetry,
             results_changed=self._wake_publishers,
+            account_changed=self._wake_workload_publisher,
             warnings=Warnings(self._warn_of_workload, self._warn_of_enforcement, self._warn_of_disagreement),
             refresh_feeds=self._refresh_feeds,
             history=self._history if settings.reverification.history else None,
@@ -314,6 +315,9 @@ class Leader:
     def _wake_publishers(self) -> None:
         """Wake the tasks that write the statuses and the list of failing workloads."""
         self._status_changed.set()
+        self._wake_workload_publisher()
+
+    def _wake_workload_publisher(self) -> None:
         self._workloads.changed.set()
 
     def _policies_changed(self) -> None:

@@ -9,6 +9,7 @@ from aiohttp import web
 from controller.base.errors import Code, SigwardError
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.review import MAX_MESSAGE, ReviewAnswer, clean
+from controller.policy.api.installation_check import NOT_EVALUATED
 
 _LOG: Final = logging.getLogger("sigward.admission")
 
@@ -25,7 +26,7 @@ def deny(error: BaseException, uid: str, help_text: str, telemetry: Telemetry) -
     telemetry.admission_errors.labels(code).inc()
     if help_text:
         message += f". Help: {help_text}"
-    return ReviewAnswer(allowed=False, message=f"not evaluated: {message}", audit={"code": code})
+    return ReviewAnswer(allowed=False, message=f"{NOT_EVALUATED} {message}", audit={"code": code})
 
 
 def reject(error: BaseException, telemetry: Telemetry) -> web.Response:

@@ -88,7 +88,8 @@ class Reverification:
         reports: Writes reports after every change of the results; None for no reports.
         settings: `reverification` and limits.
         telemetry: Exports the results.
-        results_changed: Called after `running` or `outages` has changed.
+        results_changed: Called after `outages`, or anything in `running` but the accounts, has changed.
+        account_changed: Called after `running.accounts` has changed, as it does with every Job.
         warnings: Receive the workloads that begin to fail.
         refresh_feeds: Refreshes the feeds of advisories, before a round that a user has requested.
         history: Records the signers of the running images in each namespace; None if that is turned off.
@@ -111,6 +112,7 @@ class Reverification:
         settings: Settings,
         telemetry: Telemetry,
         results_changed: Callable[[], None],
+        account_changed: Callable[[], None],
         warnings: Warnings,
         refresh_feeds: Callable[[], Awaitable[None]],
         history: HistoryWriter | None,
@@ -122,6 +124,7 @@ class Reverification:
         self._settings = settings
         self._telemetry = telemetry
         self._results_changed = results_changed
+        self._account_changed = account_changed
         self._refresh_feeds = refresh_feeds
         self._history = history
         self._evidence = evidence
@@ -475,6 +478,9 @@ class Reverification:
         export_doubts(self._telemetry, running)
         outages = self._probes.unavailable()
         self._telemetry.unavailable_registries.set(len({host for hosts in outages.values() for host in hosts}))
+        if self.running is not None and self.running.accounts != running.accounts:
+            self.running = replace(self.running, accounts=running.accounts)
+            self._account_changed()
         if ended or (running, outages) != (self.running, self.outages):
             self.running, self.outages = replace(running, at=self._clock()), outages
             self._results_changed()

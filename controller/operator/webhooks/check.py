@@ -15,7 +15,7 @@ from msgspec import Struct
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.responses import status_error
-from controller.policy.api.installation_check import PROBE_NAME
+from controller.policy.api.installation_check import NOT_EVALUATED, PROBE_NAME
 
 POLICY_WEBHOOK: Final = "policies.sigward.dev"
 _PROBE: Final = {
@@ -84,7 +84,7 @@ async def check_webhook(client: ClusterClient, namespace: str) -> Failure | None
         cause = "the webhook configuration is missing or was edited. Run helm upgrade, or sync the chart"
         return Failure(cause, "an invalid policy was accepted", was_called=False)
     if message.startswith(f'admission webhook "{POLICY_WEBHOOK}" denied the request'):
-        if "not evaluated:" in message:  # a replica that fails with an internal error also denies, with these words
+        if NOT_EVALUATED in message:  # a replica that fails with an internal error also denies, with these words
             return Failure("a replica answers with an error. Read its log", message)
         return None  # a replica has found the policy invalid, as it should
     if f'failed calling webhook "{POLICY_WEBHOOK}"' in message:

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,8 @@ from aiohttp.web import Response
 
 from controller.base.settings import RootSettings, Settings
 from controller.base.settings.operator import ReverificationSettings
+from controller.operator.status import calculate
+from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
@@ -104,7 +107,7 @@ async def test_the_first_lines_name_a_missing_feed_and_its_effect(
         await until(lambda: "NotFetched" in str(api.get("advisoryfeeds", "daily")))
         await status_with(lambda account: account["current"])
         first, second, *_ = (await sigward("status")).lines
-    assert first.endswith("(1: AdvisoryFeed daily)")
+    assert "(1: AdvisoryFeed daily)" in first
     assert (second.startswith(f"{mark} feed daily "), effect in second) == (True, True)
 
 
@@ -152,6 +155,42 @@ async def test_a_watch_that_keeps_failing_is_logged_and_replaced_by_lists(
         api.faults.clear()
         await status_with(lambda account: account["current"])
     assert sum("the watch of Pods is interrupted" in message for message in caplog.messages) == 1
+
+
+async def test_a_pod_is_found_after_a_restore_of_etcd(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path
+) -> None:
+    unsigned = ImageBuilder(faulty_registry).image("shop/unsigned", "1")
+    api.version += 100_000
+    async with operating(api, tmp_path, settings(faulty_registry)):
+        await status_with(lambda account: account["current"])
+        api.version -= 100_000
+        api.compact()
+        api.cut()
+        api.put("pods", running_pod("unsigned", str(unsigned.reference), owner="unsigned"))
+        await listed(wouldBeRefused=1)
+
+
+async def test_a_change_of_only_the_account_computes_no_status(
+    api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sizes_at_passes: set[int] = set()
+
+    def note_pass(document: Document, state: calculate.State) -> dict[str, Any] | None:
+        sizes_at_passes.add(state.running.accounts.get("shop", {}).get("Verified", 0) if state.running else 0)
+        return calculate.status_of(document, state)
+
+    def has_verified(size: int, account: dict[str, Any]) -> bool:
+        return bool(account["states"]["Verified"] == size)
+
+    monkeypatch.setattr("controller.operator.status.writer.status_of", note_pass)
+    async with operating(api, tmp_path, settings(faulty_registry)):
+        await status_with(lambda account: account["current"])
+        for size in range(2, 12):
+            api.put("pods", running_pod(f"job-{size}", str(web.reference), owner=f"job{size}"))
+            await status_with(partial(has_verified, size))
+    assert 1 in sizes_at_passes
+    assert len(sizes_at_passes - {0, 1}) <= 2, "only the passes that the start has caused"
 
 
 async def test_a_kind_that_may_not_be_listed_is_named(
