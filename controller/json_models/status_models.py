@@ -4,6 +4,7 @@ Field names appear in camel case in the JSON, and the docstrings use that spelli
 but never renamed. The docstrings of the classes are published in the JSON Schema.
 """
 
+from enum import StrEnum
 from typing import Literal
 
 from controller.json_models.cluster_report_models import WorkloadsByState
@@ -11,6 +12,18 @@ from controller.json_models.output_models import ExitCode, Gap, LeftOut, Shape, 
 
 WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undecided"]
 """The states of a failing workload, worst first. `WorkloadCounts` explains them."""
+
+
+class Freshness(StrEnum):
+    """Whether the operator's list describes the cluster as it is, or why it may not."""
+
+    CURRENT = "Current"
+    NOT_COMPARED = "NotCompared"
+    NO_OPERATOR = "NoOperator"
+    SILENT_OPERATOR = "SilentOperator"
+    RESTARTED = "Restarted"
+    UNKNOWN_NAMESPACE = "UnknownNamespace"
+    UNFINISHED = "Unfinished"
 
 
 class Resource(Shape, frozen=True):
@@ -221,7 +234,7 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     - `leftOut`: missing inputs, and what the list does not include, such as idle workloads and excluded namespaces.
     - `asOf`: the time of the list; null if an operator up to version 0.3.0 wrote it.
     - `old`: whether entries come from before the operator's restart. `asOf` is then their time.
-    - `unknown`: why `complete` is false; otherwise empty.
+    - `unknown`: why `complete` is false; otherwise empty. `freshness` says the same for programs.
     - `account`: null if an operator up to version 0.4.0 wrote the list.
     """
 
@@ -235,6 +248,7 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     as_of: str | None
     old: bool
     unknown: str
+    freshness: Freshness
     account: WorkloadAccount | None
 
 
@@ -326,6 +340,8 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     - `account`: null without the operator's list, or if an operator up to version 0.4.0 wrote it.
     - `leftOut`: missing inputs, and what the numbers of workloads do not include.
     - `revokedKeys`: the keys that the policies in `resources` revoke.
+    - `unenforced`: whether the API server is known to send no new Pod to the webhook, so that every image can start.
+    - `uncheckedNamespaces`: those that the webhook excludes by name, except Sigward's, kube-system and the platform's.
     """
 
     version: Version
@@ -348,6 +364,8 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     account: WorkloadAccount | None
     left_out: list[LeftOut]
     revoked_keys: list[RevokedKey]
+    unenforced: bool
+    unchecked_namespaces: list[str]
 
 
 class HistoryEntry(Shape, frozen=True):

@@ -21,13 +21,6 @@ from controller.operator.webhooks import drift
 from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
 from controller.policy.api.selectors import Expression, Selector
 
-_CREATE_PODS: Final = {
-    "apiGroups": [""],
-    "apiVersions": ["v1"],
-    "resources": ["pods"],
-    "operations": ["CREATE"],
-    "scope": "Namespaced",
-}
 _CHART_CONDITIONS: Final = frozenset({OPEN_START_CONDITION, "pod-template-changes"})
 """The chart's own `matchConditions`. The first is examined with `OpenStart`, and the second skips no new Pod."""
 _ASK_STATUS: Final = "run `sigward status`"
@@ -38,6 +31,7 @@ class _Webhook(Struct, frozen=True):
 
     namespaces: Selector
     objects: Selector
+    excluded_namespaces: set[str]
     fails_open: bool
     doubt: str = ""
 
@@ -67,12 +61,14 @@ class Enforcement(Struct, frozen=True):
         if self.webhooks is None:
             return [_entry(f"it is unknown whether a webhook enforces the policies: {self.problem}")]
         if not self.webhooks:
-            return [_entry(f"no webhook enforces the policies, so every image can start: {self.problem}")]
+            return [_entry(f"{left_out.NO_WEBHOOK}: {self.problem}")]
         namespaces: dict[bool | None, set[str]] = {True: set(), False: set(), None: set()}
         for subject in subjects:
             namespaces[self._receives(subject.workload)].add(subject.workload.namespace or "(none)")
         omissions = []
-        if skipped := namespaces[False]:
+        if excluded := namespaces[False].intersection(*(webhook.excluded_namespaces for webhook in self.webhooks)):
+            omissions.append(_entry(left_out.unchecked_namespaces(excluded), ""))
+        if skipped := namespaces[False] - excluded:
             message = f"the webhook's selectors skip workloads in these namespaces: {left_out.listed(skipped)}"
             omissions.append(_entry(message, "compare with the chart values webhook.namespaceSelector and objectSelector"))
         if doubtful := namespaces[None]:
@@ -116,7 +112,7 @@ async def read_enforcement(
     for hook in hooks:
         if hook.get("name") != drift.VALIDATING_WEBHOOK:
             continue
-        if not drift.covers(hook, [_CREATE_PODS]):
+        if not drift.receives_new_pods(hook):
             problem = f"the rules of {drift.VALIDATING_WEBHOOK} do not have new Pods"
             continue
         conditions = {str(condition.get("name")) for condition in hook.get("matchConditions") or ()}
@@ -132,7 +128,11 @@ async def read_enforcement(
             except SigwardError as error:
                 doubt = f"it is unknown whether the first installation has passed its check: {error.reason}"
         selectors = _selector(hook.get("namespaceSelector")), _selector(hook.get("objectSelector"))
-        webhooks.append(_Webhook(*selectors, fails_open=hook.get("failurePolicy") == "Ignore", doubt=doubt))
+        webhooks.append(
+            _Webhook(
+                *selectors, drift.excluded_namespaces(hook), fails_open=hook.get("failurePolicy") == "Ignore", doubt=doubt
+            )
+        )
     return Enforcement(webhooks, problem, namespace_labels)
 
 

@@ -37,7 +37,16 @@ from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
 from controller.operator.reverification import failing_workloads
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
-from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, Difference, find_drift, parse_rendered
+from controller.operator.webhooks.drift import (
+    MINIMAL_WEBHOOKS,
+    VALIDATING_WEBHOOK,
+    Difference,
+    Hook,
+    excluded_namespaces,
+    find_drift,
+    parse_rendered,
+    receives_new_pods,
+)
 from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
 from controller.operator.webhooks.repairs import with_repairs
 from controller.policy.api.status import READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
@@ -134,6 +143,8 @@ class Overview:
         is_installed: Whether the Deployment of the replicas exists; None if that could not be read.
         reverifies: False if the settings of the installation turn re-verification off.
         excluded_namespaces: The namespaces that these settings exclude from re-verification.
+        platform_namespaces: The system namespaces that the chart has excluded for the platform.
+        webhook: The webhook that verifies images, as the cluster has it; None if it is missing or unreadable.
         resources: Policies, exceptions, trusted roots and feeds.
         revoked_keys: The keys that these policies revoke, with the authorities that list them.
         pods: The Pods of the replicas and of the operator.
@@ -157,6 +168,8 @@ class Overview:
     is_installed: bool | None = None
     reverifies: bool = True
     excluded_namespaces: tuple[str, ...] = ()
+    platform_namespaces: tuple[str, ...] = ()
+    webhook: Hook | None = None
     resources: list[ResourceState] = field(default_factory=list)
     revoked_keys: list[RevokedKey] = field(default_factory=list)
     pods: list[PodState] = field(default_factory=list)
@@ -179,6 +192,18 @@ class Overview:
     def replicas(self) -> list[PodState]:
         """The Pods that answer admission requests."""
         return [pod for pod in self.pods if pod.component == "webhook"]
+
+    @property
+    def is_unenforced(self) -> bool:
+        """Whether the API server is known to send no new Pod to the webhook."""
+        if any(each.webhook == VALIDATING_WEBHOOK and each.setting in {"missing", "startOpen"} for each in self.drift):
+            return True
+        return self.webhook is not None and not receives_new_pods(self.webhook)
+
+    @property
+    def unchecked_namespaces(self) -> set[str]:
+        """The namespaces that the webhook excludes by name."""
+        return excluded_namespaces(self.webhook or {})
 
     @property
     def healthy(self) -> bool:
@@ -405,6 +430,8 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
         settings = str(files.get("config.yaml") or "")
         overview.reverifies = _is_reverification_enabled(settings)
         overview.excluded_namespaces = _excluded_namespaces(settings)
+        annotations = config_map["metadata"].get("annotations") or {}
+        overview.platform_namespaces = tuple(annotations.get("sigward.dev/platform-namespaces", "").split(","))
         with suppress(ValueError):
             expected = parse_rendered(str(files.get("webhooks.yaml") or ""))
     for kind, hooks in expected.items():
@@ -416,7 +443,9 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
                 # `with_repairs` adds to each difference the command or advice that corrects it.
                 overview.drift += with_repairs(find_drift(hooks, live), kind, installation.name, hooks, live)
                 if live is not None and resource is resources.VALIDATING_WEBHOOKS:
-                    await _check_installation(client, installation, live.get("webhooks") or [], overview)
+                    live_hooks = live.get("webhooks") or []
+                    overview.webhook = next((hook for hook in live_hooks if hook.get("name") == VALIDATING_WEBHOOK), None)
+                    await _check_installation(client, installation, live_hooks, overview)
 
 
 def _is_reverification_enabled(settings: str) -> bool:

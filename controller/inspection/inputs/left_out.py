@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from controller.inspection.inputs.manifests import Manifests, SkippedObject
     from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 
+NO_WEBHOOK: Final = "no webhook enforces the policies, so every image can start"
 _MAX_LISTED_NAMES: Final = 8
 _SYSTEM_NAMESPACES_ADVICE: Final = "the chart excludes them by default; name one of them with -n"
 
@@ -46,6 +47,11 @@ def as_incomplete(omissions: Iterable[LeftOut], *kinds: LeftOutKind) -> list[Lef
 def listed(names: Collection[str]) -> str:
     """Return the first names in alphabetical order: `a, b and 4 more`."""
     return first_few(sorted(names), _MAX_LISTED_NAMES)
+
+
+def unchecked_namespaces(names: Collection[str]) -> str:
+    """Describe namespaces that the webhook excludes by name."""
+    return f"images in these namespaces start without a check (webhook.excludedNamespaces): {listed(names)}"
 
 
 def workloads(message: str) -> LeftOut:

@@ -252,7 +252,7 @@ def _count_fields(policy: CompiledPolicy, state: State) -> dict[str, Any]:
 def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, Any]]:
     """Return the condition that names unavailable registries and the consequences, if there are any."""
     hosts = state.outages.get(policy.id)
-    if not hosts:
+    if not hosts or policy.only_revokes_signers:  # such a policy neither admits nor denies in an outage
         return []
     names = _join_names(hosts)
     strictest = policy.strictest

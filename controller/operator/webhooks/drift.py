@@ -222,6 +222,20 @@ def covers(hook: Hook, rules: Sequence[Any]) -> bool:
     return _expand_rules(expected) <= _covered_requests(expected, hook)
 
 
+def receives_new_pods(hook: Hook) -> bool:
+    """Return whether the rules of a webhook include the creation of Pods."""
+    return covers(hook, [{**_PODS, "operations": ["CREATE"], "resources": ["pods"]}])
+
+
+def excluded_namespaces(hook: Hook) -> set[str]:
+    """Return the namespaces that a webhook excludes by name."""
+    names: set[str] = set()
+    for key, operator, values in requirements(hook.get("namespaceSelector")):
+        if (key, operator) == ("kubernetes.io/metadata.name", "NotIn"):
+            names |= values
+    return names
+
+
 def _covered_requests(expected: Hook, live: Hook) -> set[_Request]:
     """Return the requests of `expected` that the rules of `live` match."""
     live_rules = _expand_rules(live)

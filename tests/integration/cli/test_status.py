@@ -31,7 +31,7 @@ async def test_the_text_output_shows_all_parts(api: ApiServer, tmp_path: Path) -
     ):
         assert line in done.out
     assert (
-        done.lines[-1] == "no problem found in the parts that could be read"
+        done.lines[-1] == "no problem found in the parts that could be read; no policy is in mode Enforce"
     )  # the metrics of the replica could not be read
 
 
@@ -66,7 +66,7 @@ async def test_forbidden_parts_are_reported_and_the_others_shown(api: ApiServer,
     done = await sigward("status", "--kubeconfig", str(api.kubeconfig(tmp_path)))
     assert "could not be read: trustexceptions" in done.out
     assert "could not be read: certificate" in done.out
-    assert done.lines[-1] == "no problem found in the parts that could be read"
+    assert done.lines[-1] == "no problem found in the parts that could be read; no policy is in mode Enforce"
     assert "corp (Warn)" in done.out
 
 
@@ -78,7 +78,10 @@ async def test_drift_of_the_webhook_configuration_is_exit_code_1(api: ApiServer,
     assert done.code == 1
     assert "the API server does not send everything to validate.sigward.dev" in done.out
     assert "run helm upgrade" in done.out
-    assert done.lines[-1] == "needs attention: webhooks that do not receive everything (1)"
+    assert (
+        done.lines[-1] == "needs attention: no webhook enforces the policies, so every image can start; "
+        "webhooks that do not receive everything (1)"
+    )
     hook = webhook_configuration("validate.sigward.dev")["webhooks"][0]
     rendered = yaml.safe_dump({"ValidatingWebhookConfiguration": [hook]})
     data = {"webhooks.yaml": rendered}
@@ -138,7 +141,7 @@ async def test_replicas_are_read_through_the_api_server_and_compared(api: ApiSer
         assert f"policies  {mark}, confirmed " in text_output.out
         api.put("configmaps", {"metadata": {"name": "sigward", "namespace": NAMESPACE}, "data": {}})
         text_output = await sigward("status", "--kubeconfig", kubeconfig)
-        assert text_output.lines[-1] == "no problem found", text_output.out
+        assert text_output.lines[-1] == "no problem found; no policy is in mode Enforce", text_output.out
         labels = {"app.kubernetes.io/name": "sigward", "app.kubernetes.io/component": "webhook"}
         ready = {"conditions": [{"type": "Ready", "status": "True"}]}
         api.put("pods", {"metadata": {"name": "sigward-2", "namespace": NAMESPACE, "labels": labels}, "status": ready})

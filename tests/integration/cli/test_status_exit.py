@@ -109,7 +109,7 @@ async def test_replicas_that_do_not_exist_are_a_problem(api: ApiServer) -> None:
     quota = "failed quota: small: must specify limits.cpu"
     api.put("deployments", replica_deployment(wanted=3, ready=1, failure=quota))
     done = await sigward("status")
-    assert (done.code, done.lines[-1]) == (1, "needs attention: replicas missing (2)")
+    assert (done.code, done.lines[-1]) == (1, "needs attention: replicas missing (2); no policy is in mode Enforce")
     assert ("1 of 3 replicas are ready" in done.out, f"FailedCreate: {quota}" in done.out) == (True, True)
     shown = (await sigward("status", "-o", "json")).document["replicas"]
     assert (shown["wanted"], shown["ready"], shown["why"]) == (3, 1, f"FailedCreate: {quota}")

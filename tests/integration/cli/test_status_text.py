@@ -14,7 +14,7 @@ from controller.json_models.status_models import FailingImage, LeftOutObjects, M
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.failing_workloads import LEFT_OUT, PENDING, WorkloadList
 from tests.support.builders import policies
-from tests.support.drivers.cluster import NAMESPACE, put_installation, replica_pod
+from tests.support.drivers.cluster import NAMESPACE, VALIDATING, put_installation, replica_pod, webhook_configuration
 from tests.support.drivers.commandline import on_terminal, sigward
 from tests.support.scenes.status import seen
 from tests.support.servers.apiserver import ApiServer
@@ -168,3 +168,70 @@ async def test_an_operator_pod_that_is_not_ready_is_a_warning(api: ApiServer) ->
     done = await sigward("status")
     assert (done.code, done.lines[0].startswith("! warnings (1), ")) == (0, True)
     assert done.lines[1] == "! Pods of Sigward that are not ready: sigward-operator-1"
+
+
+@pytest.mark.usefixtures("healthy")
+@pytest.mark.parametrize("damage", [None, {"name": "other.sigward.dev"}, {"rules": []}])
+async def test_the_first_line_says_that_no_webhook_enforces(api: ApiServer, damage: dict[str, Any] | None) -> None:
+    images = [FailingImage("shop", "Deployment/web", "registry.example.com/web:1", "CannotStart", "", "NoEvidence", "none")]
+    counts, accounts = failing_workloads.count_by_namespace(images), {"shop": {"Refused": 1}}
+    put_results(api, WorkloadList(complete=True, counts=counts, images=images, written_at=time.time(), accounts=accounts))
+    skipped = seen(policy("corp"), "False", "NotChecked", images={"passing": 0, "failing": 1, "undecided": 0})
+    skipped["status"]["conditions"][0]["message"] = "Run kubectl sigward status"
+    api.put("clustertrustpolicies", skipped)
+    api.delete(VALIDATING, "sigward")
+    if damage:
+        put_webhook(api, **damage)
+    done, sentence = await sigward("status"), "no webhook enforces the policies, so every image can start"
+    assert (done.code, done.lines[0]) == (1, f"✗ needs attention: {sentence}; webhooks that do not receive everything (1)")
+    assert done.lines[1] == "! once the webhook receives Pods, 1 workload cannot start"
+    assert "Run kubectl sigward status" not in done.out
+    assert sentence in (await sigward("status", "--failing")).out
+
+
+def put_webhook(api: ApiServer, **changes: Any) -> None:
+    configuration = webhook_configuration("validate.sigward.dev")
+    configuration["webhooks"][0] |= changes
+    api.put(VALIDATING, configuration)
+
+
+@pytest.mark.usefixtures("healthy")
+@pytest.mark.parametrize("other_modes", ["", "Enforce in shop"])
+async def test_the_first_line_says_that_no_mode_enforces(api: ApiServer, other_modes: str) -> None:
+    warning = dict(policies.policy_document(policies.spec(mode="Warn"), "corp").value)
+    api.delete("clustertrustpolicies", "corp")
+    api.put(
+        "clustertrustpolicies", seen(warning, images={"passing": 2, "failing": 0, "undecided": 0}, otherModes=other_modes)
+    )
+    done = await sigward("status")
+    assert (done.code, done.lines[0].endswith("; no policy is in mode Enforce")) == (0, not other_modes)
+
+
+@pytest.mark.usefixtures("healthy")
+async def test_a_namespace_that_is_excluded_from_the_webhook_is_named_at_the_top(api: ApiServer) -> None:
+    names = [NAMESPACE, "kube-system", "gmp-system", "shop"]
+    put_webhook(
+        api,
+        namespaceSelector={
+            "matchExpressions": [{"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": names}]
+        },
+    )
+    metadata = {"name": "sigward", "namespace": NAMESPACE, "annotations": {"sigward.dev/platform-namespaces": "gmp-system"}}
+    api.put(
+        "configmaps",
+        {"metadata": metadata, "data": {"config.yaml": f"reverification: {{excludeNamespaces: {[*names, 'batch']}}}"}},
+    )
+    api.put("namespaces", {"metadata": {"name": "shop"}})
+    sentence = "images in these namespaces start without a check (webhook.excludedNamespaces): shop"
+    done = await sigward("status")
+    assert (done.code, done.lines[1]) == (0, f"! {sentence}")
+    assert "the operator does not evaluate these namespaces: batch\n" in done.out
+    assert sentence in (await sigward("status", "--failing", "shop")).out
+    explained = await sigward("explain", "unmatched.invalid/web:1", "-n", "shop")
+    assert sentence in words(explained.out + explained.err)
+
+
+@pytest.mark.usefixtures("healthy")
+async def test_a_changed_policy_has_no_tick_before_its_images_are_evaluated(api: ApiServer) -> None:
+    api.put("clustertrustpolicies", seen(policy("changed")))
+    assert "? changed" in (await sigward("status")).out

@@ -10,7 +10,7 @@ from controller.base.settings.operator import ReverificationSettings
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.support.drivers.clocks import PATIENT
-from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, running_pod, webhook_configuration
+from tests.support.drivers.cluster import CTP, NAMESPACE, QUICK, condition, operating, running_pod, webhook_configuration
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import named, put, until
@@ -98,3 +98,14 @@ async def test_status_names_a_registry_that_fails_between_two_rounds(
         faulty_registry.inject(faults.status(401))  # a registry that rejects a login is available
         await until(lambda: not has_outage(api))
         assert "unavailable" not in (await sigward(*command)).out
+
+
+@pytest.mark.slow
+async def test_a_policy_that_only_revokes_keys_has_no_outage(
+    api: ApiServer, faulty_registry: FaultyRegistry, settings: Settings, tmp_path: Path
+) -> None:
+    put(api, policy("revocation", mode="Audit", revoked={"keys": [f"sha256:{'5b' * 32}"]}))
+    faulty_registry.inject(faults.status(503))
+    async with operating(api, tmp_path, settings):
+        await until(lambda: has_outage(api) and "images" in (api.get(CTP, "revocation") or {}).get("status", {}))
+        assert condition(api, CTP, "revocation", "RegistryUnavailable") == {}

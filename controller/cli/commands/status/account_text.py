@@ -24,6 +24,8 @@ def branch(document: Status, workloads: FailingWorkloads | None) -> Branch:
         why = "the operator has not listed them yet, or its version is 0.4.0 or earlier"
         return Branch("Workloads: not counted by state", Mark.OPEN, (Field("why", why),), omissions)
     title = f"Workloads: {account.workloads}{caveats.for_counts(workloads)}"
+    if document.unenforced:
+        title += f"; all can start, and these states apply {caveats.WITH_WEBHOOK}"
     return Branch(title, Mark.NONE if account.current else Mark.OPEN, children=(*_states(account), *omissions))
 
 

@@ -1,12 +1,18 @@
 """Whether `sigward status` may show the operator's results as they are, or must mark them as old or incomplete."""
 
-from controller.cli.commands.status.doubts import NO_OPERATOR, SILENT_OPERATOR
-from controller.json_models.status_models import FailingWorkloads
+from typing import Final
+
+from controller.json_models.status_models import FailingWorkloads, Freshness
+
+WITH_WEBHOOK: Final = "once the webhook receives Pods"
+"""The condition under which the states of workloads hold, while nothing is enforced."""
 
 
 def stopped_operator(workloads: FailingWorkloads | None) -> str:
     """Return the sentence that says that no operator keeps its results current; empty if one does, or may."""
-    return workloads.unknown if workloads and workloads.unknown in {NO_OPERATOR, SILENT_OPERATOR} else ""
+    if workloads and workloads.freshness in {Freshness.NO_OPERATOR, Freshness.SILENT_OPERATOR}:
+        return workloads.unknown
+    return ""
 
 
 def for_counts(workloads: FailingWorkloads | None) -> str:

@@ -69,6 +69,10 @@ def build_status(
             each for each in (workloads.left_out if workloads else ()) if each.what not in {"Exceptions", "Enforcement"}
         ],
         revoked_keys=overview.revoked_keys,
+        unenforced=overview.is_unenforced,
+        unchecked_namespaces=sorted(
+            overview.unchecked_namespaces - {overview.namespace, "kube-system", *overview.platform_namespaces}
+        ),
     )
 
 

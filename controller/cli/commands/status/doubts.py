@@ -9,8 +9,6 @@ if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
 
 UNFINISHED: Final = "the operator has not yet evaluated all workloads with the current policies"
-NO_OPERATOR: Final = "no operator is running: its Lease is free or has expired"
-SILENT_OPERATOR: Final = "no operator is known to have written the list in the last two minutes"
 _WEBHOOK_PARTS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconfigurations", "configmap", "open start")
 """The parts of the overview that show whether the webhook is intact.
 

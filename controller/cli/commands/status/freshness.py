@@ -6,10 +6,9 @@ command relies on the operator, which marks changes in its list and writes it ev
 
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Code
+from controller.base.errors import Code, Reason
 from controller.base.settings import Limits
-from controller.cli.commands.status.account import why_never_complete
-from controller.cli.commands.status.doubts import NO_OPERATOR, SILENT_OPERATOR, UNFINISHED
+from controller.json_models.status_models import Freshness
 from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList, namespace_version
 from controller.policy.compile.compiled import Namespace
 
@@ -40,21 +39,32 @@ def is_old(overview: "Overview", published: WorkloadList, namespace: str) -> boo
     return published.is_old and (not namespace or published.basis is None or namespace in published.basis.pending)
 
 
-def why_unknown(overview: "Overview", published: WorkloadList, namespace: str) -> str:
-    """Return why the list may be wrong for this namespace, or for any; empty if it is current."""
-    for name, reason in overview.unreadable:
-        if name in _COMPARED and reason.code not in {Code.UNAUTHORIZED, Code.NOT_FOUND}:
-            return f"the list could not be compared with the {name}: {reason}"
+def of_list(overview: "Overview", published: WorkloadList, namespace: str) -> Freshness:
+    """Return whether the list is current for this namespace, or for all, or else why it may be wrong."""
+    if failed_comparisons(overview):
+        return Freshness.NOT_COMPARED
     is_lease_forbidden = "lease" in forbidden_parts(overview)
     if overview.leading_since is None and not is_lease_forbidden:
-        return NO_OPERATOR
+        return Freshness.NO_OPERATOR
     if is_old(overview, published, namespace):
-        return f"the list is old: after its restart, {UNFINISHED}"
-    if is_lease_forbidden if published.written_at is None else overview.now - published.written_at > 2 * REWRITE:
-        return SILENT_OPERATOR
+        return Freshness.RESTARTED
+    # A list of version 0.3.0 has no time, so only the Lease shows that its operator runs.
+    has_no_sign_of_life = published.written_at is None and is_lease_forbidden
+    is_overdue = published.written_at is not None and overview.now - published.written_at > 2 * REWRITE
+    if has_no_sign_of_life or is_overdue:
+        return Freshness.SILENT_OPERATOR
     if namespace and published.basis and namespace not in published.basis.namespaces:
-        return f"the operator does not know a namespace {namespace}"
-    return "" if _is_evaluated(overview, published, namespace) else why_never_complete(published, namespace) or UNFINISHED
+        return Freshness.UNKNOWN_NAMESPACE
+    return Freshness.CURRENT if _is_evaluated(overview, published, namespace) else Freshness.UNFINISHED
+
+
+def failed_comparisons(overview: "Overview") -> list[tuple[str, Reason]]:
+    """Return the parts that could not be read, although they exist and the user may read them."""
+    return [
+        (name, reason)
+        for name, reason in overview.unreadable
+        if name in _COMPARED and reason.code not in {Code.UNAUTHORIZED, Code.NOT_FOUND}
+    ]
 
 
 def _is_evaluated(overview: "Overview", published: WorkloadList, namespace: str) -> bool:

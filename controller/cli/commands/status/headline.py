@@ -9,6 +9,7 @@ from controller.base.wording import first_few
 from controller.cli.commands.status import caveats, workloads_text
 from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.cluster import signing_overview
+from controller.inspection.inputs import left_out
 from controller.json_models.status_models import FailingWorkloads, Resource, Status
 from controller.output import exit_codes
 from controller.output.tree import Mark
@@ -54,6 +55,11 @@ def is_unused(resource: Resource) -> bool:
     return resource.reason == "NotUsed" or (resource.kind == "TrustException" and resource.reason == "Expired")
 
 
+def is_skipped(resource: Resource) -> bool:
+    """Whether the resource is a valid policy, and not ready only because the API server skips the webhook."""
+    return resource.reason == "NotChecked"
+
+
 def not_installed(document: Status) -> list[Line]:
     """Return the lines for a cluster in which Sigward is certainly not installed."""
     scope = f"namespace {document.namespace}" if document.namespace else "this cluster"
@@ -75,10 +81,11 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
         # What a stopped operator has reported may be over, so it follows the cause and gets no next step.
         old = [problem for problem in problems if stopped and problem.is_reported]
         current = [problem for problem in problems if problem not in old]
-        findings.append(Line(Mark.BAD, "needs attention: " + "; ".join(filter(None, (stopped, _listed(current))))))
+        causes = (left_out.NO_WEBHOOK if document.unenforced else "", stopped, _listed(current))
+        findings.append(Line(Mark.BAD, "needs attention: " + "; ".join(filter(None, causes))))
         if old:
             findings.append(Line(Mark.OPEN, f"according to the operator's last results, {_listed(old)}"))
-        if not stopped:
+        if not stopped and not document.unenforced:
             findings += _feed_effects(document)
         steps += [problem.step for problem in current]
     elif stopped:
@@ -88,6 +95,7 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
     failing = []
     if workloads and (totals := workloads_text.totals(workloads.counts)):
         text = totals if workloads.complete else f"according to the operator's last list, {totals}"
+        text = f"{caveats.WITH_WEBHOOK}, {text}" if document.unenforced else text
         failing = [Line(Mark.WARN if workloads.counts.failing else Mark.OPEN, text)]
         steps.append(_list_step(cluster_flags))
     unknown = []
@@ -96,11 +104,29 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
         steps += _steps_for_unknown(document, workloads)
     is_denial_certain = workloads and workloads.complete and workloads.counts.failing > workloads.counts.would_be_refused
     findings += [*failing, *unknown] if is_denial_certain else [*unknown, *failing]
-    findings = findings or [_without_problems(document)]
+    findings = _with_gaps_of_enforcement(findings or [_without_problems(document)], document)
     if pods := first_few(_other_unready_pods(document), _MAX_NAMES):
         findings.append(Line(Mark.WARN, f"Pods of Sigward that are not ready: {pods}"))
         steps.append("follow the steps below for the Pods that are not ready")
     return [*findings, *(Line(Mark.NEXT, step) for step in dict.fromkeys(steps))]
+
+
+def _with_gaps_of_enforcement(findings: list[Line], document: Status) -> list[Line]:
+    """Add what an intact installation does not enforce. That may be intended, so it is no problem."""
+    if document.unenforced:
+        return findings
+    first, *others = findings
+    has_all_policies = not any(gap.place in {"clustertrustpolicies", "trustpolicies"} for gap in document.missing)
+    if has_all_policies and not any(map(is_enforced_anywhere, document.resources)):
+        first = Line(Mark.NOTE if first.mark is Mark.GOOD else first.mark, f"{first.text}; no policy is in mode Enforce")
+    if document.unchecked_namespaces:
+        others.append(Line(Mark.WARN, left_out.unchecked_namespaces(document.unchecked_namespaces)))
+    return [first, *others]
+
+
+def is_enforced_anywhere(resource: Resource) -> bool:
+    """Whether the resource is a policy with mode Enforce in any namespace."""
+    return any("Enforce" in modes for modes in (resource.mode, resource.other_modes))
 
 
 def _listed(problems: list[_Problem]) -> str:
@@ -143,11 +169,13 @@ def _list_step(cluster_flags: str) -> str:
 
 def _problems(document: Status, workloads: FailingWorkloads | None, cluster_flags: str) -> Iterator[_Problem]:
     resources = [each for each in document.resources if each.ready != "True" and not is_unused(each)]
+    if document.let_past:  # the cause is a problem of its own
+        resources = [each for each in resources if not is_skipped(each)]
     names = first_few([f"{each.kind} {full_name(each)}" for each in resources], _MAX_NAMES)
     step = f"see the state of these resources below: {first_few(list(map(full_name, resources)), _MAX_NAMES)}"
     yield _Problem("resources not ready, or without a current status", len(resources), step, is_reported=True, names=names)
 
-    blocked = workloads.counts.cannot_start if workloads else 0
+    blocked = workloads.counts.cannot_start if workloads and not document.unenforced else 0
     yield _Problem("workloads that cannot start", blocked, _list_step(cluster_flags), is_reported=True)
 
     outages = [resource.outage for resource in document.resources if resource.outage]

@@ -7,6 +7,7 @@ lists the drift: changes of a webhook configuration by which some requests are n
 from collections.abc import Iterator
 from typing import Final
 
+from controller.base.structs import replace
 from controller.cli.commands.status import account_text, caveats, headline, revoked_keys_text
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
@@ -15,6 +16,7 @@ from controller.messages import mirror_notes, outage_coverage
 from controller.output.tree import Branch, Field, Mark, draw
 
 _MARKS: Final = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}
+_SKIPPED: Final = "the policy is valid, but the API server skips the webhook"
 _KINDS: Final = {
     "ClusterTrustPolicy": "Cluster policies",
     "TrustPolicy": "Policies of namespaces",
@@ -51,8 +53,12 @@ def _branches(document: status_models.Status, workloads: status_models.FailingWo
     yield _installation_branch(document, caveat)
     for kind, title in _KINDS.items():
         resources = [resource for resource in document.resources if resource.kind == kind]
+        if document.let_past:  # the cause is shown above, and the condition's own message advises running this command
+            resources = [replace(each, message=_SKIPPED) if headline.is_skipped(each) else each for each in resources]
         if resources:
-            children = tuple(_resource_branch(resource, caveat, is_old=is_old) for resource in resources)
+            children = tuple(
+                _resource_branch(resource, caveat, is_old=is_old, has_list=workloads is not None) for resource in resources
+            )
             yield Branch(f"{title}: {len(resources)}{caveat if is_old else ''}", children=children)
         elif kind == "ClusterTrustPolicy":
             yield Branch(f"{title}: none", Mark.WARN)
@@ -123,7 +129,7 @@ def _pod_branch(pod: status_models.Running) -> Branch:
     return Branch(f"{pod.name} ({pod.component})", Mark.GOOD if pod.ready else Mark.BAD, fields)
 
 
-def _resource_branch(resource: status_models.Resource, caveat: str, *, is_old: bool) -> Branch:
+def _resource_branch(resource: status_models.Resource, caveat: str, *, is_old: bool, has_list: bool) -> Branch:
     """`caveat` follows the counts. With `is_old`, no operator keeps the rest of the status current either."""
     name = headline.full_name(resource)
     fields = []
@@ -147,7 +153,8 @@ def _resource_branch(resource: status_models.Resource, caveat: str, *, is_old: b
         fields.append(Field("keys", f"the next one expires {resource.ends}"))
     modes = "; ".join(filter(None, (resource.mode, resource.other_modes)))
     mark = _resource_mark(resource)
-    if mark is Mark.GOOD and (is_old or (caveat and resource.passing is not None)):
+    awaits_counts = has_list and bool(resource.mode) and resource.passing is None  # a policy that has just changed
+    if mark is Mark.GOOD and (is_old or awaits_counts or (caveat and resource.passing is not None)):
         mark = Mark.OPEN
     return Branch(f"{name} ({modes})" if modes else name, mark, tuple(fields))
 
@@ -167,7 +174,7 @@ def _resource_mark(resource: status_models.Resource) -> Mark:
     if resource.outage:
         return Mark.BAD
     # A cluster policy denies its revoked digests in every mode.
-    enforces = resource.only_revokes or any("Enforce" in modes for modes in (resource.mode, resource.other_modes))
+    enforces = resource.only_revokes or headline.is_enforced_anywhere(resource)
     if resource.warning or (resource.failing and enforces):
         return Mark.WARN
     if resource.undecided:

@@ -11,10 +11,11 @@ from msgspec.structs import astuple
 
 from controller.base.model.validity import format_time
 from controller.cli.commands.status import account, freshness
+from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.inputs import left_out
 from controller.json_models.output_models import VERSION, ExitCode, LeftOut
-from controller.json_models.status_models import FailingWorkloads, WorkloadCounts
-from controller.operator.reverification.failing_workloads import count
+from controller.json_models.status_models import FailingWorkloads, Freshness, WorkloadCounts
+from controller.operator.reverification.failing_workloads import WorkloadList, count
 from controller.output import exit_codes
 
 if TYPE_CHECKING:
@@ -35,14 +36,16 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     counts = _add_up([counts for name, counts in published.counts.items() if not namespace or name == namespace])
     images = [image for image in published.images if not namespace or image.namespace == namespace]
     images.sort(key=astuple)
-    unknown = freshness.why_unknown(overview, published, namespace)
-    is_complete, is_old = not unknown, freshness.is_old(overview, published, namespace)
+    state = freshness.of_list(overview, published, namespace)
+    is_complete, is_old = state is Freshness.CURRENT, freshness.is_old(overview, published, namespace)
     written_at = published.old_at if is_old and published.is_old else published.written_at
 
     omissions = [left_out.entry("Enforcement", notice) for notice in published.notices]
+    if overview.is_unenforced:
+        omissions.append(left_out.entry("Enforcement", left_out.NO_WEBHOOK, "`kubectl sigward status` prints the repair"))
     omissions += account.gaps(published, namespace)
     excluded = sorted({*overview.excluded_namespaces, *published.excluded_namespaces})
-    omissions += _excluded(excluded, namespace)
+    omissions += _excluded(excluded, overview.unchecked_namespaces, namespace)
     has_exempt = any("Exempt" in states for name, states in (published.accounts or {}).items() if namespace in {"", name})
     if has_exempt or any(resource.kind == "TrustException" for resource in overview.resources):
         omissions.append(left_out.entry("Exceptions", _EXCEPTED, "run `sigward report`, which shows them as exempt"))
@@ -63,18 +66,45 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     as_of = None if written_at is None else format_time(written_at)
     totals = account.document(published, namespace, counts, excluded, is_complete=is_complete)
     return FailingWorkloads(
-        VERSION, exit_code, is_complete, counts, omitted, images, omissions, as_of, is_old, unknown, totals
+        version=VERSION,
+        exit_code=exit_code,
+        complete=is_complete,
+        counts=counts,
+        omitted=omitted,
+        images=images,
+        left_out=omissions,
+        as_of=as_of,
+        old=is_old,
+        unknown=_why_unknown(state, overview, published, namespace),
+        freshness=state,
+        account=totals,
     )
 
 
-def _excluded(excluded: Sequence[str], namespace: str) -> list[LeftOut]:
-    """Describe the excluded namespaces. If the user asks for one of them, nothing was examined."""
-    names = [name for name in excluded if namespace in {"", name}]
-    if not names:
-        return []
-    message = f"the operator does not evaluate these namespaces: {left_out.listed(names)}"
+def _why_unknown(state: Freshness, overview: "Overview", published: WorkloadList, namespace: str) -> str:
+    if state is Freshness.NOT_COMPARED:
+        name, reason = freshness.failed_comparisons(overview)[0]
+        return f"the list could not be compared with the {name}: {reason}"
+    return {
+        Freshness.CURRENT: "",
+        Freshness.NO_OPERATOR: "no operator is running: its Lease is free or has expired",
+        Freshness.SILENT_OPERATOR: "no operator is known to have written the list in the last two minutes",
+        Freshness.RESTARTED: f"the list is old: after its restart, {UNFINISHED}",
+        Freshness.UNKNOWN_NAMESPACE: f"the operator does not know a namespace {namespace}",
+        Freshness.UNFINISHED: account.why_never_complete(published, namespace) or UNFINISHED,
+    }[state]
+
+
+def _excluded(by_operator: Sequence[str], by_webhook: set[str], namespace: str) -> list[LeftOut]:
+    """Describe the namespaces that the operator excludes. If the user asks for one of them, nothing was examined."""
+    names = {name for name in by_operator if namespace in {"", name}}
+    messages = []
+    if unchecked := names & by_webhook:
+        messages.append(left_out.unchecked_namespaces(unchecked))
+    if admitted_with_check := names - by_webhook:
+        messages.append(f"the operator does not evaluate these namespaces: {left_out.listed(admitted_with_check)}")
     advice = f"run `sigward verify --running -n {namespace or 'NAMESPACE'}`"
-    return [left_out.entry("Namespaces", message, advice, incomplete=bool(namespace))]
+    return [left_out.entry("Namespaces", message, advice, incomplete=bool(namespace)) for message in messages]
 
 
 def _add_up(namespace_counts: list[WorkloadCounts]) -> WorkloadCounts:
