@@ -36,7 +36,7 @@ class Panel:
     title: str
     series: tuple[Series, ...]
     empty: str
-    unit: str = "short"
+    unit: str = "none"  # "short" would round 1234 to 1.23 K
     kind: str = "timeseries"
     width: int = 8
     text: str = ""
@@ -51,7 +51,7 @@ class Panel:
         return 4 if self.kind == "stat" else 8
 
 
-def _tile(title: str, expression: str, steps: Steps, text: str, *, width: int = 3, **more: Any) -> Panel:
+def _tile(title: str, expression: str, steps: Steps, text: str, *, width: int = 6, **more: Any) -> Panel:
     """Return a panel with one current value. Without a result it says "unknown", and is never green."""
     return Panel(
         title, ((expression, ""),), "unknown", kind="stat", width=width, text=text, base=_UNKNOWN, steps=steps, **more
@@ -162,9 +162,17 @@ _TILES: Final = (
         ((0, _GOOD), (1, _WARNING), (2, _UNKNOWN), (3, _BAD)),
         "The worst finding. `kubectl sigward status` names its cause and the next step. Unknown: no operator is active, "
         "it is still evaluating, it lacks an input or has left something out, or re-verification is off.",
-        width=6,
+        width=12,
         words={0: "no problem found", 1: "warnings", 2: "unknown", 3: "workloads cannot restart", 4: "needs attention"},
     ),
+    _tile(
+        "Webhook",
+        _first_case({2: _UNREACHABLE, 1: _WEAKENED, 0: _HAS_LEADER}),
+        _NONE_IS_GOOD,
+        "Whether the webhook configurations are as the chart rendered them, and the operator's check gets an answer.",
+        words={0: "intact", 1: "weakened", 2: "unreachable"},
+    ),
+    _tile("Replicas ready", _READY, _NONE_IS_BAD, "Without a ready replica, no image is checked."),
     _tile(
         "Cannot start",
         _count(_BLOCKED, _IS_COUNTED),
@@ -184,14 +192,6 @@ _TILES: Final = (
         "Workloads that only the mode Audit or Warn admits. `kubectl sigward status --failing` lists them.",
     ),
     _tile("Undecided", _count(_UNDECIDED, _IS_COUNTED), _SOME_ARE_A_WARNING, "Workloads whose result is unknown."),
-    _tile(
-        "Webhook",
-        _first_case({2: _UNREACHABLE, 1: _WEAKENED, 0: _HAS_LEADER}),
-        _NONE_IS_GOOD,
-        "Whether the webhook configurations are as the chart rendered them, and the operator's check gets an answer.",
-        words={0: "intact", 1: "weakened", 2: "unreachable"},
-    ),
-    _tile("Replicas ready", _READY, _NONE_IS_BAD, "Without a ready replica, no image is checked."),
     Panel(
         "Workloads by state",
         (("max by (state) (sigward_workloads) > 0", "{{state}}"),),
@@ -392,6 +392,7 @@ def _document(panel: Panel, number: int, place: dict[str, int]) -> dict[str, Any
         "reduceOptions": {"calcs": ["last"]},
         "colorMode": "value",
         "graphMode": "none",
+        "wideLayout": False,  # otherwise a number stands closer to the next name than to its own
         "textMode": "value_and_name" if panel.colours else "value",
     }
     return {

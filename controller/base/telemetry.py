@@ -336,6 +336,11 @@ class Telemetry:
         self.unavailable_registries = Gauge(
             "sigward_unavailable_registries", "Registries of running images that do not answer.", registry=registry
         )
+        self.unauthorized_namespaces = Gauge(
+            "sigward_unauthorized_namespaces",
+            "Namespaces with a running workload for whose image a registry accepts none of the credentials.",
+            registry=registry,
+        )
         self.rounds = Counter(
             "sigward_reverification_rounds",
             "Rounds of re-verification, by outcome (done, failed).",
@@ -392,6 +397,7 @@ class Telemetry:
             self.blocked_workloads,
             self.denied_workloads,
             self.unavailable_registries,
+            self.unauthorized_namespaces,
         ):
             gauge_without_labels.set(0)
         # The leader gave these gauges a function. `set` would have no effect on them, so the function is replaced.

@@ -359,3 +359,5 @@
   test: tests/integration/cli/find/test_whole_image.py::test_a_match_applies_to_every_name_of_the_digest
 - reason: find --signer called the images of a revoked key unreadable, and did not list them.
   test: tests/integration/cli/find/test_unknown.py::test_a_second_signature_does_not_hide_a_revoked_signer
+- reason: One tenant's wrong pull secret fired the critical alert SigwardUndecided.
+  test: tests/interop/test_alerts.py::test_alerts_fire_exactly_when_expected

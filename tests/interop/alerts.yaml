@@ -498,3 +498,19 @@ tests:
               description: >-
                 1 of them cannot start or restart today. kubectl sigward status --failing lists them. A key was revoked, a policy changed, or the image
                 started while the webhook was not active.
+
+  - name: a workload fails in mode Warn, then one tenant has wrong credentials, and then a second one
+    interval: 1m
+    input_series:
+      - {series: 'sigward_failing_workloads{instance="o"}', values: '1x30 2x60'}
+      - {series: 'sigward_denied_workloads{instance="o"}', values: '0x30 1x60'}
+      - {series: 'sigward_unauthorized_namespaces{instance="o"}', values: '0x30 1x30 2x30'}
+      - {series: 'sigward_images_total{verdict="Deny"}', values: '0x30 1+1x60'}
+      - {series: 'sigward_images_undecided_total{code="Unauthorized"}', values: '0x30 1+1x60'}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: SigwardWorkloadsDenied}
+      - {eval_time: 60m, alertname: SigwardUndecided}
+      - {eval_time: 60m, alertname: SigwardCredentialsRejected}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardWorkloadsDenied", alertstate="firing", severity="warning"})', eval_time: 40m, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="SigwardCredentialsRejected", alertstate="firing", severity="critical"})', eval_time: 70m, exp_samples: [{labels: '{}', value: 1}]}

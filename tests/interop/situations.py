@@ -160,6 +160,16 @@ async def the_registry_is_down_and_a_new_image_is_deployed(site: Site) -> None:
     assert not await site.admits(image)
 
 
+async def credentials_are_rejected(namespaces: tuple[str, ...], site: Site) -> None:
+    image = site.image("private")
+    site.registry.inject(faults.status(401), path="/private/")
+    assert not await site.admits(image)
+    for name, namespace in (("first", namespaces[0]), ("second", namespaces[-1])):
+        put(site.api, named(namespace))
+        site.api.put("pods", cluster.running_pod(name, str(image.pinned), owner=name, namespace=namespace))
+    await until(lambda: site.metric("sigward_workloads", state="undecided") == 2)
+
+
 async def the_operator_restarts_while_the_registry_is_down(site: Site) -> None:
     site.registry.inject(faults.status(503))
     await site.replace_operator()
@@ -303,7 +313,25 @@ SITUATIONS: Final = (
             STATES: "refused 2",
             IN_OUTAGE: "refused 2",
         },
-        ("SigwardWorkloadsFailing",),
+        ("SigwardWorkloadsDenied", "SigwardWorkloadsFailing"),
+    ),
+    *(
+        Situation(
+            f"credentials rejected in {' and '.join(namespaces)}",
+            partial(credentials_are_rejected, namespaces),
+            0,
+            ("2 workloads with an unknown result",),
+            {
+                OVERALL: "warnings (orange)",
+                "Undecided": "2 (orange)",
+                STATES: "undecided 2, verified 2",
+                UNDECIDED_IMAGES: "Unauthorized 3",
+                IN_OUTAGE: "covered 2*",
+            },
+            alerts,
+            repeated=("sigward_images_total", "sigward_images_undecided_total"),
+        )
+        for namespaces, alerts in ((("shop",), ()), (("shop", "pay"), ("SigwardCredentialsRejected",)))
     ),
     Situation(
         "feed missing",
@@ -341,7 +369,11 @@ SITUATIONS: Final = (
         "weakened webhook",
         the_webhook_loses_its_rules,
         1,
-        ("needs attention", "webhooks that do not receive everything (1)", "patch validatingwebhookconfiguration"),
+        (
+            "needs attention: no webhook enforces the policies",
+            "webhooks that do not receive everything (1)",
+            "patch validatingwebhookconfiguration",
+        ),
         {**NEEDS_ATTENTION, "Webhook": "weakened (red)"},
         ("SigwardWebhookWeakened",),
     ),

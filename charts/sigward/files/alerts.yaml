@@ -91,8 +91,9 @@ groups:
           summary: A request was denied because of an error in Sigward.
           description: The log of the replica contains the error. Please report it.
       - alert: SigwardUndecided
+        # One tenant's wrong pull secret can cause any share of Unauthorized. SigwardCredentialsRejected counts namespaces instead.
         expr: >-
-          sum(rate(sigward_images_undecided_total[10m])) > 0.05 * sum(rate(sigward_images_total[10m]))
+          sum(rate(sigward_images_undecided_total{code!="Unauthorized"}[10m])) > 0.05 * sum(rate(sigward_images_total[10m]))
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -337,6 +338,27 @@ groups:
           runbook: docs/guides/operations/alerts.md#sigwardoperatorcannotwrite
           summary: The operator cannot write {{ $labels.resource }} to the API server ({{ $labels.code }}).
           description: Its log contains the missing permission, or the API server's answer.
+      - alert: SigwardCredentialsRejected
+        expr: max(sigward_unauthorized_namespaces) > 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardcredentialsrejected
+          summary: Registries reject the credentials for running workloads in {{ $value }} namespaces.
+          description: >-
+            A shared password has probably expired. Policies with onUnavailable Deny refuse new Pods. kubectl sigward status --failing lists
+            the workloads and the registries.
+      - alert: SigwardWorkloadsDenied
+        # Not critical, because a single tenant can cause it, for example with a wrong pull secret.
+        expr: max(sigward_denied_workloads) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardworkloadsdenied
+          summary: "{{ $value }} workloads cannot start or restart, because Sigward refuses their Pods."
+          description: >-
+            {{ range query "max(sigward_blocked_workloads)" }}{{ .Value }} of them already lack Pods. {{ end -}}
+            kubectl sigward status --failing lists them with the reasons.
       - alert: SigwardWorkloadsFailing
         expr: max(sigward_failing_workloads) > 0
         for: 15m

@@ -4,7 +4,8 @@
 labels:
   {{- include "sigward.labels" . | nindent 2 }}
   {{- $identity := ternary (dict "azure.workload.identity/use" "true") dict (eq (include "sigward.platform" $top) "aks") }}
-  {{- with merge dict $top.Values.podLabels $identity }}
+  {{- /* The API server rejects a restored Pod with matchLabelKeys. The Deployment creates new Pods. */}}
+  {{- with merge dict $top.Values.podLabels $identity (dict "velero.io/exclude-from-backup" "true") }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 annotations:

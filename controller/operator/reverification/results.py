@@ -14,6 +14,8 @@ from typing import Final
 
 from msgspec import Struct
 
+from controller.base.errors import Code
+from controller.base.model.reference import Digest
 from controller.base.model.verified import Agreement
 from controller.base.structs import replace
 from controller.gate.decision.report import Report
@@ -39,7 +41,7 @@ class _Entry(Struct, frozen=True):
     image: str
     result: WorkloadImageResult
     lacks_pods: bool
-    is_resolved: bool
+    digest: Digest | None  # None if it is unknown, or if no policy has matched the image
 
     @property
     def key(self) -> WorkloadImage:
@@ -71,7 +73,12 @@ class Tally:
         self.renamed.add(pod, reports, f"{workload.kind} {pod.namespace}/{workload.name}")
         entries = self._templates if pod.is_template else self._pods
         entries += [
-            _Entry(each.container_image.image, summarize_report(workload, each), pod.waiting, each.digest is not None)
+            _Entry(
+                each.container_image.image,
+                summarize_report(workload, each),
+                pod.waiting,
+                each.digest if each.policies else None,
+            )
             for each in reports
         ]
         self._failing_images += [(pod.is_template, workload, each) for each in failing_images(pod, reports, workload, team)]
@@ -108,16 +115,28 @@ class Tally:
             key = workload, without_digest(failure.image)
             worst[key] = min(worst.get(key, failure), failure, key=severity)
             (failing_in_templates if is_template else failing_in_pods).add(key)
-        run_by_pods = {each.key for each in self._pods}
-        named_by_templates = {each.key for each in self._templates if not each.lacks_pods}
-        unresolved = {each.key for each in self._templates if not each.is_resolved}  # the Pods may run the same image
-        only_template_fails = (failing_in_templates - failing_in_pods - unresolved) & run_by_pods
-        only_pods_fail = (failing_in_pods - failing_in_templates) & named_by_templates
+        # Different results do not show that the images differ: one of them may be from before a change of the policies.
+        running, named = _digests(self._pods), _digests(self._templates)
+        compared = running.keys() & named.keys()
+        with_all_pods = {each.key for each in self._templates if not each.lacks_pods}
+        only_template_fails = {
+            key for key in (failing_in_templates - failing_in_pods) & compared if named[key] - running[key]
+        }
+        only_pods_fail = {
+            key for key in (failing_in_pods - failing_in_templates) & compared & with_all_pods if running[key] - named[key]
+        }
         for keys, remark in ((only_template_fails, _ONLY_TEMPLATE_FAILS), (only_pods_fail, _ONLY_PODS_FAIL)):
             for key in keys:
                 if worst[key].state != "Undecided":
                     worst[key] = replace(worst[key], reason=worst[key].reason + remark)
         return worst
+
+    def lacks_registry_access(self) -> bool:
+        """Whether a registry demands or rejects credentials for an image of a workload that has Pods."""
+        with_pods = {each.result.workload for each in self._pods}
+        return any(
+            failure.code == Code.UNAUTHORIZED and workload in with_pods for _, workload, failure in self._failing_images
+        )
 
     def failing(self) -> list[tuple[Regarding, Report]]:
         """Return the reports on the images that would be refused today with their workloads, those of Pods first."""
@@ -143,3 +162,11 @@ class Tally:
             if (entry.workload, entry.policy, without_digest(entry.image), entry.result) not in redundant:
                 results.add(entry)
         return results
+
+
+def _digests(entries: Sequence[_Entry]) -> dict[WorkloadImage, set[Digest]]:
+    digests: dict[WorkloadImage, set[Digest]] = {}
+    for each in entries:
+        if each.digest:
+            digests.setdefault(each.key, set()).add(each.digest)
+    return digests

@@ -59,6 +59,7 @@ class Summaries:
         self._failures: dict[str, Mapping[WorkloadImage, FailingImage]] = {}
         self._renamed: dict[str, Collection[RenamedImage]] = {}
         self._problems: RunningCounts | None = None  # their sum; None after a change
+        self._unauthorized: set[str] = set()  # the namespaces with running workloads whose credentials do not work
         self.unfinished: set[str] = set()
         self.totals = Totals()
         self._account = Account()
@@ -84,6 +85,9 @@ class Summaries:
             self._failures[name] = tally.failures
         if renamed:
             self._renamed[name] = renamed
+        self._unauthorized.discard(name)
+        if tally.lacks_registry_access():
+            self._unauthorized.add(name)
         self._account.update(name, part, tally.failures.values(), forbidden)
 
         awaited = [row for row in part.rows.values() if row.group in owed and not row.group.shape.is_template]
@@ -134,6 +138,7 @@ class Summaries:
         telemetry, totals, account = self._telemetry, self.totals, self._account
         if self._problems is None:
             self._problems = self._export_problems()
+        telemetry.unauthorized_namespaces.set(len(self._unauthorized))
         for verdict in Verdict:
             telemetry.running_images.labels(verdict).set(totals.verdicts[verdict])
         for result in Agreement if self._settings.second_opinion is not SecondOpinion.DISABLED else ():

@@ -65,6 +65,15 @@ def test_the_dashboard_has_no_default_colour_and_no_unexplained_empty_panel() ->
             assert target["instant"] is (panel["type"] == "stat"), panel["title"]
 
 
+def test_the_tiles_are_readable_on_a_laptop() -> None:
+    column, character, padding = 1108 / 24, 8, 60  # pixels
+    for panel in json.loads((chart.CHART / "files" / "dashboard.json").read_text(encoding="utf-8"))["panels"]:
+        if panel["type"] == "stat":
+            assert len(panel["title"]) * character + padding <= panel["gridPos"]["w"] * column, panel["title"]
+            assert panel["options"]["wideLayout"] is False, "a number stands below its own name"
+            assert panel["fieldConfig"]["defaults"]["unit"] != "short", "counts are not rounded"
+
+
 def entries() -> dict[str, str]:
     """Return the text of each alert's entry in the manual."""
     _, *parts = re.split(r"^### (\w+)\n", (ROOT / PAGE).read_text(encoding="utf-8"), flags=re.MULTILINE)

@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.support.drivers import chart
 
@@ -50,3 +51,13 @@ def test_rules_of_the_user_replace_those_of_the_chart() -> None:
     own = [{"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}]
     for pod in templates({"topologySpreadConstraints": own}):
         assert (pod["spec"]["topologySpreadConstraints"], "affinity" in pod["spec"]) == (own, False)
+
+
+def test_velero_backs_up_the_deployments_and_not_their_pods() -> None:
+    """The API server rejects a restored Pod with `matchLabelKeys`."""
+    for template in ("deployment.yaml", "operator.yaml"):
+        (deployment,) = (
+            each for each in yaml.safe_load_all(chart.texts({})[template]) if each and each["kind"] == "Deployment"
+        )
+        assert deployment["spec"]["template"]["metadata"]["labels"]["velero.io/exclude-from-backup"] == "true"
+        assert "velero.io/exclude-from-backup" not in deployment["metadata"]["labels"]

@@ -112,6 +112,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: c07bec823b9ada06424a0cb936adc6ae30b9d05437ea78d7106870a2464e768a
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
@@ -245,6 +246,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: c07bec823b9ada06424a0cb936adc6ae30b9d05437ea78d7106870a2464e768a
         checksum/webhooks: 4444becd1786c25f5cfb8ff8203567d3f7c2b71595e57e18706a4cb693ce3e5b

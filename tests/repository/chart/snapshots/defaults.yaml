@@ -252,6 +252,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: 6ed9d0f5d9071592ad0a3f7d9c8fb18bed70c0a849c9433b4cdfffc5d48d3e07
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
@@ -456,6 +457,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: 6ed9d0f5d9071592ad0a3f7d9c8fb18bed70c0a849c9433b4cdfffc5d48d3e07
         checksum/webhooks: 4444becd1786c25f5cfb8ff8203567d3f7c2b71595e57e18706a4cb693ce3e5b

@@ -298,6 +298,7 @@ spec:
         helm.sh/chart: sigward-VERSION
         team.example/owner: platform
         team.example/tier: critical
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: aca0c558276b3349f3c76b3fecc42a61eb01b44c06d48be20c61954fa7ddacdf
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
@@ -636,6 +637,7 @@ spec:
         helm.sh/chart: sigward-VERSION
         team.example/owner: platform
         team.example/tier: critical
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: aca0c558276b3349f3c76b3fecc42a61eb01b44c06d48be20c61954fa7ddacdf
         checksum/webhooks: a173f901c1e391f28723020fe7007cdb80cc1e0029ee740362c9a07ebe510a56

@@ -71,6 +71,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: 8d9bbf75672fe3c6fffffaac671d789a5edf956a8ea5c25a28bd071f7872aa52
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
@@ -191,6 +192,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: 8d9bbf75672fe3c6fffffaac671d789a5edf956a8ea5c25a28bd071f7872aa52
         checksum/webhooks: 146a4a1d393be8daedf98e12d60fc85c5eb0ae0f6de553c45f9f1213159987e6

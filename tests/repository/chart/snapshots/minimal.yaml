@@ -212,6 +212,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: f14424cbfad1c64f5406ebfb7e018b5851d9d8c86fd13dc33a6495cbfddc01a3
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
@@ -331,6 +332,7 @@ spec:
         app.kubernetes.io/part-of: sigward
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: sigward-VERSION
+        velero.io/exclude-from-backup: "true"
       annotations:
         checksum/settings: f14424cbfad1c64f5406ebfb7e018b5851d9d8c86fd13dc33a6495cbfddc01a3
         checksum/webhooks: 11d1f9f4fbbb156493033db513f664342c701a2a5759950bde678aae81a31734
