@@ -136,7 +136,7 @@ async def test_the_operators_watches_resume_with_the_default_limits(
     limits, telemetry, query = Limits(), Telemetry(), {"labelSelector": "matches=nothing"}
     outcomes: dict[str, str] = {}
     async with await ClusterClient.connect(limits, tmp_path / "kubeconfig") as client, AsyncExitStack() as stack:
-        watches = []
+        watches: dict[ObjectWatch, int] = {}
         for resource in (resources.PODS, *waiting_workloads.RESOURCES):
             missed, resumed = (partial(outcomes.update, {resource.kind: outcome}) for outcome in ("listed", "resumed"))
             watch = ObjectWatch(
@@ -144,10 +144,11 @@ async def test_the_operators_watches_resume_with_the_default_limits(
             )
             stack.push_async_callback(watch.stop)
             version = int((await client.get(resource.path(), query)).json()["metadata"]["resourceVersion"])
-            watch.start(str(version + 10**6 if is_restored else version))
-            watches.append(watch)
+            watches[watch] = version + 10**6 if is_restored else version
         failures = partial(telemetry.registry.get_sample_value, "sigward_watch_disconnections_total")
         with connection.cut():
+            for watch, version in watches.items():
+                watch.start(str(version))
             await eventually(lambda: all(failures({"resource": each.resource.plural}) for each in watches))
         await eventually(lambda: len(outcomes) == len(watches) or any(each.lasting_failure for each in watches))
         assert [each.lasting_failure for each in watches] == [None] * len(watches)
