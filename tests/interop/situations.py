@@ -328,7 +328,7 @@ SITUATIONS: Final = (
                 UNDECIDED_IMAGES: "Unauthorized 3",
                 IN_OUTAGE: "covered 2*",
             },
-            alerts,
+            ("SigwardOutageEvidenceMissing", *alerts),
             repeated=("sigward_images_total", "sigward_images_undecided_total"),
         )
         for namespaces, alerts in ((("shop",), ()), (("shop", "pay"), ("SigwardCredentialsRejected",)))
