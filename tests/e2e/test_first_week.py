@@ -172,7 +172,7 @@ def audit(week: Week, operator: Operator) -> None:
     listed = json.loads(week.run("kubectl sigward status --failing -o json").stdout)["images"]
     assert {each["image"] for each in listed} == set(map(named, week.images[:UNSIGNED]))
     week.expect("kubectl sigward status --failing billing", "… 7 workloads would be refused in mode Enforce")
-    week.expect("kubectl sigward status", "… 40 workloads would be refused in mode Enforce …")
+    week.expect("kubectl sigward status", "… 40 workloads would be refused in mode Enforce; no policy is in mode Enforce …")
     verify = f"sigward verify -f workloads.yaml --policy corp.yaml --insecure-registry {week.billing.registry.host}"
     week.expect(verify, "… Enforce would refuse 40 workloads")
     week.expect_event("app-0", "ImageWouldBeRefused")

@@ -6,7 +6,7 @@ import re
 import time
 import urllib.request
 from collections.abc import Iterator, Sequence
-from contextlib import AsyncExitStack
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -28,7 +28,6 @@ from tests.e2e.processes import free_port, until
 from tests.e2e.replicas import Installation, Replica
 from tests.e2e.shop import OTHER, RELEASE, SCOPE, Shop, namespace_shop
 from tests.support.builders.policies import config_map, exception, secret
-from tests.support.drivers.webhook_in_cluster import until as eventually
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keyless import SHAPES, trust_root_of, trusting
 from tests.support.signers.sigstore import PrivateSigstore
@@ -126,8 +125,8 @@ def test_policies_stay_enforced_over_a_restart_of_the_api_server(shop: Shop, wat
 
 
 @pytest.mark.parametrize("is_restored", [False, True], ids=["a short cut", "etcd was restored"])
-async def test_the_operators_watches_resume_with_the_default_limits(
-    cluster: Cluster, connection: Network, tmp_path: Path, *, is_restored: bool
+def test_the_operators_watches_resume_with_the_default_limits(
+    cluster: Cluster, connection: Network, loop: Loop, tmp_path: Path, *, is_restored: bool
 ) -> None:
     """The selector matches nothing, so no event ends the interruption. After a restore, a watch is ahead of the cluster."""
     document = yaml.safe_load(cluster.kubeconfig.read_text(encoding="utf-8"))
@@ -135,22 +134,26 @@ async def test_the_operators_watches_resume_with_the_default_limits(
     (tmp_path / "kubeconfig").write_text(yaml.safe_dump(document), encoding="utf-8")
     limits, telemetry, query = Limits(), Telemetry(), {"labelSelector": "matches=nothing"}
     outcomes: dict[str, str] = {}
-    async with await ClusterClient.connect(limits, tmp_path / "kubeconfig") as client, AsyncExitStack() as stack:
-        watches: dict[ObjectWatch, int] = {}
-        for resource in (resources.PODS, *waiting_workloads.RESOURCES):
-            missed, resumed = (partial(outcomes.update, {resource.kind: outcome}) for outcome in ("listed", "resumed"))
-            watch = ObjectWatch(
-                client, resource, query, limits, telemetry, changed=lambda *_: None, missed=missed, resumed=resumed
-            )
-            stack.push_async_callback(watch.stop)
-            version = int((await client.get(resource.path(), query)).json()["metadata"]["resourceVersion"])
-            watches[watch] = version + 10**6 if is_restored else version
-        failures = partial(telemetry.registry.get_sample_value, "sigward_watch_disconnections_total")
+    client = loop.run(ClusterClient.connect(limits, tmp_path / "kubeconfig"))
+    kinds = (resources.PODS, *waiting_workloads.RESOURCES)
+    versions = {each: int(loop.run(client.get(each.path(), query)).json()["metadata"]["resourceVersion"]) for each in kinds}
+    failures = partial(telemetry.registry.get_sample_value, "sigward_watch_disconnections_total")
+
+    async def start(resource: resources.ApiResource) -> ObjectWatch:
+        missed, resumed = (partial(outcomes.update, {resource.kind: outcome}) for outcome in ("listed", "resumed"))
+        watch = ObjectWatch(
+            client, resource, query, limits, telemetry, changed=lambda *_: None, missed=missed, resumed=resumed
+        )
+        stack.callback(lambda: loop.run(watch.stop()))
+        watch.start(str(versions[resource] + (10**6 if is_restored else 0)))
+        return watch
+
+    with ExitStack() as stack:
+        stack.callback(lambda: loop.run(client.close()))
         with connection.cut():
-            for watch, version in watches.items():
-                watch.start(str(version))
-            await eventually(lambda: all(failures({"resource": each.resource.plural}) for each in watches))
-        await eventually(lambda: len(outcomes) == len(watches) or any(each.lasting_failure for each in watches))
+            watches = [loop.run(start(resource)) for resource in kinds]
+            until(lambda: all(failures({"resource": each.resource.plural}) for each in watches), "the interruptions")
+        until(lambda: len(outcomes) == len(watches) or any(each.lasting_failure for each in watches), "their end")
         assert [each.lasting_failure for each in watches] == [None] * len(watches)
     assert set(outcomes.values()) == {"listed" if is_restored else "resumed"}
 

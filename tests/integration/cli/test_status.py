@@ -151,7 +151,10 @@ async def test_replicas_are_read_through_the_api_server_and_compared(api: ApiSer
             api.proxied["sigward-2:9090"] = f"http://127.0.0.1:{second.app.metrics_port}"
             done = await sigward("status", "--kubeconfig", kubeconfig)
             assert done.code == 1, "two replicas that evaluate with different policies"
-            assert done.lines[-1] == "needs attention: different sets of policies in the replicas (2); no policy is in mode Enforce"
+            assert (
+                done.lines[-1]
+                == "needs attention: different sets of policies in the replicas (2); no policy is in mode Enforce"
+            )
 
 
 async def test_an_unreachable_api_server_is_exit_code_3(api: ApiServer, tmp_path: Path) -> None:
