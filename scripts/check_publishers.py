@@ -25,7 +25,7 @@ from controller.inspection.evaluation import session
 from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.docker_logins import command_credentials
 from controller.inspection.inputs.trusted_roots import CommandRoots
-from controller.messages.findings import refusals
+from controller.messages.causes import refusals
 from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output import json as json_output

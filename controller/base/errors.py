@@ -11,6 +11,7 @@ other exception on purpose.
 
 import math
 from asyncio import CancelledError
+from collections.abc import Iterable
 from enum import Enum, StrEnum, auto
 from typing import Final, Self
 
@@ -187,11 +188,31 @@ class Clue(Enum):
     """The registry has no evidence for the requirement."""
     FOUND_UNUSED_DOCUMENT = auto()
     """`found` names a document that exists and does not count."""
-    ADVICE_ATTESTS = auto()
-    """`advice` says to attest a new document. That differs for an index, and for documents that are stored otherwise."""
+    NEEDS_NEW_EVIDENCE = auto()
+    """`advice` corrects the pipeline, which must then sign or attest again."""
+    EXTENDS_TRUST = auto()
+    """`advice` would trust another signer, so it is only for an administrator (ADR 0047)."""
+    REMARK = auto()
+    """The value is a clause that follows the sentence of the cause, if there is room."""
     SHORT_PHRASE = auto()
     """The value continues the words "1 signature", as in "by an untrusted key"."""
-    # Settings of a registry. The value is the host, or empty if the setting of that host would not help.
+    # Facts for the sentence of a cause
+    HOST = auto()
+    """The value is the host that has failed."""
+    SENT_CREDENTIALS = auto()
+    TIME = auto()
+    """The value is the time at which the result changes."""
+    AGE = auto()
+    MAX_AGE = auto()
+    """The values of both are seconds."""
+    SUBJECT = auto()
+    TRUSTED_SUBJECT = auto()
+    """The subject of a keyless signer, and the authority's pattern that it does not match."""
+    REVOKED_BY = auto()
+    """The value names the policy that revokes the signer."""
+    NEEDS_VEX = auto()
+    """The value says what an OpenVEX statement lacks in order to apply."""
+    # Settings of a registry. The value is the host.
     NEEDS_PLAIN_HTTP = auto()
     NEEDS_CA_FILE = auto()
     NEEDS_PRIVATE_ADDRESS = auto()
@@ -210,8 +231,9 @@ class Clue(Enum):
     UNUSABLE_ROOT = auto()
     """A policy names a trusted root that cannot be used. The value is its name."""
     OTHER_INSTANCE = auto()
-    """The certificate is from another known Sigstore instance, and `advice` says how to trust it."""
+    """The certificate is from another known Sigstore instance, which the value describes."""
     # Input that a command was not given
+    NEEDS_CLUSTER_POLICY = auto()
     NEEDS_NAMESPACE = auto()
     NEEDS_NAMESPACE_LABELS = auto()
     """The value is the namespace."""
@@ -222,12 +244,10 @@ class Clue(Enum):
     """The value is the SHA-256 (hex) of the key in the unverified log entry of an untrusted signature."""
     NAMES_REVOKED_KEY = auto()
     """An untrusted signature names a revoked key. Nothing proves that this key has made it."""
-    LIST_LIMIT = auto()
-    """The exceeded limit is about lists or manifests, so a shorter document does not help."""
     NEEDS_STORED_AS = auto()
     """The value is the entry of `storedAs` with which an existing document would count."""
-    NO_TIMESTAMP = auto()
-    """A signature of notation lacks the timestamp that the policy needs."""
+    UNSIGNED_HOLDER = auto()
+    """A document is in an unsigned index or manifest. The value is its entry of `storedAs`."""
     AGE_UNPROVEN = auto()
     """A rule needs the signing time of a statement, and nothing proves it."""
     UNKNOWN_BUILD_TYPE = auto()
@@ -241,16 +261,19 @@ class Clue(Enum):
 
 Clues = tuple[tuple[Clue, str], ...]
 """Clues with their values."""
+MAX_ITEMS: Final = 250
+"""The packages or vulnerabilities that a reason keeps. Reasons are cached, and a document may have any number of them."""
 
 
 class Reason(Struct, frozen=True, gc=False):
     """A reason for people (`message`, `expected`, `found`) and for programs (`code`, `trait`, `clues`).
 
     `expected` and `found` are short phrases without a full stop. `found` may quote the response of a foreign server, so
-    `report/sanitize.py` cleans it before it is shown.
+    `messages/sanitize.py` cleans it before it is shown.
 
-    `advice` replaces the default advice for the code (`report/advice.py`), where that would not help. If the reason is a
-    summary, `cause` is the underlying reason. No outcome depends on `advice`, `cause` or `clues`.
+    `advice` replaces the usual step for a rare cause (`messages/steps.py`). If the reason is a summary, `cause` is the
+    underlying reason. `items` are the first of the `item_count` things that were found, such as packages, and `also` has the
+    other problems of the same document. No outcome depends on these fields, or on `clues`.
     """
 
     code: Code
@@ -261,6 +284,14 @@ class Reason(Struct, frozen=True, gc=False):
     cause: "Reason | None" = None
     trait: Trait | None = None
     clues: Clues = ()
+    items: tuple[object, ...] = ()
+    item_count: int = 0
+    also: "tuple[Reason, ...]" = ()
+
+    def listing(self, items: Iterable[object]) -> "Reason":
+        """Return the reason with these `items`."""
+        distinct = tuple(dict.fromkeys(items))
+        return replace(self, items=distinct[:MAX_ITEMS], item_count=len(distinct))
 
     def noting(self, clue: Clue, value: str = "") -> "Reason":
         """Return the reason with a further clue."""

@@ -7,7 +7,7 @@ import sys
 from controller.base.errors import API_SERVER, Invalid, SigwardError, Undecided
 from controller.base.parsing.field_errors import MAX_DESCRIBED_PROBLEMS, InvalidFields
 from controller.json_models import output_schema
-from controller.messages.command_advice import cluster_step, command_line_step
+from controller.messages.remedies import cluster_remedy, remedy
 from controller.output import annotations, json
 from controller.output.notes import note
 from controller.output.tree import TerminalStyle, write
@@ -59,10 +59,8 @@ def _next_step(error: SigwardError) -> str:
     if reason.advice:
         return reason.advice
     if isinstance(error, Undecided) and error.source == API_SERVER:
-        return str(cluster_step(reason))
-    step = command_line_step(reason)
-    # An error does not say which Sigstore instance is trusted, and cosign would use the public one.
-    return step.text if step.command.startswith("cosign sign ") else str(step)
+        return cluster_remedy(reason)
+    return remedy(reason, for_command=True)
 
 
 def style() -> TerminalStyle:

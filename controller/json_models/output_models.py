@@ -6,7 +6,7 @@ The JSON Schema in docs/reference/output.schema.json is generated from these typ
 
 from typing import Annotated, Final, Literal
 
-from msgspec import Meta, Struct
+from msgspec import UNSET, Meta, Struct, UnsetType
 
 VERSION: Final = 1
 
@@ -33,12 +33,18 @@ class Shape(Struct, frozen=True, rename="camel"):
 
 
 class Reason(Shape, frozen=True):
-    """A reason: a stable `code` for programs, and texts for people."""
+    """A reason: a stable `code` for programs, and texts for people.
+
+    `items` lists the packages, vulnerabilities or signers that `found` abbreviates, and `also` the other problems of the
+    same document. Both are absent if they are empty.
+    """
 
     code: str
     message: str
     expected: str
     found: str
+    items: list[str] | UnsetType = UNSET
+    also: "list[Reason] | UnsetType" = UNSET
 
 
 class LibraryOpinion(Shape, frozen=True):
@@ -128,7 +134,7 @@ class Image(Shape, frozen=True):
     `image` is the name as written, and `pointer` its JSON pointer in `object`. On the command line, `object` is null and
     `pointer` is empty. `reference` is the canonical name and `digest` the evaluated digest; both are empty if unknown.
     `stale` is true if the registry is unavailable and earlier evidence was used. `enforced` is the verdict if every mode
-    were Enforce. `next` is the next step after a denial or a warning. `mirrorsAlone` is true if the verdict rests on
+    were Enforce. `next` has the steps after a denial or a warning. `mirrorsAlone` is true if the verdict rests on
     mirrors alone, which may lack a newer scan. `rejectingMirrors` are the mirrors that have rejected the credentials.
     """
 

@@ -2,18 +2,15 @@
 
     Sigward refused registry.example.com/shop/web:2@sha256:DIGEST (container web):
     - it has no signature by "ci" (policy corp, signed)                      a line for each cause
-    Build it with the pipeline that signs as "ci". That pipeline needs this step:
-      cosign sign --key KEY IMAGE                                            a step for each cause
+    Next: use an image signed by "ci". If your pipeline signs as "ci", it needs this step:
+      cosign sign --key KEY IMAGE                                            the steps for all causes
     New signatures can take 20 s to be noticed.
-    The platform team can grant an exception.
     Help: ask in #platform
 
 The first two images have such a paragraph each, and further images are listed in one line. Every line begins with words of
 this module, and all other text is cleaned, so no user or registry can start a line.
 
 The message has at most `MAX_MESSAGE` characters. In this module, `room` is the number of characters that a part may use.
-A "finding" is one cause of a denial. Its reason has the parts `expected` (what the policy requires) and `found` (what the
-image has).
 """
 
 import re
@@ -21,19 +18,20 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from controller.base.errors import Clue, Code
-from controller.base.structs import replace
+from controller.base.errors import Code
 from controller.gate.admission.review import MAX_MESSAGE
 from controller.gate.decision.report import ContainerImage, Report
-from controller.messages.findings import Finding, findings_with_steps, only_names_outcome, refusals, short_digests
-from controller.messages.sanitize import clean, clip, clip_middle
+from controller.messages.causes import Cause, in_full, refusals
+from controller.messages.kinds import Kind
+from controller.messages.sanitize import clean, clip, clip_middle, short_digests
+from controller.messages.sentences import sentence
+from controller.messages.step import Action, Step, Target
+from controller.messages.steps import steps_for
 from controller.policy.compile.compiled import NO_HELP, Help
 from controller.policy.compile.effect import Effect
-from controller.policy.compile.requirements import SignerKind
 
 _MAX_PARAGRAPHS: Final = 2
 _MAX_POLICY_HELPS: Final = 2
-_MAX_NAMES: Final = 3
 _CAUSES_LENGTH: Final = 1200
 """Characters of all causes of an image: enough for several complete identities."""
 _STEP_LENGTH: Final = 800
@@ -45,16 +43,7 @@ _POINTER_LENGTH: Final = 80
 """Characters of a JSON pointer. A cut pointer is useless, and a pointer into a CronJob can have 64 characters."""
 _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
-_ISSUER: Final = re.compile(r"(?<=\(issuer )[^,()]+(?=[,)])")  # finds URL in the signer "SUBJECT (issuer URL)"
 _ORDINARY_CONTAINER: Final = re.compile(r".*/containers/\d+/image")
-_EVIDENCE_NAMES: Final = {
-    "signature": "signature by",
-    "sbom": "SBOM attested by",
-    "provenance": "provenance attested by",
-    "vulnerabilities": "vulnerability scan attested by",
-}
-_NOT_BY_SIGNER: Final = frozenset({Code.NO_EVIDENCE, Code.WRONG_KEY, Code.WRONG_PREDICATE_TYPE})
-"""With these codes, the trusted signers have made no such evidence for the image."""
 _FURTHER_STEPS: Final = "Further steps do not fit here: deploy again after these to see them."
 _NEEDS_MANIFEST: Final = " (a policy reads the object: for the same result, give the command -f FILE instead of the image)"
 
@@ -70,16 +59,18 @@ def message(denied: Sequence[Report], general: Help = NO_HELP, refusal_ttl: floa
         is_request: False for a running image that would be refused.
     """
     described, rest = denied[:_MAX_PARAGRAPHS], denied[_MAX_PARAGRAPHS:]
-    ending = list(_closing_lines(denied, general, refusal_ttl))
+    steps = [steps_for(report) for report in described]
+    adds_evidence = any(step.action is Action.SIGN and step.target is Target.IMAGE for each in steps for step in each)
+    ending = list(_closing_lines(denied, general, refusal_ttl if adds_evidence else 0))
     room = MAX_MESSAGE - _length(ending)
     # Reserve room for the list of further images, and divide the remainder evenly between the paragraphs.
     paragraph_room = (room - (_MIN_LIST_LENGTH if rest else 0)) // len(described)
     opening = "Sigward refused " if is_request else ""
     lines: list[str] = []
     earlier_body: list[str] = []
-    for report in described:
+    for report, its_steps in zip(described, steps, strict=True):
         head = f"{opening}{_image_name(report)} ({_location(report.container_image)})"
-        body = _causes_and_steps(report, paragraph_room - len(head) - 2)
+        body = _causes_and_steps(report, its_steps, paragraph_room - len(head) - 2)
         lines += [f"{head} for the same reasons."] if body == earlier_body else [f"{head}:", *body]
         earlier_body = body
     if rest:
@@ -94,32 +85,24 @@ def _length(lines: Sequence[str]) -> int:
 
 def _closing_lines(denied: Sequence[Report], general: Help, refusal_ttl: float) -> Iterator[str]:
     """Yield the lines that are the same for all images. They are never shortened."""
-    if refusal_ttl and any(cause.lacks_evidence for report in denied for cause in refusals(report)):
+    if refusal_ttl:
         yield f"New signatures can take {refusal_ttl:g} s to be noticed."
-    if any(map(_can_be_excepted, denied)):
-        yield "The platform team can grant an exception."
-    if helps := help_texts(denied, general):
-        yield f"Help: {'; '.join(helps)}"
+    if texts := help_texts(denied, general):
+        yield f"Help: {'; '.join(texts)}"
     yield from _explain_command(denied[:_MAX_PARAGRAPHS])
 
 
-def _can_be_excepted(report: Report) -> bool:
-    """Whether an exception for its digest could admit an image. None admits a revoked, unmatched or unpinned image."""
-    denying = [policy for policy in report.policies if policy.effect is Effect.DENY]
-    is_final = any(policy.reason and policy.reason.code in {Code.REVOKED, Code.NOT_FOUND} for policy in denying)
-    return bool(denying) and report.digest is not None and report.reason is None and not is_final
+def helps(reports: Sequence[Report], general: Help, effect: Effect = Effect.DENY) -> list[Help]:
+    """Return the help of the policies with this effect, cluster policies first, and then `general`. Each appears once."""
+    policies = (policy for report in reports for policy in report.policies if policy.effect is effect)
+    ordered = sorted(policies, key=lambda policy: bool(policy.policy.namespace))
+    own = list(dict.fromkeys(policy.help for policy in ordered if policy.help not in {NO_HELP, general}))
+    return [each for each in (*own[:_MAX_POLICY_HELPS], general) if each != NO_HELP]
 
 
 def help_texts(denied: Sequence[Report], general: Help = NO_HELP) -> list[str]:
-    """Return the help of the policies that deny, cluster policies first, and then `general`. Each text appears once."""
-    denying = (policy for report in denied for policy in report.policies if policy.effect is Effect.DENY)
-    # A cluster policy has no namespace, and False sorts first.
-    ordered = sorted(denying, key=lambda policy: bool(policy.policy.namespace))
-    helps = list(dict.fromkeys(policy.help for policy in ordered if policy.help not in {NO_HELP, general}))
-    helps = helps[:_MAX_POLICY_HELPS]
-    if general != NO_HELP:
-        helps.append(general)
-    return [clean(str(help_text)) for help_text in helps]
+    """Return the help for a denial as texts."""
+    return [clean(str(each)) for each in helps(denied, general)]
 
 
 def _explain_command(reports: Sequence[Report]) -> Iterator[str]:
@@ -167,14 +150,15 @@ def _location(container_image: ContainerImage) -> str:
     return container if _ORDINARY_CONTAINER.fullmatch(container_image.pointer) else f"{container}, {pointer}"
 
 
-def _causes_and_steps(report: Report, room: int) -> list[str]:
+def _causes_and_steps(report: Report, chosen: Sequence[Step], room: int) -> list[str]:
     """Return the lines below the name of an image. The causes leave the steps up to half of the room."""
-    steps = list(_steps(findings_with_steps(report)))
-    outage = [f"- {_why_not_bridged(report)}"] if report.lacks_earlier else []
-    room -= _length(outage)
+    steps = [_step_lines(step, is_first=not number) for number, step in enumerate(chosen)]
+    causes = in_full(report, refusals(report))
+    notes = [f"  ({clean(note, _STEP_LENGTH)})" for note in _notes(report, causes)]
+    room -= _length(notes)
     steps_room = min(sum(map(_length, steps)), room // 2)
-    lines = [*_causes(refusals(report), min(room - steps_room, _CAUSES_LENGTH)), *outage]
-    room -= _length(lines) - _length(outage)
+    lines = [*_causes(causes, min(room - steps_room, _CAUSES_LENGTH)), *notes]
+    room -= _length(lines) - _length(notes)
     for number, step in enumerate(steps):
         # A command is never cut, because half a command is useless.
         if number and sum(map(_length, steps[number:])) > room < _length([*step, _FURTHER_STEPS]):
@@ -189,17 +173,19 @@ def in_one_line(text: str) -> str:
     return re.sub(r"\n *", "; ", re.sub(r"(?<=[:.])\n *", " ", text))
 
 
-def _why_not_bridged(report: Report) -> str:
-    if report.digest is None:  # `/validate` cannot tell why `/mutate` has left the tag
-        return "no earlier evidence was stored for this tag, or Sigward was too busy to pin it"
-    return report.earlier_problem or "no earlier evidence that admits this image was stored"
+def _notes(report: Report, causes: Sequence[Cause]) -> Iterator[str]:
+    if report.lacks_earlier and report.digest and not any(cause.is_definite for cause in causes):
+        yield report.earlier_problem or "no earlier evidence that admits this image was stored"
+    if report.places and report.places.missing_mirror and any(cause.kind is Kind.MISSING for cause in causes):
+        yield f"this is a copy, so Sigward reads its signatures from {report.places.origin}"
 
 
-def _causes(causes: Sequence[Finding], room: int) -> Iterator[str]:
+def _causes(causes: Sequence[Cause], room: int) -> Iterator[str]:
     """Yield the first cause, and as many further causes as fit. The rest is only counted."""
     room -= _length([f"- and {len(causes)} more"])
     for number, cause in enumerate(causes):
-        line = _cause(cause, _without_repetition(cause, causes[number - 1])) if number else _fit_cause(cause, room)
+        place = f" ({clean(cause.policy_and_requirement, _PLACE_LENGTH)})" if cause.policies else ""
+        line = f"- {sentence(cause) if number else sentence(cause, max(room - len(place) - 3, _NAME_LENGTH))}{place}"
         if number and len(line) >= room:
             yield f"- and {len(causes) - number} more"
             return
@@ -207,117 +193,9 @@ def _causes(causes: Sequence[Finding], room: int) -> Iterator[str]:
         room -= _length([line])
 
 
-def _cause(finding: Finding, text: str = "") -> str:
-    """Return the line for a cause. `text` replaces its description."""
-    place = f" ({clean(finding.policy_and_requirement, _PLACE_LENGTH)})" if finding.policy_and_requirement else ""
-    return f"- {clean(text or _describe(finding))}{place}"
-
-
-def _describe(finding: Finding) -> str:
-    """Describe a cause. If the trusted signers have made no such evidence, say so in plain words."""
-    reason, demand = finding.reason, finding.situation.demand
-    if reason.code not in _NOT_BY_SIGNER or not only_names_outcome(reason) or not reason.expected:
-        return finding.why
-    # A fingerprint means nothing to a developer, but an identity names the pipeline. So only keys go by their names.
-    has_conditions = demand.needs_quorum or demand.annotations or demand.needs_name
-    if demand.signer_kinds == {SignerKind.KEY} and not has_conditions and finding.kind in _EVIDENCE_NAMES:
-        text = f"it has no {_EVIDENCE_NAMES[finding.kind]} {_quoted([each.authority for each in demand.signers], 'or')}"
-    else:
-        text = f"it lacks {reason.expected}"
-    has_nothing = reason.has(Clue.FOUND_NOTHING) and not reason.has(Clue.FOUND_UNUSED_DOCUMENT)
-    return short_digests(text if has_nothing or not reason.found else f"{text}; found {reason.found}")
-
-
-def _quoted(names: Sequence[str], conjunction: str) -> str:
-    shown = [f'"{clean(name, _NAME_LENGTH)}"' for name in names[:_MAX_NAMES]]
-    if len(names) > _MAX_NAMES:
-        shown.append(f"{len(names) - _MAX_NAMES} others")
-    return f" {conjunction} ".join(shown)
-
-
-def _without_repetition(finding: Finding, previous: Finding) -> str:
-    """Describe a cause, with "the same …" for the long parts that it shares with the previous one."""
-    text, earlier = _describe(finding), _describe(previous)
-    if text == earlier:
-        return "the same reason"
-    signers, problem = _expected_signers(finding), _found_problem(finding)
-    # "The same signer" makes sense only if the previous line has really printed the signers.
-    if signers and signers == _expected_signers(previous) and signers in earlier:
-        text = text.replace(f" by {signers}", " by the same signer", 1)
-    if problem and problem == _found_problem(previous):
-        text = text.replace(f": {problem}", ": the same problem", 1)
-    return text
-
-
-def _expected_signers(finding: Finding) -> str:
-    """Return SIGNERS from an `expected` such as "a signature by SIGNERS"; empty without " by "."""
-    return finding.reason.expected.partition(" by ")[2]
-
-
-def _found_problem(finding: Finding) -> str:
-    """Return PROBLEM from a `found` of the form "EVIDENCE: PROBLEM"; empty without a colon."""
-    return finding.reason.found.partition(": ")[2]
-
-
-def _fit_cause(finding: Finding, room: int) -> str:
-    """Return the line for a cause in at most `room` characters.
-
-    The issuers in `expected` are left out first, unless a wrong issuer is the problem. Then `found` is shortened, and then
-    `expected`, each to no less than a quarter of the room. If the line is still too long, its end is cut off.
-    """
-    reason = finding.reason
-
-    def line_with(expected: str, found: str) -> str:
-        return _cause(replace(finding, reason=replace(reason, expected=expected, found=found)))
-
-    expected, found = short_digests(reason.expected), short_digests(reason.found)
-    if len(whole := line_with(expected, found)) <= room:
-        return whole
-    if reason.code is not Code.WRONG_ISSUER:
-        expected = _ISSUER.sub("…", expected)
-    min_length = room // 4
-    excess = len(line_with(expected, found)) - room
-    found = clip(found, max(len(found) - excess, min_length))
-    excess = len(line_with(expected, found)) - room
-    expected = clip(expected, max(len(expected) - excess, min_length))
-    text = _describe(replace(finding, reason=replace(reason, expected=expected, found=found)))
-    return _cause(finding, clip(text, max(len(text) - (len(line_with(expected, found)) - room), min_length)))
-
-
-def _steps(causes: Sequence[Finding]) -> Iterator[list[str]]:
-    """Yield the lines of each step. All evidence that is simply missing shares one step: to build with the pipeline."""
-    missing = [cause for cause in causes if cause.is_for_pipeline]
-    others = dict.fromkeys(cause.next_step for cause in causes if cause not in missing)
-    for number, step in enumerate(others):
-        action, alternative = step.split_alternative()
-        lines = [f"{'Also' if number else 'Next'}: {clean(action, _STEP_LENGTH)}{':' if step.command else ''}"]
-        yield lines + _commands(step.command) + _remarks(alternative, step.more)
-    if missing:
-        yield _pipeline_step(missing, is_first=not others)
-
-
-def _pipeline_step(missing: Sequence[Finding], *, is_first: bool) -> list[str]:
-    """Say which pipeline must build the image, and what it must run. A developer usually has no key to sign with."""
-    signers = [[signer.authority for signer in cause.situation.demand.signers] for cause in missing]
-    steps = dict.fromkeys(cause.next_step for cause in missing)
-    image = "the new image" if any(cause.situation.needs_new_image for cause in missing) else "it"
-    needed = "this step" if len(steps) == 1 else "these steps"
-    if common := [name for name in signers[0] if all(name in others for others in signers)]:
-        pipeline = f"the pipeline that signs as {_quoted(common, 'or')}. That pipeline needs {needed}:"
-    else:
-        names = _quoted(list(dict.fromkeys(names[0] for names in signers)), "and")
-        pipeline = f"a pipeline that signs as {names}, each for its own part. It needs {needed}:"
-    lines = [f"{'Build' if is_first else 'Also build'} {image} with {pipeline}"]
-    return lines + _commands(*(step.command for step in steps)) + _remarks(*(step.more for step in steps))
-
-
-def _commands(*commands: str) -> list[str]:
-    return [f"  {clean(command, _STEP_LENGTH)}" for command in dict.fromkeys(commands) if command]
-
-
-def _remarks(*texts: str) -> list[str]:
-    """Return the further sentences of a step. The brackets tell them from its commands."""
-    return [f"  ({clean(text, _STEP_LENGTH)})" for text in dict.fromkeys(texts) if text]
+def _step_lines(step: Step, *, is_first: bool) -> list[str]:
+    heading = f"{'Next' if is_first else 'Also'}: {clean(step.heading, _STEP_LENGTH)}"
+    return [heading, *(f"  {clean(str(each))}" for each in step.commands), *(f"  ({each})" for each in step.remarks)]
 
 
 def _list_images(reports: Sequence[Report], room: int) -> str:

@@ -1,6 +1,6 @@
 """The state of an image as if every mode were Enforce. `sigward report` and the operator count workloads by it. No I/O.
 
-An image's `Report` has findings: the reasons why requirements did not pass. Each finding causes a state. An image or
+An image's `Report` has causes: the reasons why requirements did not pass. Each cause leads to a state. An image or
 workload has the worst of these states. For example, an unsigned image under a policy in mode Audit is admitted today, but
 its state is `Refused`.
 """
@@ -12,7 +12,7 @@ from controller.base.errors import Code, Reason
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, Verdict
 from controller.json_models.cluster_report_models import ReportState, WorkloadsByState
-from controller.messages.findings import Finding, findings, refusals
+from controller.messages.causes import Cause, bare_cause, causes, refusals
 from controller.policy.compile.effect import Effect
 
 WORST_FIRST: Final[tuple[ReportState, ...]] = ("Refused", "Undecided", "NotCovered", "Exempt", "Warned", "Verified")
@@ -36,8 +36,8 @@ def by_state(counts: Mapping[str, int]) -> WorkloadsByState:
 
 
 def image_state(report: Report) -> ReportState:
-    """Return the state of an image. It is verified only if it has no finding, and every policy passed."""
-    states = [state_of(finding) for finding in all_findings(report)]
+    """Return the state of an image. It is verified only if it has no cause, and every policy passed."""
+    states = [state_of(cause) for cause in all_causes(report)]
     return "Verified" if report.passed and not states else worst(states)
 
 
@@ -62,33 +62,32 @@ def _with_missing_feeds(result: PolicyResult) -> PolicyResult:
     return replace(result, outcome=Outcome.UNDECIDED, reason=reason, requirements=requirements)
 
 
-def all_findings(report: Report) -> Iterator[Finding]:
-    """Yield all findings of a report, whether the mode of their policy makes them deny, warn, or only be logged."""
+def all_causes(report: Report) -> Iterator[Cause]:
+    """Yield all causes of a report, whether the mode of their policy makes them deny, warn, or only be logged."""
     denials = refusals(report) if report.verdict is Verdict.DENY else ()
-    # `denies` means: it would deny in mode Enforce. A denial that belongs to no policy lacks this flag, so it is set here.
-    yield from (replace(finding, denies=True) for finding in denials)
-    yield from findings(report, Effect.WARN)
-    yield from findings(report, Effect.AUDIT)
+    yield from denials
+    yield from causes(report, Effect.WARN)
+    yield from causes(report, Effect.AUDIT)
     if not report.passed:
-        for finding in findings(report, Effect.IGNORE):
+        for cause in causes(report, Effect.IGNORE):
             # Two kinds of requirements have the effect IGNORE: unmet requirements that the policy ignores, and passed
-            # requirements. A passed requirement has no reason, so `findings` fills in the code INTERNAL.
-            is_passed_requirement = finding.reason.code is Code.INTERNAL
+            # requirements. A passed requirement has no reason, so `causes` fills in the code INTERNAL.
+            is_passed_requirement = cause.reason.code is Code.INTERNAL
             if not is_passed_requirement:
-                yield finding
+                yield cause
     # `report.reason` belongs to no policy, such as "no policy matches". If it denies the image, it was yielded above.
-    denial_reasons = [finding.reason for finding in denials]
+    denial_reasons = [cause.reason for cause in denials]
     if report.reason and report.reason not in denial_reasons:
-        yield Finding(report.reason)
+        yield bare_cause(report.reason)
 
 
-def state_of(finding: Finding) -> ReportState:
-    """Return the state that a finding causes. A finding is definite if another attempt would give the same result."""
-    code = finding.reason.code
+def state_of(cause: Cause) -> ReportState:
+    """Return the state that a cause leads to. A cause is definite if another attempt would give the same result."""
+    code = cause.reason.code
     if code in {Code.EXCEPTED, Code.UNSIGNED_ALLOWED}:
         return "Exempt"
-    if not finding.is_definite:
+    if not cause.is_definite:
         return "Undecided"
-    if finding.denies:  # also in mode Warn or Audit, if it would deny in mode Enforce
+    if cause.denies:  # also in mode Warn or Audit, if it would deny in mode Enforce
         return "Refused"
     return "NotCovered" if code is Code.UNMATCHED else "Warned"

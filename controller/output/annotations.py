@@ -1,4 +1,4 @@
-"""Findings at lines of files, in the formats that CI systems show in a pull request."""
+"""Causes at lines of files, in the formats that CI systems show in a pull request."""
 
 import hashlib
 import json
@@ -10,11 +10,12 @@ from typing import Any, Final, Literal
 from urllib.parse import quote
 
 from controller import __version__
-from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
+from controller.messages.causes import Cause, causes, in_full, refusals, warning_causes
 from controller.messages.denial import help_texts
-from controller.messages.findings import Finding, findings, pinned_name, refusals, warning_findings
 from controller.messages.sanitize import clean
+from controller.messages.sentences import sentence
+from controller.messages.steps import steps_of
 from controller.policy.compile.effect import Effect
 
 Level = Literal["error", "warning", "note"]
@@ -25,7 +26,7 @@ _GITLAB_LEVELS: Final = {"error": "blocker", "warning": "minor", "note": "info"}
 
 @dataclass(frozen=True, slots=True)
 class Annotation:
-    """A finding. `rule` is a reason code or a lint rule. `file` is empty for an image on the command line."""
+    """A cause. `rule` is a reason code or a lint rule. `file` is empty for an image on the command line."""
 
     level: Level
     rule: str
@@ -35,22 +36,20 @@ class Annotation:
 
 
 def of_report(report: Report, workload: str = "", file: str = "", line: int = 1) -> Iterator[Annotation]:
-    """Yield the findings of an image. `workload` describes the object that names the image, if there is such an object.
+    """Yield the causes of an image. `workload` describes the object that names the image, if there is such an object.
 
     A message has the form "IMAGE (workload, container): policy, requirement: reason. Next: step. Help of the policy".
     """
     title = _image_title(report, workload)
-    for level, finding in _findings_with_levels(report):
-        # `denies` means that the finding denies in mode Enforce. In mode Warn or Audit, its level is only warning or note.
-        mode_remark = "Enforce would deny" if finding.denies and level != "error" else ""
-        problem = ": ".join(text for text in (title, finding.policy_and_requirement, mode_remark, finding.why) if text)
-        # The step's command is a template. Fill in the image, pinned to its digest.
-        step = finding.command_line_step
-        step = replace(step, command=step.command_for(pinned_name(report)))
-        sentences = [problem, f"Next: {step}"]
+    for level, cause in _causes_with_levels(report):
+        # `denies` means that the cause denies in mode Enforce. In mode Warn or Audit, its level is only warning or note.
+        mode_remark = "will be refused once the policy is enforced" if cause.denies and level != "error" else ""
+        why = "; ".join(map(sentence, in_full(report, [cause])))
+        problem = ": ".join(text for text in (title, cause.policy_and_requirement, mode_remark, why) if text)
+        sentences = [problem, *(f"Next: {step}" for step in steps_of(report, cause, for_command=True))]
         if level == "error":
             sentences += help_texts([report])
-        yield Annotation(level, finding.reason.code.value, ". ".join(sentences), file, line)
+        yield Annotation(level, cause.reason.code.value, ". ".join(sentences), file, line)
 
 
 def _image_title(report: Report, workload: str) -> str:
@@ -63,12 +62,12 @@ def _image_title(report: Report, workload: str) -> str:
     return f"{image} ({', '.join(details)})" if details else image
 
 
-def _findings_with_levels(report: Report) -> Iterator[tuple[Level, Finding]]:
-    """Yield every finding with its level: an error if it denies, a warning if it warns, a note if it is only audited."""
+def _causes_with_levels(report: Report) -> Iterator[tuple[Level, Cause]]:
+    """Yield every cause with its level: an error if it denies, a warning if it warns, a note if it is only audited."""
     if report.verdict is Verdict.DENY:
-        yield from (("error", finding) for finding in refusals(report))
-    yield from (("warning", finding) for finding in warning_findings(report))
-    yield from (("note", finding) for finding in findings(report, Effect.AUDIT))
+        yield from (("error", cause) for cause in refusals(report))
+    yield from (("warning", cause) for cause in warning_causes(report))
+    yield from (("note", cause) for cause in causes(report, Effect.AUDIT))
 
 
 def github(annotations: Sequence[Annotation]) -> str:

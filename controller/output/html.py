@@ -9,9 +9,15 @@ from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.messages import findings, mirror_notes
+from controller.messages import mirror_notes
+from controller.messages.causes import Cause, bare_cause, has_definite_refusal, in_full, refusals, warning_causes
 from controller.messages.denial import help_texts
+from controller.messages.hints import hints_for
+from controller.messages.sentences import sentence
+from controller.messages.step import Step
+from controller.messages.steps import steps_for
 from controller.output import templating
+from controller.output.outcomes import only_names_outcome, shown_outcome
 from controller.output.tables import Table
 from controller.output.text import summary
 from controller.policy.compile.effect import Effect
@@ -41,8 +47,8 @@ class ImageCard(Struct, frozen=True):
         facts: Short values by their names.
         causes_heading: The title and colour of the box with the `causes`.
         causes: The reasons for the verdict. They come before all details.
-        advice: The next step, then further sentences. Empty if there is nothing to do.
-        command: The command of the next step.
+        steps: What to do.
+        notes: Hints, and the help of the policies.
     """
 
     report: Report
@@ -50,9 +56,9 @@ class ImageCard(Struct, frozen=True):
     verdict: Badge
     facts: dict[str, str]
     causes_heading: Badge
-    causes: tuple[findings.Finding, ...]
-    advice: list[str]
-    command: str
+    causes: tuple[Cause, ...]
+    steps: list[Step]
+    notes: list[str]
 
 
 _EFFECT_BADGES: Final = {
@@ -89,6 +95,7 @@ def page(groups: Sequence[ImageGroup], now: float, source: str = "", banners: Se
         policy_badge=_policy_badge,
         requirement_badge=_requirement_badge,
         distinct_checks=_distinct_checks,
+        sentence_of=sentence,
         message_of=_message,
         format_time=format_time,
         Effect=Effect,
@@ -113,29 +120,25 @@ def _card(title: str, report: Report) -> ImageCard:
     """Collect everything that the page shows about an image. `title` names its object, and may be empty."""
     verdict = _VERDICT_BADGES[report.verdict]
     # The image is denied only because a result is unknown, as in an outage. Do not present that as a refusal.
-    if report.verdict is Verdict.DENY and not findings.has_definite_refusal(report):
+    if report.verdict is Verdict.DENY and not has_definite_refusal(report):
         verdict = Badge("open", "Undecided")
     container = report.container_image.container
     where = f"{title} container {container}".strip() if container else title
 
     if report.verdict is Verdict.DENY:
         causes_heading = Badge(verdict.tone, f"Why it is {verdict.words.lower()}")
-        causes = findings.refusals(report)
-    elif warned := findings.findings(report, Effect.WARN):
+        causes = refusals(report)
+    elif warned := warning_causes(report):
         causes_heading = Badge("warn", "Problems that cause only a warning")
         causes = warned
     else:
         causes_heading = Badge("note", "Why")
-        causes = (findings.Finding(report.reason),) if report.reason else ()
+        causes = (bare_cause(report.reason),) if report.reason else ()
 
-    advice, command = [], ""
-    # Only the most important finding gets advice.
-    if cause := findings.leading_finding(report):
-        step = cause.command_line_step
-        sentences = [templating.sentence(step.text), templating.sentence(step.more), *help_texts([report])]
-        advice = [text for text in sentences if text]
-        command = step.command_for(findings.pinned_name(report))
-    return ImageCard(report, where, verdict, _facts(title, report), causes_heading, causes, advice, command)
+    steps, notes = steps_for(report, for_command=True), [*hints_for(report, for_owner=True), *help_texts([report])]
+    return ImageCard(
+        report, where, verdict, _facts(title, report), causes_heading, tuple(in_full(report, causes)), steps, notes
+    )
 
 
 def _facts(title: str, report: Report) -> dict[str, str]:
@@ -166,7 +169,7 @@ def _policy_badge(result: PolicyResult | RequirementResult) -> Badge:
 def _requirement_badge(result: RequirementResult) -> Badge:
     """Return the badge of a requirement. A failure also says how it failed: "missing, refused"."""
     badge = _policy_badge(result)
-    if failure_word := _FAILURE_WORDS.get(findings.shown_outcome(result)):
+    if failure_word := _FAILURE_WORDS.get(shown_outcome(result)):
         return Badge(badge.tone, f"{failure_word}, {badge.words}")
     return badge
 
@@ -188,6 +191,6 @@ def _distinct_checks(result: RequirementResult) -> list[Check]:
 
 def _message(reason: Reason) -> str:
     """Return the message of a reason; empty if the page's line `expected` makes it redundant."""
-    if findings.only_names_outcome(reason) and reason.expected:
+    if only_names_outcome(reason) and reason.expected:
         return ""
     return reason.message

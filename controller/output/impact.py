@@ -14,8 +14,9 @@ from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
 from controller.json_models import output_models
 from controller.kube.running_images import ONLY_NEW_PODS
-from controller.messages.enforcement import describe_refusal, enforced_refusal
-from controller.messages.findings import has_definite_refusal, short_digests
+from controller.messages.causes import bare_cause, has_definite_refusal
+from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
+from controller.messages.sanitize import short_digests
 from controller.operator.reverification.renamed_images import RenamedImage
 from controller.output import html, json, left_out
 from controller.output.junit import SKIPPED, STATUS_OF_RESULT, JunitCase
@@ -42,7 +43,9 @@ def _enforced_result(report: Report) -> output_models.Result:
 
 def _failure_text(report: Report) -> str:
     finding = enforced_refusal(report)
-    return describe_refusal(report, finding) if finding else str(report.undecided_reason or "")
+    if finding:
+        return describe_refusal(report)
+    return describe(bare_cause(report.undecided_reason)) if report.undecided_reason else ""
 
 
 class EvaluatedWorkload(Struct, frozen=True):

@@ -12,7 +12,8 @@ from controller.base import errors
 from controller.base.json_text import escape_controls
 from controller.gate.decision import report as gate_report
 from controller.json_models import output_models, output_schema
-from controller.messages.findings import format_expiry, has_definite_refusal, leading_finding
+from controller.messages.causes import format_expiry, has_definite_refusal
+from controller.messages.steps import in_words, steps_for
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 
@@ -105,7 +106,7 @@ def image(report: gate_report.Report, where: output_models.Object | None = None)
         enforced=_VERDICTS[report.enforced],
         stale=report.stale,
         reason=reason(report.reason),
-        next=_next_step(report),
+        next=in_words(steps_for(report, for_command=True)),
         policies=[_policy(policy) for policy in report.policies],
         mirrors_alone=bool(report.mirrors and report.mirrors.unheard),
         rejecting_mirrors=sorted(report.mirrors.rejecting) if report.mirrors else [],
@@ -119,7 +120,10 @@ def reason(value: errors.Reason | None) -> output_models.Reason | None:
 
 def required_reason(value: errors.Reason) -> output_models.Reason:
     """Convert a reason that is known not to be None."""
-    return output_models.Reason(value.code.value, value.message, value.expected, value.found)
+    items, also = [str(item) for item in value.items], [required_reason(other) for other in value.also]
+    return output_models.Reason(
+        value.code.value, value.message, value.expected, value.found, items or msgspec.UNSET, also or msgspec.UNSET
+    )
 
 
 def error(failure: errors.SigwardError) -> output_models.Error:
@@ -131,15 +135,6 @@ def error(failure: errors.SigwardError) -> output_models.Error:
         code = 1
     field = failure.field if isinstance(failure, errors.Invalid) else ""
     return output_models.Error(FORMAT_VERSION, code, field, required_reason(failure.reason))
-
-
-def _next_step(report: gate_report.Report) -> str:
-    """Return the next step for a denied or warned image, without its command; otherwise empty."""
-    cause = leading_finding(report)
-    if cause is None:
-        return ""
-    step = cause.command_line_step
-    return f"{step.text}; {step.more}" if step.more else step.text
 
 
 def _policy(policy: gate_report.PolicyResult) -> output_models.Policy:

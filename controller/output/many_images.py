@@ -1,6 +1,5 @@
 """The result for many images in about a screen: the images with problems, each cause once, and a sum of the rest."""
 
-import re
 from collections.abc import Hashable, Iterable, Sequence
 from typing import Final
 
@@ -9,7 +8,12 @@ from msgspec import Struct, field
 from controller.base.wording import counted
 from controller.gate.decision.report import Report, Verdict
 from controller.messages import mirror_notes
-from controller.messages.findings import Finding, findings, refusals, short_digests, warning_findings
+from controller.messages.causes import Cause, causes, in_full, refusals, warning_causes
+from controller.messages.kinds import Kind
+from controller.messages.sanitize import short_digests
+from controller.messages.sentences import sentence
+from controller.messages.step import Step
+from controller.messages.steps import steps_of
 from controller.output import text
 from controller.output.tables import Table
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
@@ -19,25 +23,27 @@ MANY: Final = 10
 """With more images than this, their trees do not fit on a screen. So many images with the same problems are listed."""
 _MAX_EXAMPLES: Final = 3
 _WORST_FIRST: Final = ("refused", "undecided", "allowed with a warning", "allowed")
-_DIGEST: Final = re.compile(r"sha(?:256|512):[0-9a-f]+")
+
 
 _Users = dict[str, dict[str, None]]
 """The workloads of each image, in the order of the input. An image without a manifest has the workload ""."""
 
 
 class _Problem(Struct):
-    """Findings of one requirement with the same code and advice.
+    """Causes of one requirement with the same code and advice.
 
     Attributes:
         number: The number by which the table refers to the problem.
-        mark: The effect of the findings.
-        examples: The first finding with each distinct text, and its report.
+        mark: The effect of the causes.
+        steps: The advice.
+        examples: The first cause with each distinct set of facts, and its report.
         images: All images with the problem.
     """
 
     number: int
     mark: Mark
-    examples: dict[str, tuple[Finding, Report]] = field(default_factory=dict)
+    steps: tuple[Step, ...]
+    examples: dict[Hashable, tuple[Cause, Report]] = field(default_factory=dict)
     images: set[str] = field(default_factory=set)
 
 
@@ -51,12 +57,11 @@ def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> lis
     ranked = sorted(reports, key=_rank)
     for workload, report in ranked:
         image, numbers = report.container_image.image, set()
-        for mark, finding in _marked_findings(report):
-            step = finding.command_line_step
-            advice = _without_image(f"{step.text} {step.command} {step.more}", report)
-            key = (mark, finding.policy_and_requirement, finding.reason.code, advice)
-            problem = problems.setdefault(key, _Problem(len(problems) + 1, mark))
-            problem.examples.setdefault(_without_image(finding.why, report), (finding, report))
+        for mark, cause in _marked_causes(report):
+            steps = tuple(steps_of(report, cause, for_command=True))
+            key = (mark, cause.policy_and_requirement, cause.reason.code, steps)
+            problem = problems.setdefault(key, _Problem(len(problems) + 1, mark, steps))
+            problem.examples.setdefault(_facts(cause), (cause, report))
             problem.images.add(image)
             numbers.add(problem.number)
         users = groups.setdefault((text.result_word(report), tuple(sorted(numbers))), {})
@@ -100,35 +105,35 @@ def _rank(workload_and_report: tuple[str, Report]) -> int:
     return _WORST_FIRST.index(text.result_word(report))
 
 
-def _marked_findings(report: Report) -> list[tuple[Mark, Finding]]:
-    """Return the findings that deny, warn or are only audited, with their marks."""
+def _marked_causes(report: Report) -> list[tuple[Mark, Cause]]:
+    """Return the causes that deny, warn or are only audited, with their marks."""
     denying = refusals(report) if report.verdict is Verdict.DENY else ()
-    marked = [(Mark.BAD if finding.is_definite else Mark.OPEN, finding) for finding in denying]
-    marked += [(Mark.WARN, finding) for finding in warning_findings(report)]
-    marked += [(Mark.NOTE, finding) for finding in findings(report, Effect.AUDIT)]
+    marked = [(Mark.BAD if cause.is_definite else Mark.OPEN, cause) for cause in denying]
+    marked += [(Mark.WARN, cause) for cause in warning_causes(report)]
+    marked += [(Mark.NOTE, cause) for cause in causes(report, Effect.AUDIT)]
     return marked
 
 
-def _without_image(why: str, report: Report) -> str:
-    """Remove the name, the tag and the digest of the image, so that the same problem of two images has the same text."""
-    if reference := report.reference:
-        why = why.replace(str(reference), "").replace(str(reference.repository), "")
-        why = why.replace(f"manifest {reference.wanted_tag} ", "manifest ")
-    return _DIGEST.sub("", why)
+def _facts(cause: Cause) -> Hashable:
+    """Return what tells two examples apart, without the texts that name the image itself."""
+    root = cause.root
+    is_about_name = cause.kind in {Kind.OTHER, Kind.UNCHECKED, Kind.OTHER_IMAGE, Kind.NOT_LISTED, Kind.REVOKED_IMAGE}
+    return (root.code, root.clues) if is_about_name else sentence(cause)
 
 
 def _problem_branch(problem: _Problem) -> Branch:
-    """Return the first texts of a problem, the help of its policies, and the next step for the first example."""
+    """Return the first texts of a problem, the help of its policies, and the steps."""
     examples, count = list(problem.examples.values()), len(problem.images)
     fields = []
-    for finding, report in examples[:_MAX_EXAMPLES]:
-        fields += [Field("image" if count == 1 else "example", report.container_image.image), Field("why", finding.why)]
+    for cause, report in examples[:_MAX_EXAMPLES]:
+        fields += [Field("image" if count == 1 else "example", report.container_image.image)]
+        fields += [Field("why", sentence(each)) for each in in_full(report, [cause])]
     if further := len(examples[_MAX_EXAMPLES:]):
         fields.append(Field("and", f"{counted(further, 'further text')}, which --show-all shows"))
-    finding, report = examples[0]
+    cause, report = examples[0]
     for result in report.policies:
-        if str(result.policy) in finding.policies:
+        if result.policy in cause.policies:
             fields += text.help_fields(result)
-    cause = ": ".join(filter(None, (finding.policy_and_requirement, finding.reason.code)))
-    title = f"Problem {problem.number}, in {counted(count, 'image')}: {cause}"
-    return Branch(title, problem.mark, tuple(fields), (text.next_branch(report, finding),))
+    subject = ": ".join(filter(None, (cause.policy_and_requirement, cause.reason.code)))
+    title = f"Problem {problem.number}, in {counted(count, 'image')}: {subject}"
+    return Branch(title, problem.mark, tuple(fields), tuple(map(text.step_branch, problem.steps)))

@@ -9,7 +9,7 @@ from typing import Final
 
 from controller.base.wording import counted, first_few
 from controller.json_models.suggestion_models import Maturity, Share, Suggestion, SurveyedImage
-from controller.messages.findings import short_digests
+from controller.messages.sanitize import short_digests
 from controller.output import html, left_out
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle

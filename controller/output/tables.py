@@ -16,8 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.messages.findings import short_digests
-from controller.messages.sanitize import clean
+from controller.messages.sanitize import clean, short_digests
 from controller.output.tree import TerminalStyle
 
 _INDENT: Final = "  "

@@ -1,13 +1,14 @@
 """Reports as trees for a terminal: image, policy, requirement, authority and check.
 
 The functions build a `Branch` per level, and `tree.py` draws them. A check is the result of an authority for a single
-signature or attestation. If an image has a problem, its last branch is the *next step*: advice on how to fix the problem,
+signature or attestation. If an image has a problem, its last branches are the *steps*: advice on how to fix the problem,
 often with a command.
 
 A `Mark` is the sign before a line: `GOOD` is ✓, `BAD` ✗, `WARN` !, `NOTE` a dot, and `OPEN` a ? for an undecided result.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
 from typing import Final
 
 from controller.base.errors import Code, Reason
@@ -15,15 +16,17 @@ from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.messages import mirror_notes
-from controller.messages.findings import (
-    Finding,
-    findings_with_steps,
+from controller.messages.causes import (
+    deciding_causes,
     format_expiry,
     has_definite_refusal,
-    only_names_outcome,
-    pinned_name,
-    shown_outcome,
+    in_full,
 )
+from controller.messages.hints import hints_for
+from controller.messages.sentences import sentence
+from controller.messages.step import Step
+from controller.messages.steps import steps_for
+from controller.output.outcomes import only_names_outcome, shown_outcome
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
@@ -31,6 +34,8 @@ from controller.policy.compile.effect import Effect
 _VERDICT_MARKS = {Verdict.ALLOW: Mark.GOOD, Verdict.AUDIT: Mark.GOOD, Verdict.WARN: Mark.WARN, Verdict.DENY: Mark.BAD}
 _EFFECT_WORDS = {Effect.IGNORE: "ignored", Effect.AUDIT: "recorded", Effect.WARN: "warned about", Effect.DENY: "refused"}
 _EFFECT_MARKS = {Effect.IGNORE: Mark.GOOD, Effect.AUDIT: Mark.NOTE, Effect.WARN: Mark.WARN, Effect.DENY: Mark.BAD}
+_COMMAND_WIDTH: Final = 68
+_ITEMS_IN_FOUND: Final = 3
 _ENFORCE_WOULD_DENY: Final = "with mode Enforce it would be denied"
 
 
@@ -46,7 +51,8 @@ def branch(report: Report, *, brief: bool = False) -> Branch:
     # The location of evidence starts with its repository and a space. For the image's repository, that is not printed.
     repository_prefix = f"{report.reference.repository} " if report.reference else ""
     children = [_policy_branch(policy, repository_prefix, brief=brief) for policy in report.policies]
-    children += dict.fromkeys(next_branch(report, cause) for cause in findings_with_steps(report))
+    children += map(step_branch, steps_for(report, for_command=True))
+    children += [Branch(f"hint: {hint}", Mark.NOTE) for hint in hints_for(report, for_owner=not brief)]
     return Branch(title, _image_mark(report), tuple(_image_fields(report)), tuple(children))
 
 
@@ -100,6 +106,9 @@ def _image_fields(report: Report) -> Iterator[Field]:
     yield from (Field("mirror", note) for note in mirror_notes.of_image(report.mirrors))
     if report.reason:
         yield from _reason_fields(report.reason)
+    for cause in in_full(report, deciding_causes(report)):
+        if cause.reason is not report.reason:
+            yield Field("cause", sentence(cause))
 
 
 def _full_name(reference: Reference) -> str:
@@ -108,20 +117,39 @@ def _full_name(reference: Reference) -> str:
     return f"{reference}{default_tag}"
 
 
-def next_branch(report: Report, cause: Finding) -> Branch:
-    """Return the next step. The lines of its command can be copied into a shell."""
-    step, image = cause.command_line_step, pinned_name(report)
-    if cause.reason.code is Code.NOT_RECORDED:
-        # A policy test lacks the stored evidence of this image, and the step is `sigward record`. The test looks up the
-        # evidence by the name as written, so the command must not use the digest.
-        image = report.container_image.image
-    # Break the command with backslashes before the image and before a second cosign command, so that its lines stay short.
-    command = step.command_for("\\\n  " + image).replace(" && cosign ", " \\\n  && cosign ")
-    lines = command.split("\n") if command else []
-    fields = [Field(label="", text=line, no_wrap=True) for line in lines]
-    if step.more:  # a further sentence of advice
-        fields.append(Field(label="", text=step.more))
-    return Branch(step.text, Mark.NEXT, tuple(fields))
+def step_branch(step: Step) -> Branch:
+    """Return a step. The lines of its commands can be copied into a shell."""
+    fields = [Field("", line, no_wrap=True) for command in step.commands for line in shell_lines(command.words)]
+    return Branch(step.heading, Mark.NEXT, (*fields, *(Field("", f"({remark})") for remark in step.remarks)))
+
+
+def shell_lines(words: Sequence[str]) -> list[str]:
+    """Break a command with backslashes, and never between a flag and its value."""
+    units = [words[0]]
+    for previous, word in pairwise(words):
+        if previous == "&&" or (previous.startswith("-") and "=" not in previous and not word.startswith("-")):
+            units[-1] += f" {word}"
+        else:
+            units.append(word)
+    lines = units[:1]
+    for unit in units[1:]:
+        if len(lines[-1]) + len(unit) < _COMMAND_WIDTH:
+            lines[-1] += f" {unit}"
+        else:
+            lines[-1] += " \\"
+            lines.append(f"  {unit}")
+    return lines
+
+
+def _all_found(reason: Reason) -> Iterator[Field]:
+    """List everything that `found` abbreviates, and the other problems of the same document."""
+    for each in (reason, *reason.also):
+        if each is not reason:
+            yield from _reason_fields(each)
+        if each.item_count > _ITEMS_IN_FOUND:
+            yield from (Field("" if number else "all", str(item)) for number, item in enumerate(each.items))
+        if each.item_count > len(each.items):
+            yield Field("", f"and {each.item_count - len(each.items)} more")
 
 
 def _reason_fields(reason: Reason) -> Iterator[Field]:
@@ -196,7 +224,7 @@ def _requirement_branch(result: RequirementResult, repository_prefix: str, *, br
 
     fields = tuple(_exception_fields(result.exception))
     if reason:
-        fields += tuple(_reason_fields(reason))
+        fields += (*_reason_fields(reason), *(() if brief else _all_found(reason)))
     if result.note:
         fields += (Field("note", result.note),)
 
@@ -228,7 +256,7 @@ def _authority_branches(checks: Iterable[Check], repository_prefix: str, *, requ
 
     A check with a `reason` rejected its evidence. That is harmless, and only noted, if the authority or the requirement
     passed with different evidence. A `failing` check is a verified attestation that violates the requirement, such as a
-    scan with a critical finding. That check and its authority are always marked as bad.
+    scan with a critical cause. That check and its authority are always marked as bad.
 
     Evidence by a key other than an authority's own is listed once at most, and not at all if the requirement passed.
     Otherwise every signature would appear under every authority.

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Invalid, Refused, Trait
+from controller.base.errors import Code, Invalid, Refused, Trait
 from controller.base.model import media_types
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, Manifest
@@ -130,8 +130,6 @@ def _decode_document(raw: bytes, limits: Limits, what: str) -> dict[str, Any]:
 def over_limit(what: str, name: str, limit: int, found: int | str) -> Refused:
     """Return the error for external data that exceeds a limit. `name` is the setting, for example `limits.manifestBytes`."""
     error = Refused(Code.LIMIT_EXCEEDED, f"{what} is over {name}", expected=f"at most {limit}", found=str(found))
-    if name.endswith(("PerImage", "PerDocument", "PerIndex")) or name.startswith(("limits.referrer", "limits.manifest")):
-        error.noting(Clue.LIST_LIMIT)
     return error.having(Trait.LONGER_THAN_SIGNATURE) if name == "limits.signatureBytes" else error
 
 

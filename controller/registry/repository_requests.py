@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.errors import Code, Invalid, Undecided
+from controller.base.errors import Clue, Code, Invalid, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import UNCHANGED, Descriptor, Manifest
@@ -325,10 +325,12 @@ class RepositoryRequests(Struct, frozen=True):
         if answer.status == _UNAUTHORIZED and answer.host != answer.sent_as.host:  # the 401 came after a redirect
             mirrors = f"registries.{self.endpoint.name}.mirrors"
             hint = f"credentials are not sent after a redirect: name this host in the image, or in {mirrors}"
-        elif answer.status in {_UNAUTHORIZED, _FORBIDDEN}:
+            raise undecided(answer, what, hint=hint).noting(Clue.REMARK, hint)
+        if answer.status in {_UNAUTHORIZED, _FORBIDDEN}:
             hint = f"sent {'with' if self.login else 'without'} credentials"
             hint += f"; {self.note}" if self.note else ""
-        raise undecided(answer, what, hint=hint)
+        error = undecided(answer, what, hint=hint).noting(Clue.REMARK, self.note if hint else "")
+        raise error.noting(Clue.SENT_CREDENTIALS) if self.login else error
 
     def url_of(self, path: str) -> URL:
         """Return the address of a path below the repository."""

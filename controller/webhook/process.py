@@ -25,8 +25,8 @@ from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.gate.root_refresh.start_wait import StartWait
 from controller.kube.options import ClusterOptions
-from controller.messages.enforcement import restart_warnings
 from controller.messages.notifications import Notifier
+from controller.messages.warnings import restart_warnings
 from controller.policy.api.files import read_directory
 from controller.policy.compile.compiled import Help, Snapshot
 from controller.webhook.answer import answer
@@ -199,7 +199,7 @@ class Replica:
             origin=settings.origin,
             unmatched=settings.unmatched_images,
             second_name=settings.second_name,
-            restart_warnings=restart_warnings,
+            restart_warnings=partial(restart_warnings, general=general_help),
         )
 
     async def _start_servers(self) -> None:

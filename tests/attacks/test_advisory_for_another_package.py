@@ -88,7 +88,7 @@ def test_a_named_version_denies_a_namesake(version: str, path: str) -> None:
 def test_the_refusal_has_the_path_that_denies() -> None:
     text = message([evaluate(syft_cyclonedx(f"worm@1.0.0 {EMBEDDED[0]}", "worm@1.0.0"), ALL_VERSIONS)])
     assert f"(MAL-1 in feed daily) at {NOT_EMBEDDED[0]}" in text
-    assert "ignore" in text
+    assert "ignore" not in text, "a refusal never advises weakening the feed"
 
 
 @pytest.mark.parametrize("properties", [7, [7, {"name": []}], [{"name": "syft:location:0:path", "value": {}}]])

@@ -167,7 +167,7 @@ async def test_the_answer_and_the_audit_line_name_document_finding_and_select(
         (line,) = webhook.audit_lines
     text = "select: All would refuse the SBOM in .att layer 2 (PackageDenied: pkg:npm/express@4.21.2)"
     assert answer.allowed
-    assert text in answer.warnings[0]
+    assert all(part in answer.warnings[0] for part in ("express 4.21.2", "select: All", ".att layer 2"))
     assert text in json.dumps(line)
 
 
@@ -196,7 +196,7 @@ def test_the_policy_report_of_the_operator_warns() -> None:
 def test_the_report_of_the_cluster_does_not_show_the_image_as_verified() -> None:
     image = reported_image(evaluate({"sbom": DENY}, sbom(WITHOUT_EXPRESS), sbom(WITH_EXPRESS)))
     assert image.state == "Warned"
-    assert "PackageDenied: pkg:npm/express@4.21.2" in image.problems[0].why
+    assert "express 4.21.2" in image.problems[0].why
 
 
 async def test_an_outvoted_sbom_of_a_platform() -> None:

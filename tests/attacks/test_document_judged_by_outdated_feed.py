@@ -431,3 +431,19 @@ async def test_a_cached_warning_ends_with_the_grace(site: Site, writer: str) -> 
     assert format_time(START + 60) in str((await site.report()).policies[0].requirements[0].reason)
     site.gate.clock.pass_(60)
     assert await site.result() == VULNERABLE
+
+
+@pytest.mark.parametrize("by_feed", [True, False])
+async def test_a_refusal_in_an_outage_names_the_package_in_the_earlier_evidence(site: Site, *, by_feed: bool) -> None:
+    """Otherwise someone on call takes the refusal for a side effect of the outage, and writes an exception."""
+    async with RunningGate(local(site.registry.host)) as site.gate:
+        site.attest_sbom(WORM)
+        assert await site.result(feed()) == ALLOWED
+        site.fail()
+        site.gate.clock.pass_(HOUR)
+        assert await site.result() == ALLOWED
+        if not by_feed:
+            site.requirement["sbom"]["packages"] = {"deny": ["pkg:npm/worm"]}
+        assert await site.result(feed(MALWARE) if by_feed else feed()) == ("Deny", ["RegistryError"])
+        text = message([await site.report()])
+    assert ("worm" in text, "MAL-2026-1" in text, "try again" in text) == (True, by_feed, False), text

@@ -13,7 +13,7 @@ from controller.base.settings import Settings
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.matching import match_policies
 from controller.gate.decision.report import Verdict
-from controller.messages.findings import refusals
+from controller.messages.steps import in_words, steps_for
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -71,7 +71,7 @@ async def test_the_refusal_of_an_unmatched_copy_prints_the_setting(registry: Emb
     images = [copied(registry, "1", signed=True).reference, f"{registry.host}/cache/other/web:1"]
     async with RunningGate(settings(registry, match_original_names=False, unmatched_images="Deny")) as gate:
         reports = await gate.evaluate_all(images, snapshot(corp(registry)))
-    assert ["`matchOriginalNames: true`" in str(refusals(report)[0].next_step) for report in reports] == [True, False]
+    assert ["`matchOriginalNames: true`" in in_words(steps_for(report)) for report in reports] == [True, False]
 
 
 async def test_a_copy_is_pinned_for_a_condition_on_its_original_name(webhook: Webhook, registry: EmbeddedRegistry) -> None:

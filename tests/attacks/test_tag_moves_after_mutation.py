@@ -68,7 +68,7 @@ async def test_an_unpinned_pod_is_denied_after_a_provoked_pinning_failure(
         assert (template.allowed, template.warnings) == (True, []), "its Pods are pinned when they are created"
     async with Webhook(tmp_path / "off", {"corp": ENFORCED}, local(registry.host, unpinned="Deny", mutate=False)) as webhook:
         answer = await webhook.validate(review(pod(str(signed.reference))))
-        assert (answer.allowed, answer.warnings) == (True, [f"{signed.reference}: {WARNED}"]), "pinning is off"
+        assert (answer.allowed, answer.warnings) == (True, [f"Sigward: {signed.reference}: {WARNED}"]), "pinning is off"
 
 
 @pytest.mark.parametrize("mutate", [True, False], ids=["pinning did not happen", "pinning is off"])
@@ -78,7 +78,7 @@ async def test_an_unpinned_pod_under_an_enforcing_policy_gets_a_warning(
     async with Webhook(tmp_path / "app", {"corp": ENFORCED}, local(registry.host, mutate=mutate)) as webhook:
         for _ in range(2):  # the second time from the cache
             answer = await webhook.validate(review(pod(str(signed.reference))))
-            assert (answer.allowed, answer.warnings) == (True, [f"{signed.reference}: {WARNED}"])
+            assert (answer.allowed, answer.warnings) == (True, [f"Sigward: {signed.reference}: {WARNED}"])
             assert webhook.audit_lines[-1]["images"][0]["unpinned"] is True
         template = await webhook.validate(review(workload("Deployment", pod_spec(str(signed.reference)))))
         assert (template.allowed, template.warnings) == (True, []), "its Pods are pinned when they are created"

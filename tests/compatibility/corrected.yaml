@@ -206,7 +206,7 @@
 - reason: The printed command attested a left-over document of another platform or image.
   test: tests/interop/test_printed_document_commands.py::test_the_successive_commands_describe_each_platform
 - reason: The check of a document about another image was shown as passed.
-  test: tests/integration/messages/test_document_advice.py::test_every_output_names_the_attestation_to_delete
+  test: tests/integration/messages/test_document_advice.py::test_only_explain_names_the_attestation_of_another_image
 - reason: Commands never fetched a TrustRoot with tuf.url, and ended with status 2. They fetch it, and a failure is unknown (3).
   test: tests/integration/cli/test_trusted_roots.py::test_without_any_copy_the_result_is_unknown
 - reason: Commands refused signatures under CAs that are newer than the built-in root, although the cluster admitted them.

@@ -153,7 +153,7 @@ def test_a_rotated_secret_changes_the_trusted_key(shop: Shop) -> None:
     shop.settles(old, admitted=True)
     shop.cluster.apply(secret("keys", space, pub=OTHER.public_pem).value)
     shop.settles(new, admitted=True)
-    assert "untrusted key" in shop.settles(old, admitted=False)
+    assert "another key" in shop.settles(old, admitted=False)
     assert set(asyncio.run(_metadata(shop, "keys"))) == {"kind", "apiVersion", "metadata"}, "what replicas ask for"
     shop.kubectl("delete", "secret", "keys")
     shop.settles(new, admitted=False, saying="create this Secret with the key pub")

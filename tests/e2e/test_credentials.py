@@ -88,7 +88,7 @@ def of(*names: str) -> list[dict[str, str]]:
 
 def test_the_pods_pull_secret_is_used(private: Shop) -> None:
     image = private.signed("shop/private")
-    assert "requires credentials with access (without credentials" in private.refuse("bare", image)
+    assert "requires credentials" in private.refuse("bare", image)
     private.cluster.apply(pull_secret(private))
     private.admit("armed", image, imagePullSecrets=of("mine"))
     assert private.image_of("armed") == f"{image.reference}@{image.digest}"

@@ -216,7 +216,7 @@ def refused_restart(week: Week, operator: Operator) -> None:
     billing.settles(week.images[0], admitted=False)
 
     billing.kubectl("patch", "cronjob", "report", "-p", '{"spec": {"schedule": "* * * * *"}}')
-    assert "Warning: new Pods will be refused" in billing.kubectl("rollout", "restart", "deployment/app-0").stderr
+    assert "new Pods will be refused" in billing.kubectl("rollout", "restart", "deployment/app-0").stderr
     week.expect("kubectl -n billing get deployment app-0 --no-headers", "app-0 0/1 …")
     week.expect("kubectl -n billing describe deployment app-0", "… ReplicaFailure True FailedCreate …")
     week.expect_event("app-0", "ImageRefused")

@@ -181,7 +181,7 @@ def test_a_changed_key_in_a_config_map_takes_effect(shop: Shop) -> None:
     shop.settles(first, admitted=True)
     shop.cluster.apply(config_map("keys", shop.namespace, pub=OTHER.public_pem).value)
     shop.settles(second, admitted=True)
-    assert "untrusted key" in shop.settles(first, admitted=False, at_once=True)
+    assert "another key" in shop.settles(first, admitted=False, at_once=True)
 
 
 def test_a_changed_trust_root_takes_effect(shop: Shop) -> None:

@@ -75,12 +75,12 @@ def sbom(version: str) -> dict[str, Any]:
     return {"bomFormat": "CycloneDX", "specVersion": "1.6", "metadata": {"component": image}, "components": [package]}
 
 
-async def test_the_command_for_a_denied_package_admits_only_the_new_image(user: User) -> None:
-    require = {"name": "sbom", "sbom": {"packages": {"deny": ["pkg:npm/a@0.9.0"]}}}
+async def test_only_the_new_image_gets_a_command_after_a_denied_package(user: User) -> None:
+    require = {"name": "sbom", "sbom": {"packages": {"deny": ["pkg:npm/a@0.9.0"]}}, "onMissing": "Deny"}
     old, new = user.push("old"), user.push("new")
     user.cosign.attest(old.by_digest, user.key, user.storage, "cyclonedx", sbom("0.9.0"))
-    values = {"IMAGE": old.by_digest, "NEW_IMAGE": new.by_digest, "$f": user.file(sbom("1.0.0"))}
-    user.paste(await user.ask(old, require), values)
+    assert "cosign" not in (await user.ask(old, require)).message
+    user.paste(await user.ask(new, require), {"IMAGE": new.by_digest, "$f": user.file(sbom("1.0.0"))})
     assert (await user.ask(old, require)).codes == {"sbom": "PackageDenied"}
     assert (await user.ask(new, require)).codes == {}
 
@@ -88,11 +88,11 @@ async def test_the_command_for_a_denied_package_admits_only_the_new_image(user: 
 async def test_the_command_for_provenance_loses_no_member(user: User) -> None:
     require = {"name": "built", "provenance": {"builders": ["https://ci.example.com/**"], "source": {"repository": SOURCE}}}
     image = user.push("built")
-    user.cosign.attest(image.by_digest, user.key, user.storage, "slsaprovenance1", BUILDKIT)
     refusal = await user.ask(image, require)
+    user.cosign.attest(image.by_digest, user.key, user.storage, "slsaprovenance1", BUILDKIT)
+    assert not (await user.ask(image, require)).allowed, "with the short name, cosign drops fields"
     assert f"--type {ALIASES['slsaprovenance1']} " in refusal.message
-    assert "cosign drops fields" in refusal.message
-    user.paste(refusal, {"NEW_IMAGE": image.by_digest, "provenance.json": user.file(BUILDKIT)})
+    user.paste(refusal, {"IMAGE": image.by_digest, "FILE": user.file(BUILDKIT)})
     assert (await user.ask(image, require)).allowed
 
 
@@ -129,7 +129,7 @@ async def test_the_advice_for_a_company_certificate_fits_cosign(user: User) -> N
     user.cosign.sign(image.by_digest, user.key, user.storage, None, *flags)
     user.authorities = trust(root())
     refusal = await user.ask(image, SIGNED)
-    assert "add it to stores.ca" in refusal.message
+    assert "does not chain to a CA" in refusal.message
     assert "notation" not in refusal.message
 
     user.authorities = trust(intermediate())

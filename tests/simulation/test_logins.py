@@ -4,7 +4,7 @@ import pytest
 
 from controller.base.errors import Code
 from controller.gate.decision.report import Verdict
-from controller.webhook.answer import warnings
+from controller.messages.warnings import warnings
 from tests.simulation.history import (
     Apply,
     Ask,
@@ -65,7 +65,7 @@ def test_a_login_that_loses_its_rights_removes_no_earlier_evidence(fault: Fail) 
 
 @pytest.mark.parametrize("image", ["app", "tag"])
 @pytest.mark.parametrize(
-    ("fault", "cause"), [(Fail(401), "requires credentials with access"), (Fail(429), "limits the rate")], ids=["401", "429"]
+    ("fault", "cause"), [(Fail(401), "rejected the credentials"), (Fail(429), "limits the rate")], ids=["401", "429"]
 )
 def test_the_warning_about_an_undecided_requirement_has_the_cause(image: str, fault: Fail, cause: str) -> None:
     report = answer(Apply(Policy("corp", on_unavailable="Warn")), fault, Ask((image,)), setup=Setup("equal"))

@@ -38,8 +38,9 @@ from controller.inspection.inputs import left_out
 from controller.inspection.inputs.flag_policy import SIGNED
 from controller.inspection.inputs.manifests import ManifestWorkload
 from controller.json_models import output_models
+from controller.messages.causes import format_expiry, has_definite_refusal, in_full, refusals
 from controller.messages.enforcement import describe
-from controller.messages.findings import format_expiry, has_definite_refusal, refusals
+from controller.messages.steps import steps_for
 from controller.output import json, junit, many_images
 from controller.output.left_out import junit_cases, lines
 from controller.output.notes import note
@@ -123,8 +124,8 @@ class EvaluatedRequest(Struct, frozen=True):
             image, container = report.container_image.image, report.container_image.container
             case = junit.JunitCase(workload or "images", f"{image} ({container})" if container else image)
             if report.verdict is Verdict.DENY:
-                causes = refusals(report)
-                details = [f"{describe(cause)}. Next: {cause.command_line_step}" for cause in causes]
+                causes = in_full(report, refusals(report))
+                details = [*map(describe, causes), *(f"Next: {step}" for step in steps_for(report, for_command=True))]
                 status = junit.FAILED if has_definite_refusal(report) else junit.UNDECIDED
                 case = replace(case, status=status, message=describe(causes[0]), details=details)
             cases.append(case)

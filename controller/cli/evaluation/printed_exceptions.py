@@ -22,9 +22,8 @@ from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import PolicyResult, Report, RequirementResult, Verdict
+from controller.messages.causes import cause_of, in_full, refusals
 from controller.messages.enforcement import describe, enforced_refusal
-from controller.messages.findings import Finding, refusals
-from controller.messages.lifted import lifted_reasons
 from controller.output.notes import note
 from controller.output.yaml import as_yaml
 from controller.policy.api.exception import EVERY
@@ -96,8 +95,6 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
         if not _denies(result, before):
             continue
         yield from _lifted(result, before)
-        if revocation := result.revoked_evidence:
-            yield f"the exception admits it although {Finding(revocation).why}"
         if result.is_undecided:
             yield (
                 f"the result of policy {result.policy} is unknown, so the exception lifts its requirements unread: "
@@ -113,12 +110,10 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
 
 def _lifted(result: PolicyResult, report: Report) -> Iterator[str]:
     """Yield each reason for which the policy refuses the image without the exception."""
-    if result.reason:
-        yield f"the exception lifts policy {result.policy}: {Finding(result.reason).why}"
-    for requirement in result.requirements:
-        if _denies(requirement, report):
-            for why in lifted_reasons(requirement):
-                yield f"the exception lifts policy {result.policy}, {requirement.name}: {why}"
+    given = [cause_of(report, result, result)] if result.reason else []
+    given += [cause_of(report, result, each) for each in result.requirements if _denies(each, report)]
+    for cause in in_full(report, given):
+        yield describe(cause) if not cause.policies else f"the exception lifts {describe(cause)}"
 
 
 def _denies(result: PolicyResult | RequirementResult, report: Report) -> bool:

@@ -150,7 +150,9 @@ class ImageTable:
         for subject in _fields_at_paths(kind, self._paths_of(kind), document, namespace, request):
             if len(subjects) >= self._limit:
                 expected = f"at most {self._limit} (limits.imagesPerObject)"
-                raise Refused(Code.LIMIT_EXCEEDED, f"{describe_kind(kind)} names too many images", expected=expected)
+                raise Refused(
+                    Code.LIMIT_EXCEEDED, f"{describe_kind(kind)} names too many images", expected=expected
+                ).advising("split the workload, or ask the platform team whether this limit can be raised")
             subjects.append(subject)
         return tuple(subjects)
 
@@ -181,8 +183,7 @@ class ImageTable:
         if kind not in self._paths:  # refuse: admitting the object would leave its images unchecked
             raise Refused(
                 Code.UNKNOWN_KIND,
-                f"the Pod template of {describe_kind(kind)} is unknown; add it to the setting imagePaths, or remove this"
-                " kind from the webhook configuration",
+                f"the Pod template of {describe_kind(kind)} is unknown; add it to the setting imagePaths",
             )
         return self._paths[kind]
 

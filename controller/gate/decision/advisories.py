@@ -64,8 +64,8 @@ def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Ve
     if affected := [_describe(match, feed) for match, feed in matches if match.is_certain and not match.namesake]:
         message, expected = "a package in the image has an advisory", "no affected version"
         problem = Reason(Code.ADVISORY_MATCH, message, expected, first_few(affected), trait=Trait.VIOLATION)
-        return replace(sbom, problem=problem)
-    # The packages are in the messages, because a long warning loses `found`.
+        others = (sbom.problem, *sbom.problem.also) if sbom.problem else ()
+        return replace(sbom, problem=replace(problem, also=others).listing(affected))
     doubts = []
     if unknown := [_describe(match, feed) for match, feed in matches if not match.is_certain]:
         doubts.append(f"the SBOM has no comparable version of {first_few(unknown, limit=1)}")

@@ -111,5 +111,12 @@ def _with_doubt(result: RequirementResult, doubt: _Doubt) -> RequirementResult:
     if Outcome.UNDECIDED in {result.outcome, doubt.outcome}:
         return replace(result, outcome=Outcome.UNDECIDED, reason=doubt.reason)
     if result.reason:  # a result has a single warning, and neither may be lost
-        return replace(result, reason=replace(result.reason, message=f"{doubt.reason.message}; {result.reason.message}"))
-    return replace(result, reason=replace(doubt.reason, message=f"passed, although {doubt.reason.message}"))
+        return replace(
+            result,
+            reason=replace(
+                result.reason,
+                message=f"{doubt.reason.message}; {result.reason.message}",
+                also=(*result.reason.also, doubt.reason),
+            ),
+        )
+    return replace(result, reason=replace(doubt.reason, message=f"it passed, although {doubt.reason.message}"))

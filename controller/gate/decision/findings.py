@@ -26,7 +26,6 @@ from controller.policy.predicates.image_config import ConfigResult
 from controller.verify.authorities.public_keys import hinted_keys
 from controller.verify.keys import fingerprint
 
-_BUILD_AGAIN: Final = "build the image again, and have it signed by a trusted signer that is not revoked"
 _UNKNOWN_SIGNER: Final = frozenset({Code.WRONG_KEY, Code.WRONG_FORMAT, Code.NO_CERTIFICATE, Code.CERTIFICATE_UNTRUSTED})
 """The codes with which the kinds of authorities refuse the signature of a key that they do not list."""
 
@@ -288,7 +287,7 @@ def authority_results(findings: Findings, authority: CompiledAuthority, revoked:
         elif result.signer_ids and all(revoked.keys() & ids for ids in result.signer_ids):
             signer_id = min(revoked.keys() & result.signer_ids[0])
             error = Refused(Code.REVOKED, f"{revoking_policy(revoked, signer_id)} revokes its signature", found=signer_id)
-            result = error.advising(_BUILD_AGAIN)
+            result = error.noting(Clue.REVOKED_BY, revoking_policy(revoked, signer_id))
         elif revoked and isinstance(result, Refused):
             result = _mention_revoked_key(result, piece.evidence, revoked)
         results.append(AuthorityResult(authority, piece.evidence, result))
@@ -308,7 +307,8 @@ def _mention_revoked_key(refusal: Refused, evidence: Evidence, revoked: RevokedS
         if (signer_id := f"key:sha256:{key}") in revoked:
             claim = f"names a signer that is revoked by {revoking_policy(revoked, signer_id)}"
             found = f"key {fingerprint(key)}"
-            error = Refused(reason.code, f"the signature {claim}", found=found, until=refusal.until).advising(_BUILD_AGAIN)
+            error = Refused(reason.code, f"the signature {claim}", found=found, until=refusal.until)
+            error.noting(Clue.REVOKED_BY, revoking_policy(revoked, signer_id))
             return error.noting(Clue.NAMES_REVOKED_KEY).noting(Clue.SHORT_PHRASE, f"that {claim} ({found})")
     return refusal
 
@@ -365,13 +365,13 @@ def _revocation_error(fact: Verified, revoked: RevokedSigners) -> Refused:
     """Say whether the signer is revoked, or something else that the fact depends on."""
     # A policy can revoke a signer by its ID, such as `x509:sha256:…`, or by the hash of its public key.
     if signer_ids := revoked.keys() & {fact.signer.id, f"key:sha256:{fact.signer.key}"}:
-        message = f"the signer is revoked by {revoking_policy(revoked, min(signer_ids))}"
-        error = Refused(Code.REVOKED, message, found=fact.signer.name)
-        return error.advising(_BUILD_AGAIN)
+        policy = revoking_policy(revoked, min(signer_ids))
+        error = Refused(Code.REVOKED, f"the signer is revoked by {policy}", found=fact.signer.name)
+        return error.noting(Clue.REVOKED_BY, policy)
     part_id = min(revoked.keys() & fact.depends_on)
     message = f"{revoking_policy(revoked, part_id)} revokes its timestamp authority, its log or a part of its chain"
     error = Refused(Code.REVOKED, message, found=part_id)
-    return error.advising("ask the platform team what replaces this entry of spec.revoked, and sign again with it")
+    return error.advising("ask the platform team what replaces this entry of spec.revoked, and then build the image again")
 
 
 def explain_results(results: Iterable[AuthorityResult], is_required_kind: Callable[[Verified], bool]) -> list[Check]:

@@ -40,6 +40,7 @@ class MatchedPolicies(Struct, frozen=True):
         labels: The labels of the Pod that object selectors have read. A denial suggests a command with these labels, which
             reproduces the result.
         now: The time of the selection (POSIX seconds), for the age of feeds.
+        expired_exceptions: Like `exceptions`, but expired. A denial mentions them.
     """
 
     evaluated: tuple[CompiledPolicy, ...] = ()
@@ -49,6 +50,7 @@ class MatchedPolicies(Struct, frozen=True):
     uncertain: tuple[tuple[CompiledPolicy, Reason], ...] = ()
     labels: tuple[tuple[str, str], ...] = ()
     now: float = 0.0
+    expired_exceptions: tuple[TrustException, ...] = ()
 
     @property
     def all(self) -> tuple[CompiledPolicy, ...]:
@@ -96,7 +98,8 @@ class MatchedPolicies(Struct, frozen=True):
         evaluated = tuple((policy.id, policy.mode, policy.request_cache_key) for policy in self.evaluated)
         failed = tuple((policy.id, policy.mode, reason) for policy, reason in self.failed)
         uncertain = tuple((policy.id, reason) for policy, reason in self.uncertain)
-        return evaluated, failed, uncertain, tuple(exception.name for exception in self.exceptions), self.labels
+        exceptions = tuple(exception.name for exception in self.exceptions + self.expired_exceptions)
+        return evaluated, failed, uncertain, exceptions, len(self.exceptions), self.labels
 
 
 class _LabelIndex:
@@ -335,11 +338,13 @@ class PolicySelector:
         is_covered = any(policy.counts_as_match and policy.id not in uncertain_ids for policy in matched)
         # A key is revoked for `*/**`. That alone must not cause a lookup of every image in every registry.
         has_effect = is_covered or uncertain or any(each.would_pin or not each.only_revokes_signers for each in matched)
+        exceptions, expired_exceptions = self._exceptions(reference, candidates.second_name)
         return MatchedPolicies(
             tuple(evaluated) if has_effect else (),
             tuple(failed),
             is_covered=is_covered,
-            exceptions=self._exceptions(reference, candidates.second_name),
+            exceptions=exceptions,
+            expired_exceptions=expired_exceptions,
             uncertain=tuple(uncertain),
             labels=tuple(sorted(set(labels))),
             now=self._now or 0.0,
@@ -397,18 +402,20 @@ class PolicySelector:
             return selector.matches({NAME_LABEL: workload.namespace})
         return None
 
-    def _exceptions(self, reference: Reference, second_name: Reference | None) -> tuple[TrustException, ...]:
-        """Return the exceptions for any name of an image that are in force; none if the time is unknown."""
+    def _exceptions(
+        self, reference: Reference, second_name: Reference | None
+    ) -> tuple[tuple[TrustException, ...], tuple[TrustException, ...]]:
+        """Return the exceptions for any name of an image: those in force, and the expired ones. Both need the time."""
         now, namespace = self._now, self.workload.namespace
         if now is None or not self._snapshot.exceptions:
-            return ()
+            return (), ()
         repositories = [name.repository for name in (reference, second_name) if name]
-        return tuple(
+        begun = [
             exception
             for exception in self._snapshot.exceptions
-            if exception.since <= now < exception.until
-            and any(exception.matches(repository, namespace) for repository in repositories)
-        )
+            if exception.since <= now and any(exception.matches(repository, namespace) for repository in repositories)
+        ]
+        return tuple(each for each in begun if now < each.until), tuple(each for each in begun if each.until <= now)
 
 
 def _unknown_namespace_reason(namespace: str) -> Reason:

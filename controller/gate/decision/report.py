@@ -18,7 +18,7 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import MirrorFacts
 from controller.base.model.verified import Agreement, Opinion, Signer, Verified
-from controller.policy.api.field_types import Mode, Platforms
+from controller.policy.api.field_types import Mode, Platforms, Select
 from controller.policy.compile.compiled import NO_HELP, Help, PolicyId, Revision, TrustException
 from controller.policy.compile.compiled_feed import FeedBuild
 from controller.policy.compile.effect import Effect
@@ -173,12 +173,15 @@ class SignedBy(Struct, frozen=True, gc=False):
 
 
 class DemandedSigner(Struct, frozen=True, gc=False):
-    """An authority of a requirement: its name, how its signers sign, and its first profile of AWS Signer if it has any."""
+    """An authority of a requirement. The fields are those of `CompiledAuthority`; `trusts` describes its signers."""
 
     authority: str
     kind: SignerKind
     signing_profile: str = ""
     is_github_workflow: bool = False
+    trust_root: str = ""
+    role: str = ""
+    trusts: str = ""
 
 
 class Demand(Struct, frozen=True, gc=False):
@@ -190,8 +193,11 @@ class Demand(Struct, frozen=True, gc=False):
         annotations: The annotations that a signature must have.
         needs_name: Whether a signature must name the repository of the image.
         stored_as: The accepted ways to store a document.
-        trust_roots: The names of its authorities' trusted roots; "" for an authority without one.
-        needs_quorum: Whether it needs several signatures, or the signature of a role.
+        threshold: How many of the authorities must sign.
+        per_role: How many of them must have each role.
+        min_age: The age in seconds that a signature needs.
+        select: Which statements decide.
+        vex: The names of the authorities for OpenVEX statements.
     """
 
     signers: tuple[DemandedSigner, ...] = ()
@@ -199,13 +205,11 @@ class Demand(Struct, frozen=True, gc=False):
     annotations: tuple[tuple[str, str], ...] = ()
     needs_name: bool = False
     stored_as: frozenset[StoredAs] = frozenset({StoredAs.ATTESTATION})
-    trust_roots: tuple[str, ...] = ()
-    needs_quorum: bool = False
-
-    @property
-    def signer_kinds(self) -> frozenset[SignerKind]:
-        """The kinds of all its signers."""
-        return frozenset(signer.kind for signer in self.signers)
+    threshold: int = 1
+    per_role: tuple[tuple[str, int], ...] = ()
+    min_age: float | None = None
+    select: Select = Select.ANY
+    vex: tuple[str, ...] = ()
 
 
 class RequirementResult(Struct, frozen=True, gc=False):
@@ -223,10 +227,8 @@ class RequirementResult(Struct, frozen=True, gc=False):
         exception: The TrustException that turned a denial into a warning.
         enforced: The effect if all modes were Enforce.
         platform_digest: The digest of `platform`, if its own evidence was evaluated.
-        needs_removal: Whether the failing statement must be deleted, because adding a passing one would not help
-            (`select: All`).
         signed: The trusted signers that meet the requirement, for the signer history.
-        demand: The evidence that the requirement asks for; empty if there is no `reason`.
+        demand: The evidence that the requirement asks for; empty if there is neither a `reason` nor `minAge`.
         deciding_evidence: The statements on which the outcome depends.
         coverage: How the result relates to the platforms of an index.
         vex_signers: For a pass, the signers of the OpenVEX documents on which it depends.
@@ -243,7 +245,6 @@ class RequirementResult(Struct, frozen=True, gc=False):
     exception: TrustException | None = None
     enforced: Effect = Effect.IGNORE
     platform_digest: Digest | None = None
-    needs_removal: bool = False
     signed: tuple[SignedBy, ...] = ()
     demand: Demand = Demand()
     deciding_evidence: DecidingEvidence = DecidingEvidence()
@@ -271,6 +272,7 @@ class PolicyResult(Struct, frozen=True, gc=False):
         is_invalid: Whether the policy could not be compiled.
         revision: The version of the policy.
         feeds: The feeds that it names, as they were in use.
+        expired_exception: An expired TrustException that would lift a denial of this result.
     """
 
     policy: PolicyId
@@ -288,6 +290,7 @@ class PolicyResult(Struct, frozen=True, gc=False):
     is_invalid: bool = False
     revision: Revision | None = None
     feeds: tuple[FeedBuild, ...] = ()
+    expired_exception: TrustException | None = None
 
     @property
     def is_undecided(self) -> bool:
@@ -324,6 +327,7 @@ class ContainerImage(Struct, frozen=True, gc=False):
         in_pod: Whether the object is a Pod, so that a node pulls the image by this text. An image in a template becomes part
             of a Pod first, and is pinned there.
         namespace: The namespace of the object; empty if it has none.
+        pull_secrets: The names of the pull secrets in the object.
     """
 
     image: str
@@ -331,6 +335,7 @@ class ContainerImage(Struct, frozen=True, gc=False):
     container: str = ""
     in_pod: bool = False
     namespace: str = ""
+    pull_secrets: tuple[str, ...] = ()
 
 
 class EvidencePlaces(Struct, frozen=True, gc=False):
@@ -402,6 +407,7 @@ class Report(Struct, frozen=True, gc=False):
         outage_needs: Set only by the operator, for the store for outages.
         lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.
         earlier_problem: What has kept the earlier evidence from admitting, for people; empty if it was not stored.
+        earlier_denials: The results with earlier evidence that deny. They explain a denial, and never decide it.
         basis: Set only by the operator, for re-verification.
     """
 
@@ -422,6 +428,7 @@ class Report(Struct, frozen=True, gc=False):
     outage_needs: OutageNeeds | None = None
     lacks_earlier: bool = False
     earlier_problem: str = ""
+    earlier_denials: tuple[PolicyResult, ...] = ()
     basis: Basis | None = None
 
     @property

@@ -26,7 +26,6 @@ from controller.gate.decision.report import Check, Demand, DemandedSigner, Evalu
 from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.signatures import evaluate_signature
 from controller.gate.decision.statements import evaluate_attestation, kind_of
-from controller.policy.api.field_types import Select
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import (
@@ -36,6 +35,7 @@ from controller.policy.compile.requirements import (
     CompiledDigests,
     CompiledRequirement,
     CompiledSignature,
+    CompiledVulnerabilities,
 )
 
 ALLOW_UNSIGNED: Final = "unsafeAllowUnsigned"
@@ -132,8 +132,8 @@ def _evaluate_rule(
         outvoted = reason if requirement.warns_of_outvoted else None  # the only `reason` that an evaluated pass can have
         if reason := outvoted or _summarize_warnings(evaluation.facts):
             effects = Effects(effect=min(Effect.WARN, requirement.ceiling), enforced=Effect.WARN)
-    # With `select: All`, every statement must pass. Adding a passing one does not help: the failing one must be removed.
-    selects_all = isinstance(requirement.rule, CompiledAttestation) and requirement.rule.select is Select.ALL
+    # If another requirement needs a new image, the advice must say that this one will delay it.
+    has_min_age = isinstance(requirement.rule, CompiledSignature) and requirement.rule.min_age is not None
     return RequirementResult(
         requirement.name,
         evaluation.kind,
@@ -143,10 +143,9 @@ def _evaluate_rule(
         checks=_limit_checks(evaluation.checks),
         note=_join_notes(evaluation),
         enforced=effects.enforced,
-        needs_removal=selects_all and has_failing_statement,
         signed=_passing_signers(evaluation),
         vex_signers=evaluation.vex_signers,
-        demand=_required_evidence(policy, requirement) if reason else Demand(),
+        demand=_required_evidence(policy, requirement) if reason or has_min_age else Demand(),
         deciding_evidence=evaluation.deciding_evidence,
     )
 
@@ -169,7 +168,7 @@ def _summarize_warnings(facts: Sequence[Verified]) -> Reason | None:
     if not warnings:
         return None
     more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
-    return replace(warnings[0], message=f"passed, although {warnings[0].message}{more}")
+    return replace(warnings[0], message=f"it passed, although {warnings[0].message}{more}")
 
 
 def _limit_checks(checks: tuple[Check, ...]) -> tuple[Check, ...]:
@@ -215,19 +214,28 @@ def _required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement)
         return Demand()
     authorities = [policy.authorities[index] for index in rule.of]
     signers = tuple(
-        DemandedSigner(each.verifier.name, each.signer_kind, each.signing_profile, each.is_github_workflow)
+        DemandedSigner(
+            each.verifier.name,
+            each.signer_kind,
+            each.signing_profile,
+            each.is_github_workflow,
+            each.trust_root,
+            each.role,
+            each.verifier.description,
+        )
         for each in authorities
     )
-    roots = tuple(each.trust_root for each in authorities)
     if isinstance(rule, CompiledSignature):
         return Demand(
             signers,
             annotations=tuple(rule.annotations.items()),
             needs_name=rule.needs_repository_name,
-            trust_roots=roots,
-            needs_quorum=rule.threshold > 1 or bool(rule.per_role),
+            threshold=rule.threshold,
+            per_role=tuple(rule.per_role.items()),
+            min_age=rule.min_age,
         )
-    return Demand(signers, rule.predicate_types, stored_as=rule.stored_as, trust_roots=roots)
+    vex = tuple(each.verifier.name for each in rule.vex_verifiers) if isinstance(rule, CompiledVulnerabilities) else ()
+    return Demand(signers, rule.predicate_types, stored_as=rule.stored_as, select=rule.select, vex=vex)
 
 
 def result_without_evidence(
@@ -253,6 +261,6 @@ def result_without_evidence(
 
 def allow_unsigned(requirement: CompiledRequirement, rule: CompiledAllowUnsigned) -> RequirementResult:
     """`unsafeAllowUnsigned` always passes, and warns on every use."""
-    reason = Reason(Code.UNSIGNED_ALLOWED, f"admitted without a signature, as the policy says: {rule.reason}")
+    reason = Reason(Code.UNSIGNED_ALLOWED, f"it is admitted without a signature, as the policy says: {rule.reason}")
     effect = min(Effect.WARN, requirement.ceiling)
     return RequirementResult(requirement.name, ALLOW_UNSIGNED, Outcome.PASS, effect, reason, enforced=Effect.WARN)

@@ -12,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Clue, Code, Reason, Refused
 from controller.base.model.evidence import Claim, Format
 from controller.base.model.reference import Reference
 from controller.base.model.validity import format_time
@@ -25,11 +25,7 @@ from controller.policy.compile.requirements import CompiledSignature
 
 _TOO_NEW: Final = "the signature is too new"
 _NO_TIME: Final = "nothing proves the age of the signature"
-_ADVICE_PROVE_TIME: Final = (
-    "sign again with a log entry or a timestamp, and wait for minAge; "
-    "if the authority has neither trustRoot nor stores.tsa, ask the platform team to add one"
-)
-_ADVICE_REMOVE_MIN_AGE: Final = "ask the platform team to remove minAge, because an OpenPGP signature has no proven time"
+_NO_OPENPGP_TIME: Final = "tell the platform team that no OpenPGP signature can meet minAge, because it has no proven time"
 _HOUR: Final = 3600
 _MINUTE: Final = 60
 
@@ -63,7 +59,7 @@ def check_validations(result: AuthorityResult) -> AuthorityResult:
         return replace(result, verification=accepted)
     error = Refused(problem.code, problem.message, expected=problem.expected, found=problem.found).keeping(problem.clues)
     if problem.code is Code.LIMIT_EXCEEDED:  # the usual advice is about too much evidence
-        error.advising("ask the platform team to simplify the rule, or to raise the limit")
+        error.advising("ask the platform team to make the rule cheaper to evaluate, or to raise the limit")
     return replace(result, verification=error)
 
 
@@ -160,13 +156,16 @@ def age_reason(
     # Signatures only get older, so `is_met_at` changes from False to True at most once. Find that time.
     first = bisect_left(times, True, key=is_met_at)  # noqa: FBT003 - the value to search for
     if first < len(times):
-        return Reason(Code.TOO_NEW, _TOO_NEW, expected, f"one that is old enough from {format_time(times[first])}")
+        time = format_time(times[first])
+        return Reason(Code.TOO_NEW, _TOO_NEW, expected, f"one that is old enough from {time}").noting(Clue.TIME, time)
     # Waiting does not help, so the requirement needs a signature that has no proven time.
     without_time = [fact for fact in signatures if fact.signed_at is None]
     authorities = reasons.shorten(sorted({fact.authority for fact in without_time}))
     is_openpgp = all(fact.format is Format.SIMPLE_SIGNING for fact in without_time)
-    advice = _ADVICE_REMOVE_MIN_AGE if is_openpgp else _ADVICE_PROVE_TIME
-    return Reason(Code.TIME_NOT_PROVEN, _NO_TIME, expected, f"no proven time for {authorities}", advice)
+    advice = _NO_OPENPGP_TIME if is_openpgp else ""
+    return Reason(Code.TIME_NOT_PROVEN, _NO_TIME, expected, f"no proven time for {authorities}", advice).noting(
+        Clue.AGE_UNPROVEN
+    )
 
 
 def next_change_by_age(policies: Iterable[CompiledPolicy], findings: Findings) -> float:

@@ -165,11 +165,12 @@ def _too_few_signers_reason(
     """Say which authorities have signed and which are missing. `signers` has the signers' IDs by authority."""
     matching = matched_authorities(signers)
     names = [policy.authorities[index].verifier.name for index in rule.of]
-    present = ", ".join(names[position] for position in sorted(matching))
+    signed = [names[position] for position in sorted(matching)]
+    present = ", ".join(signed)
     shortfall = rule.threshold - len(matching)
     if shortfall <= 0:  # the threshold is met, so a role must be missing
         missing = _describe_missing_roles(policy, rule, signers)
-        return Reason(Code.ROLE_NOT_MET, "a role has not signed", expected, found=f"{present}; {missing}")
+        return Reason(Code.ROLE_NOT_MET, "a role has not signed", expected, found=f"{present}; {missing}").listing(signed)
     absent = []
     for position, name in enumerate(names):
         if position not in matching:
@@ -178,7 +179,7 @@ def _too_few_signers_reason(
     if shortfall < len(absent):
         quantity = "one of " if shortfall == 1 else f"{shortfall} of "
     missing = f"missing {quantity}{reasons.shorten(absent)}"
-    return Reason(Code.THRESHOLD_NOT_MET, "not enough signers", expected, found=f"{present}; {missing}")
+    return Reason(Code.THRESHOLD_NOT_MET, "not enough signers", expected, found=f"{present}; {missing}").listing(signed)
 
 
 def _describe_missing_roles(policy: CompiledPolicy, rule: CompiledSignature, signers: Sequence[set[str]]) -> str:

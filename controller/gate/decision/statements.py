@@ -105,7 +105,9 @@ def evaluate_attestation(
     deciding_evidence = deciding_vex | DecidingEvidence(deciding_ids, needs_all_statements=selection.needs_all)
     # `cosign sign` may write a plain signature as a statement. It is no attestation, so the report leaves it out.
     attestation_results = [result for result in results if reasons.stated_type(result) != COSIGN_SIGN_PREDICATE]
-    checks = (*document_checks(attestation_results, partial(is_document, rule), facts, selection.failing), *vex_checks)
+    own_checks = document_checks(attestation_results, partial(is_document, rule), facts, selection.failing)
+    trusted_vex = {check.evidence for check in vex_checks if check.signer}  # it is no scan, but not of a wrong type either
+    checks = (*(check for check in own_checks if check.signer or check.evidence not in trusted_vex), *vex_checks)
 
     # 3. Find out whether evidence is unread, because a lookup has no answer or because of a limit.
     kind = _KINDS[type(rule)]
@@ -180,18 +182,19 @@ def kind_of(rule: CompiledAttestation) -> str:
 
 
 def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], facts: Sequence[Verified]) -> Reason:
-    """Name the first outvoted document and its finding. They are in `message`, because a long warning loses `found`."""
+    """Name the first outvoted document and its finding."""
     fact = outvoted[0]
     problem = fact.problem or NO_PROVEN_TIME  # it always has a problem
     noun = "SBOM" if isinstance(rule, CompiledSbom) else "scan"
-    message = (
-        f"passed, but select: {refusing_select(rule, facts)} would refuse the {noun} in {short_name(fact.origin)} "
-        f"({problem.code}: {problem.found})"
-    )
+    remark = f"select: {refusing_select(rule, facts)} would refuse the {noun} in {short_name(fact.origin)}"
+    message = f"passed, but {remark} ({problem.code}: {problem.found})"
     found = f"it in {registry_name(fact.origin, fact).removeprefix('only ')}"
     if further_count := len({(other.origin.manifest, other.payload_sha256) for other in outvoted}) - 1:
         found += f", and {further_count} more"
-    return Reason(Code.OUTVOTED, message, found=found)
+    reason = Reason(
+        Code.OUTVOTED, message, found=found, items=problem.items or (problem.found,), item_count=problem.item_count
+    )
+    return reason.noting(Clue.REMARK, remark)
 
 
 def _join_inventories(
@@ -311,15 +314,19 @@ def _missing_reason(
     for fact in attestations:
         if fact.problem and (sbom_format := fact.problem.value_of(Clue.MISPLACED_SBOM)):
             if reason.code is not Code.NO_EVIDENCE:
-                return replace(reason, found=f"{reason.found}; {fact.problem.message}")
-            # The format is in the message, because a long warning loses `found`.
+                return replace(reason, found=f"{reason.found}; {fact.problem.message}").noting(
+                    Clue.REMARK, fact.problem.message
+                )
             message = f"missing, because the SBOM in {sbom_format} has another predicate type"
             return replace(fact.problem, message=message, expected=expected, found=f"only {fact.predicate_type}")
     if reason.code is Code.NO_EVIDENCE and attestations:
         other_types = sorted({_describe_type(fact) for fact in attestations})
-        return reasons.summary(
+        reason = reasons.summary(
             Clue.SAYS_MISSING, Code.WRONG_PREDICATE_TYPE, expected, f"only {reasons.shorten(other_types)}"
         )
+        # A plain SBOM has a type that scans may have, too. That is no mistake worth a remark.
+        if isinstance(rule, CompiledSbom) and (unfit := next(filter(_is_other_content, attestations), None)):
+            return reason.noting(Clue.REMARK, f"it has only {_describe_type(unfit)}")
     return reason
 
 

@@ -7,7 +7,7 @@ A user who sees an SBOM in the registry is puzzled by "SBOM missing". So the ref
 This module changes only the text of a reason, and never an outcome.
 """
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Clue, Reason
 from controller.base.model.document_places import DocumentPlace, StoredAs, UnusedDocument
 from controller.base.structs import replace
 from controller.gate.decision import reasons
@@ -26,14 +26,7 @@ def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings
         found = (
             f"a document in {_describe_holder(example)} without a signature, which storedAs: {example.place.stored_as} needs"
         )
-        reason = append_found(reason, found)
-        if reason.code in {Code.NO_EVIDENCE, Code.WRONG_PREDICATE_TYPE}:
-            what_to_sign = "the index" if example.place is DocumentPlace.SIGNED_INDEX else "its manifest"
-            # The advice says "if it is yours", because everybody who may push can have stored the document.
-            holder = f"{example.repository}@{example.holder}"
-            advice = f"if the document is yours, sign {what_to_sign} as a signer that the policy trusts: {holder}"
-            # Reports prefer the `cause` of a reason, which would hide this advice.
-            reason = replace(reason, advice=advice, cause=None)
+        reason = append_found(reason, found).noting(Clue.UNSIGNED_HOLDER, example.place.stored_as)
     if in_unaccepted_storage:
         example = in_unaccepted_storage[0]
         reason = append_found(
@@ -79,4 +72,4 @@ def append_found(reason: Reason, text: str) -> Reason:
     """Add a document that does not count to `reason.found`. It replaces the word "none"."""
     is_first = reason.has(Clue.FOUND_NOTHING) and not reason.has(Clue.FOUND_UNUSED_DOCUMENT)
     found = f"only {text}" if is_first else f"{reason.found}; {text}"
-    return replace(reason, found=found).noting(Clue.FOUND_UNUSED_DOCUMENT)
+    return replace(reason, found=found).noting(Clue.FOUND_UNUSED_DOCUMENT).noting(Clue.REMARK, f"it has {text}")

@@ -102,12 +102,17 @@ class Decision:
         if policy.feeds:
             result = apply_feed_states(result, policy, findings.now if findings else self._policies.now)
         result = _add_policy_details(result, policy, self._policies)
-        if not self._policies.exceptions:
+        if not self._policies.exceptions and not self._policies.expired_exceptions:
             return result
         exceptions = exceptions_for_digest(self._policies.exceptions, self._reference.digest or digest)
         # TrustExceptions turn denials into warnings, but not for an image that might be revoked.
         might_be_revoked = _might_be_revoked(policy, digest, findings, manifest_error)
-        return apply_exceptions(result, policy, exceptions, might_be_revoked=might_be_revoked)
+        result = apply_exceptions(result, policy, exceptions, might_be_revoked=might_be_revoked)
+        expired = exceptions_for_digest(self._policies.expired_exceptions, self._reference.digest or digest)
+        for exception in sorted(expired, key=lambda each: -each.until):
+            if exception in apply_exceptions(result, policy, [exception], might_be_revoked=might_be_revoked).exceptions:
+                return replace(result, expired_exception=exception)
+        return result
 
     def unresolved(self, error: Refused | Undecided | None) -> Report:
         """Return the report of an image whose name could not be resolved."""

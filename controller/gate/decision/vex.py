@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.evidence import Claim
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
@@ -130,8 +130,8 @@ class VexStatements:
         if remaining:
             reason = vulnerabilities.vulnerable_reason(remaining, self._expected)
             if self._unreadable_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
-                message = f"{reason.message} (OpenVEX cannot be read: {self._unreadable_reason.message})"
-                reason = replace(reason, message=message)
+                remark = f"OpenVEX cannot be read: {self._unreadable_reason.message}"
+                reason = replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)
             return replace(scan, problem=vex_explanation.add_explanation(reason, remaining, self._vex))
         # The pass is based on the statements, so their warnings are shown, too.
         warnings = dict.fromkeys(warning for fact in (scan, *self._facts) for warning in fact.warnings)
@@ -158,7 +158,9 @@ class VexStatements:
         edition = next(editions, next(iter(self._last_editions.values())))
         more = f" (+{len(dropped) - 1} more)" if len(dropped) > 1 else ""
         message = f"the later OpenVEX document {short_name(edition.origin)} lacks the statement for {dropped[0].id}{more}"
-        found = f"it in {registry_name(edition.origin, edition).removeprefix('only ')}, with the same @id and version"
+        found = (
+            f"the document in {registry_name(edition.origin, edition).removeprefix('only ')}, with the same @id and version"
+        )
         return Reason(Code.VEX_DROPPED, message, found=found)
 
 

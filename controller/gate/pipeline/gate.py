@@ -159,7 +159,9 @@ class Gate:
         for position, subject in enumerate(subjects):
             workload = subject.workload
             in_pod = workload.kind == "Pod"
-            named_image = ContainerImage(subject.image, subject.pointer, subject.container, in_pod, workload.namespace)
+            named_image = ContainerImage(
+                subject.image, subject.pointer, subject.container, in_pod, workload.namespace, workload.pull_secrets
+            )
 
             # 1. Images.
             try:

@@ -25,7 +25,7 @@ from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.json_models import output_models
-from controller.messages.findings import refusals
+from controller.messages.causes import refusals
 from controller.output import json
 from controller.policy.compile.compiled import Snapshot
 

@@ -6,10 +6,8 @@ Such an SBOM never counts, so the gate does not spend a request on it. This modu
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final
 
 from controller.base.errors import SigwardError
-from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -17,11 +15,6 @@ from controller.gate.decision.report import Outcome, Report, RequirementResult
 from controller.gate.decision.unused_documents import append_found
 from controller.inspection.evaluation.session import Session
 from controller.registry.cosign_tags import cosign_tag
-
-_ADVICE: Final = (
-    "if the SBOM is yours, sign it as an attestation of the digest that it describes (ko: the files of ko build --sbom-dir)"
-)
-_FOR_INDEX: Final = "; the attestations of platforms count with platforms: IndexOrEach"
 
 _Image = tuple[Repository, Digest]
 
@@ -66,6 +59,4 @@ def _with_tag(result: RequirementResult, digest: Digest) -> RequirementResult:
         return result
     tag = f"{digest.algorithm}-{digest.hex[:12]}….sbom"
     reason = append_found(result.reason, f"an SBOM in tag {tag}, which has no signature and never counts")
-    if StoredAs.ATTESTATION in result.demand.stored_as and not reason.advice and not reason.cause:
-        reason = replace(reason, advice=_ADVICE if result.coverage.is_single else _ADVICE + _FOR_INDEX)
     return replace(result, reason=reason)

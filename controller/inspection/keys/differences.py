@@ -11,7 +11,7 @@ from controller.base.errors import Code, Reason
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, Report, RequirementResult, Verdict
 from controller.json_models.key_models import Consequence, WorseRequirement
-from controller.messages.findings import has_definite_refusal
+from controller.messages.causes import has_definite_refusal
 from controller.policy.compile.effect import Effect
 
 _DOCUMENT_KINDS: Final = frozenset({"attestation", "sbom", "provenance", "vulnerabilities"})

@@ -1,4 +1,4 @@
-"""The workloads and images of a report, with the problems behind their states. `report/states.py` defines the states."""
+"""The workloads and images of a report, with the problems behind their states. `messages/states.py` defines the states."""
 
 from collections import defaultdict
 
@@ -13,8 +13,10 @@ from controller.json_models.cluster_report_models import (
     ReportedWorkload,
 )
 from controller.kube.running_images import ONLY_NEW_PODS
-from controller.messages.findings import Finding
-from controller.messages.states import WORST_FIRST, all_findings, image_state, state_of, worst
+from controller.messages.causes import Cause, in_full
+from controller.messages.sentences import sentence
+from controller.messages.states import WORST_FIRST, all_causes, image_state, state_of, worst
+from controller.messages.steps import in_words, steps_of
 from controller.output.impact import EvaluatedWorkload
 
 
@@ -57,7 +59,7 @@ def _matching_policies(workload: EvaluatedWorkload) -> list[MatchingPolicy]:
 
 def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedImage:
     """Return an image with its problems, the worst first."""
-    problems = [_as_problem(finding) for finding in all_findings(report)]
+    problems = [_as_problem(report, cause) for cause in all_causes(report)]
     if only_new_pods:
         problems = [replace(problem, why=f"{problem.why} ({ONLY_NEW_PODS})") for problem in problems]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
@@ -72,15 +74,13 @@ def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedIm
     )
 
 
-def _as_problem(finding: Finding) -> ImageProblem:
-    step = finding.next_step
-    why = finding.why
-    if finding.reason.code is Code.UNMATCHED:
-        # For an unmatched image, `finding.why` also guesses which policy was meant to match. The report omits the guess.
-        why = finding.reason.message
-    advice = f"{step.text}; {step.more}" if step.more else step.text
+def _as_problem(report: Report, cause: Cause) -> ImageProblem:
+    # The sentence of an unmatched image also guesses which policy was meant to match. The report omits the guess.
+    is_unmatched = cause.reason.code is Code.UNMATCHED
+    why = cause.reason.message if is_unmatched else "; ".join(map(sentence, in_full(report, [cause])))
+    advice = in_words(steps_of(report, cause))
     return ImageProblem(
-        state_of(finding), finding.reason.code.value, finding.kind, finding.policy_and_requirement, why, advice
+        state_of(cause), cause.reason.code.value, cause.result.kind, cause.policy_and_requirement, why, advice
     )
 
 

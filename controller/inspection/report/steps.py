@@ -55,7 +55,7 @@ A workload that is refused, that no policy covers, or whose result is unknown ma
 _REMEDY_BY_CODE: Final[Mapping[str, _Remedy]] = {
     Code.UNMATCHED: _Remedy("Cover every image with a policy", "the command 'sigward suggest' drafts the missing policies"),
     Code.EXCEPTED: _Remedy("End the need for exceptions", "correct these images before their exceptions expire"),
-    Code.UNSIGNED_ALLOWED: _Remedy("Stop allowing unsigned images", "sign these images, then remove unsafeAllowUnsigned"),
+    Code.UNSIGNED_ALLOWED: _Remedy("Stop allowing unsigned images", "use signed images, then remove unsafeAllowUnsigned"),
     Code.OUTVOTED: _Remedy("Resolve failing SBOMs and scans", "rebuild these images, and set select to All or Newest"),
 }
 """The remedies for images that are admitted. Every other step has the advice of its problems."""

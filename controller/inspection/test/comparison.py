@@ -1,7 +1,7 @@
 """Compare the reports of a policy test with the verdict and the reasons that the test expects.
 
 `sigward test` evaluates a test's images offline. Their evidence comes from a *record*: a folder in which `sigward record`
-has stored the results of registry lookups. Each image gets a `Report`. A `Finding` is one reason in a report, and its
+has stored the results of registry lookups. Each image gets a `Report`. A `Cause` is one reason in a report, and its
 *effect* is what it does to the admission request: audit, warn or deny.
 """
 
@@ -14,7 +14,7 @@ from controller.base.errors import Code
 from controller.gate.decision.report import Report, Verdict
 from controller.inspection.test.file import Because, Case
 from controller.inspection.test.results import CaseResult, Status
-from controller.messages.findings import Finding, findings, has_definite_refusal, refusals
+from controller.messages.causes import Cause, bare_cause, causes, has_definite_refusal, refusals
 from controller.policy.compile.effect import Effect
 
 _STRICTEST_FIRST: Final = ("Deny", "Undecided", "Warn", "Audit", "Allow")
@@ -24,7 +24,7 @@ _EFFECTS: Final[Mapping[str, Effect]] = {
     "Deny": Effect.DENY,
     "Undecided": Effect.DENY,
 }
-"""For each verdict, the effect of the findings that are its reasons."""
+"""For each verdict, the effect of the causes that are its reasons."""
 
 
 def compare(path: Path, case: Case, reports: tuple[Report, ...], time: datetime, record_folder: Path) -> CaseResult:
@@ -32,7 +32,7 @@ def compare(path: Path, case: Case, reports: tuple[Report, ...], time: datetime,
     verdict, reasons = verdict_with_reasons(reports)
     actual = verdict
     if reasons:
-        distinct_texts = dict.fromkeys(_describe_reason(finding) for finding in reasons)
+        distinct_texts = dict.fromkeys(_describe_reason(cause) for cause in reasons)
         actual += f" ({'; '.join(distinct_texts)})"
 
     status: Status = "Passed"
@@ -49,7 +49,7 @@ def compare(path: Path, case: Case, reports: tuple[Report, ...], time: datetime,
     return CaseResult(path, case, status, actual, reports, problems, time)
 
 
-def verdict_with_reasons(reports: Sequence[Report]) -> tuple[str, list[Finding]]:
+def verdict_with_reasons(reports: Sequence[Report]) -> tuple[str, list[Cause]]:
     """Return the strictest verdict, as a test file writes it, and its reasons.
 
     A denial that is due only to unknown results, such as a lookup that the record lacks, is `Undecided`.
@@ -59,41 +59,37 @@ def verdict_with_reasons(reports: Sequence[Report]) -> tuple[str, list[Finding]]
         is_undecided = report.verdict is Verdict.DENY and not has_definite_refusal(report)
         verdicts.append("Undecided" if is_undecided else report.verdict.value)
     verdict = min(verdicts, key=_STRICTEST_FIRST.index, default="Allow")
-    reasons: list[Finding] = []
+    reasons: list[Cause] = []
     if verdict in _EFFECTS:  # Allow has no reasons
         for report in reports:
             reasons += _reasons_with_effect(report, _EFFECTS[verdict])
     return verdict, reasons
 
 
-def _reasons_with_effect(report: Report, effect: Effect) -> tuple[Finding, ...]:
+def _reasons_with_effect(report: Report, effect: Effect) -> tuple[Cause, ...]:
     """Return the reasons with this effect, also for an image that no policy matches."""
     if effect is Effect.DENY:
         return refusals(report) if report.verdict is Verdict.DENY else ()
-    policy_findings = findings(report, effect)
-    if policy_findings:
-        return policy_findings
-    # An image that no policy matches has no findings. Its reason is in the report itself.
+    policy_causes = causes(report, effect)
+    if policy_causes:
+        return policy_causes
+    # An image that no policy matches has no causes. Its reason is in the report itself.
     verdict_of_effect = Verdict.WARN if effect is Effect.WARN else Verdict.AUDIT
     if report.reason and report.verdict is verdict_of_effect:
-        return (Finding(report.reason),)
+        return (bare_cause(report.reason),)
     return ()
 
 
-def _describe_reason(finding: Finding) -> str:
-    """Return the code of the reason, after the policy and requirement if the finding has them."""
-    return (
-        f"{finding.policy_and_requirement}: {finding.reason.code}"
-        if finding.policy_and_requirement
-        else str(finding.reason.code)
-    )
+def _describe_reason(cause: Cause) -> str:
+    """Return the code of the reason, after the policy and requirement if the cause has them."""
+    return f"{cause.policy_and_requirement}: {cause.reason.code}" if cause.policy_and_requirement else str(cause.reason.code)
 
 
-def _matches(because: Because, finding: Finding) -> bool:
-    """Whether a finding is the expected reason. A policy or requirement that the test does not name matches any."""
-    requirement_matches = not because.requirement or because.requirement == finding.requirement
-    policy_matches = not because.policy or because.policy in finding.policies
-    return finding.reason.code is because.code and requirement_matches and policy_matches
+def _matches(because: Because, cause: Cause) -> bool:
+    """Whether a cause is the expected reason. A policy or requirement that the test does not name matches any."""
+    requirement_matches = not because.requirement or because.requirement == cause.result.name
+    policy_matches = not because.policy or because.policy in map(str, cause.policies)
+    return cause.reason.code is because.code and requirement_matches and policy_matches
 
 
 def _describe_missing_lookups(reports: Sequence[Report], folder: Path) -> Iterator[str]:
@@ -102,7 +98,7 @@ def _describe_missing_lookups(reports: Sequence[Report], folder: Path) -> Iterat
     The terminal output shows the first word of a line as a label: `missing`, followed by the text `not in FOLDER: …`.
     """
     for report in reports:
-        missing = [finding.reason for finding in refusals(report) if finding.reason.code is Code.NOT_RECORDED]
+        missing = [cause.reason for cause in refusals(report) if cause.reason.code is Code.NOT_RECORDED]
         if missing:
             image = report.container_image.image
             yield f"missing not in {folder}: {missing[0].message}; record {image} again, with its policies"

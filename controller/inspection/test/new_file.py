@@ -66,8 +66,8 @@ def _case(number: int, report: Report) -> dict[str, Any]:
     because = []
     for finding in reasons:
         # Several policies may give the same reason. The test names the first, or none if no policy gave it.
-        policy = next(iter(finding.policies), "")
-        reason = {"policy": policy, "requirement": finding.requirement, "code": finding.reason.code.value}
+        policy = next(map(str, finding.policies), "")
+        reason = {"policy": policy, "requirement": finding.result.name, "code": finding.reason.code.value}
         because.append({key: value for key, value in reason.items() if value})
     case["expect"] = {"verdict": verdict, "because": because} if because else {"verdict": verdict}
     return case

@@ -17,9 +17,10 @@ from controller.gate.decision.report import Outcome, PolicyResult, Report, Requi
 from controller.json_models.status_models import FailingImage, WorkloadState
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
+from controller.messages.causes import bare_cause, has_definite_refusal
 from controller.messages.enforcement import describe_refusal, enforced_refusal
-from controller.messages.findings import has_definite_refusal
 from controller.messages.sanitize import clip
+from controller.messages.sentences import sentence
 from controller.operator.reverification.policy_reports import ReportResult
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
@@ -156,10 +157,10 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
             # temporary, so it counts only if a Pod has really been denied.
             if report.verdict is Verdict.DENY and (has_definite_refusal(report) or pod.refusal):
                 state = "CannotStart" if pod.waiting else "CannotRestart"
-            reason = describe_refusal(report, finding, _LONGEST_TEXT)
+            reason = describe_refusal(report, _LONGEST_TEXT)
             yield failure(report.container_image.image, state, finding.reason.code, reason)
         elif unknown := report.undecided_reason:
-            yield failure(report.container_image.image, "Undecided", unknown.code, str(unknown))
+            yield failure(report.container_image.image, "Undecided", unknown.code, sentence(bare_cause(unknown)))
     # The workload's status shows that Sigward denied its Pod, but no report explains it. So the entry has no image or code.
     if pod.refusal and not any(report.verdict is Verdict.DENY for report in reports):
         yield failure(image="", state="CannotStart", code="", reason=pod.refusal)

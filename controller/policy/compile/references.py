@@ -333,7 +333,7 @@ class ReferencedObjects:
     def _read(self, object_ref: ObjectRef, key: str) -> bytes | Reason:
         value = self._objects.get(object_ref)
         if value is None:
-            advice = f"create this {object_ref.kind} with the key {key}, or ask the policy's owner to correct the reference"
+            advice = f"ask the policy's owner to create this {object_ref.kind} with the key {key}, or to correct its name"
             return Reason(Code.KEY_UNAVAILABLE, f"{object_ref} not found", advice=advice).noting(Clue.NAMES_OBJECT)
         content = _decode_text(value, key, secret=object_ref.kind == SECRET)
         if isinstance(content, Reason):

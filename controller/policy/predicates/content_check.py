@@ -218,7 +218,8 @@ class ContentAuthority:
             )
             return unproven.noting(Clue.AGE_UNPROVEN), math.inf
         if now > created_at + self._max_age:
-            return Reason(Code.TOO_OLD, "it is too old", expected, _format_hours(now - created_at)), math.inf
+            clues = ((Clue.AGE, f"{now - created_at:.0f}"), (Clue.MAX_AGE, f"{self._max_age:.0f}"))
+            return Reason(Code.TOO_OLD, "it is too old", expected, _format_hours(now - created_at), clues=clues), math.inf
         return None, created_at + self._max_age
 
 

@@ -21,7 +21,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Clue, Code, Reason, Refused
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Claim, Evidence
 from controller.base.model.reference import Digest
@@ -38,6 +38,7 @@ from controller.policy.predicates.fields import is_wrapped
 _VIOLATED: Final = "the statement violates a rule of the policy"
 _MAX_EXPRESSION_LENGTH: Final = 120
 """Characters of an expression in a message."""
+_MAX_CLAIM_LENGTH: Final = 200
 _DIGEST_VARIABLE: Final = "image.digest"
 """The digest is known without a request: it is the subject of the statement."""
 _REQUEST_VARIABLES: Final = frozenset({*IMAGE, *ADMISSION_CONTEXT} - {_DIGEST_VARIABLE})
@@ -235,15 +236,31 @@ class SignatureValidations(ValidationAuthority):
         budget = StepBudget(self._limits.expression_steps, self._limits)
         for rule in self._validations:
             if problem := check_rule(rule, values, budget):
-                return _worded_for_signature(problem, rule)
+                return _worded_for_signature(problem, rule, values)
         return None
 
 
-def _worded_for_signature(problem: Reason, rule: CompiledValidation) -> Reason:
+def _worded_for_signature(problem: Reason, rule: CompiledValidation, values: Mapping[str, Any]) -> Reason:
     """Word the result of `check_rule` so that it continues "1 signature: ", where `expected` is not shown."""
     if problem.code is Code.VALIDATION_FAILED:
-        return replace(problem, message=rule.message or f"it violates the rule {problem.expected}", found="")
+        return replace(
+            problem,
+            message=rule.message or f"it violates the rule {problem.expected}",
+            found=_read_claims(rule, values),
+            clues=(),
+        )
     return replace(problem, message=f"the rule {problem.expected} could not be evaluated", expected="")
+
+
+def _read_claims(rule: CompiledValidation, values: Mapping[str, Any]) -> str:
+    """Name the values of the signer that a rule reads. Unlike those of a request, they are public in the certificate."""
+    read: dict[str, str] = {}
+    for variable, *members in sorted(rule.expression.paths):
+        if variable == "signer.claims":
+            read |= {name: values[variable].get(name, "") for name in members[:1] or values[variable]}
+        elif variable in {"signer.identity", "signer.issuer"}:
+            read[variable] = values[variable]
+    return ", ".join(f"{name} is {value[:_MAX_CLAIM_LENGTH] or 'not set'}" for name, value in read.items())
 
 
 def check_rule(
@@ -264,7 +281,8 @@ def check_rule(
     except Exception as error:  # noqa: BLE001 - a rule that cannot be evaluated is violated (CVE-2026-44310)
         message = "a rule of the policy could not be evaluated"
         return Reason(Code.INTERNAL, message, expected=expression, found=type(error).__name__)
-    return Reason(Code.VALIDATION_FAILED, message, expected=expression, found="false")
+    violation = Reason(Code.VALIDATION_FAILED, message, expected=expression, found="false")
+    return violation if rule.message else violation.noting(Clue.REMARK, f"the rule is {expression}")
 
 
 def _check_rule_in_wrapper(

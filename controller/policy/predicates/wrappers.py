@@ -16,7 +16,7 @@ _MAX_ENTRIES: Final = 16
 _SEARCHED_CHARACTERS: Final = 4096
 """Characters of a text in which a document's members are searched."""
 _MAX_NAME_LENGTH: Final = 80
-_ADVICE: Final = "take the document out of its wrapper, and attest it again"
+_ADVICE: Final = "take the document out of its wrapper"
 
 
 def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: str = "predicate") -> None:
@@ -43,7 +43,7 @@ def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: 
         content = f"the document in {document_path}"
     message = f"{label} is inside a wrapper that Sigward does not expect"
     error = Refused(Code.MALFORMED, message, expected=f"the document itself in {path}", found=content)
-    raise error.advising(_ADVICE).noting(Clue.ADVICE_ATTESTS)
+    raise error.advising(_ADVICE).noting(Clue.NEEDS_NEW_EVIDENCE)
 
 
 def _is_document(value: Any, members: Sequence[str]) -> bool:

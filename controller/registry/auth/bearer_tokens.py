@@ -174,7 +174,8 @@ class BearerTokens:
             ) from None
         hint = "Sigward sent its credentials" if credential else "without credentials"
         is_invalid_grant = credential is not None and answer.status == _INVALID_GRANT
-        raise undecided(answer, call.what, hint=hint, refused=is_invalid_grant)
+        failure = undecided(answer, call.what, hint=hint, refused=is_invalid_grant)
+        raise failure.noting(Clue.SENT_CREDENTIALS) if credential else failure
 
 
 def is_trusted(realm: URL, endpoint: Endpoint) -> bool:

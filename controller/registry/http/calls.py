@@ -18,7 +18,7 @@ from msgspec import Struct
 from multidict import CIMultiDictProxy
 from yarl import URL
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Clue, Code, Undecided
 from controller.registry.http.endpoints import Endpoint, host_and_port
 
 _OK: Final = 200
@@ -246,7 +246,7 @@ class NoAnswer(Undecided):
 
 def unreachable(what: str, host: str, found: str) -> NoAnswer:
     """Return the error for a host that gave no answer."""
-    return NoAnswer(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found)
+    return NoAnswer(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found).noting(Clue.HOST, host)
 
 
 def undecided(answer: Answer, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
@@ -268,7 +268,8 @@ def undecided(answer: Answer, what: str, *, hint: str = "", refused: bool = Fals
         message = f"{what}: {answer.host} limits the rate of requests"
     else:
         message = f"{what}: {answer.host} answered with an error"
-    return Undecided(code, f"{message} ({hint})" if hint else message, source=answer.host, found=describe_error(answer))
+    error = Undecided(code, f"{message} ({hint})" if hint else message, source=answer.host, found=describe_error(answer))
+    return error.noting(Clue.HOST, answer.host)
 
 
 def describe_error(answer: Answer) -> str:

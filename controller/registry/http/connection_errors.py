@@ -84,13 +84,14 @@ def final_error(call: Call, host: str, error: Exception, proxy_hint: str) -> Und
         setting = hosts_setting(call.endpoint, host)
         if host == call.endpoint.name:
             setting += f" or privateAddress: true for {host}"
+        clues = ((Clue.NEEDS_PRIVATE_ADDRESS, host),) if host == call.endpoint.name else ()
         return Undecided(
             Code.ADDRESS_NOT_ALLOWED,
             f"{call.what}: Sigward does not call {host}, because its address is not public",
             source=host,
             expected=f"a public address, or {setting} in the settings",
             found=blocked.address,
-        ).noting(Clue.NEEDS_PRIVATE_ADDRESS, host if host == call.endpoint.name else "")
+        ).keeping(clues)
     if isinstance(error, TimeoutError):
         return unreachable(call.what, host, f"no answer in time{proxy_hint}")
     if isinstance(error, ClientSSLError):

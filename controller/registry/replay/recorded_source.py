@@ -9,7 +9,7 @@ and `record.json` has the answer to every request.
 import asyncio
 from pathlib import Path
 
-from controller.base.errors import Clue, Code, Refused, Undecided
+from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, StoredSignature
 from controller.base.model.verified import StatusRequest
@@ -94,9 +94,7 @@ class RecordedSource(LayoutSource):
         if answer is None:
             raise self._not_recorded(what)
         if answer.refused:
-            error = answer.refused.error()
-            # A record has no clues. The answer is a manifest or a listing, so every limit that it exceeds is such a limit.
-            raise error.noting(Clue.LIST_LIMIT) if error.reason.code is Code.LIMIT_EXCEEDED else error
+            raise answer.refused.error()
         return answer
 
     def _read_recorded_blob(self, digest: Digest, what: str) -> bytes:

@@ -14,7 +14,7 @@ from pydantic import BaseModel, ValidationError
 from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.parsing.field_errors import InvalidFields, Problem, problems_of
-from controller.messages.sigstore_instance import with_own_instance
+from controller.messages.commands import OWN_INSTANCE, Command, is_private_root
 from controller.policy.api.signing import Phase, SigningRequestSpec
 from controller.policy.compile.compiled import CompiledPolicy
 
@@ -110,8 +110,8 @@ class ParsedRequest(Struct, frozen=True):
 
     def command(self, policy: CompiledPolicy) -> str:
         """Return the command that approves this request, for the Sigstore instance of the Signer's `policy`."""
-        roots = [authority.trust_root for authority in policy.authorities]
-        return with_own_instance(f"cosign sign -a {APPROVES}={self.uid} {self.image}", roots)
+        flags = OWN_INSTANCE if any(is_private_root(authority.trust_root) for authority in policy.authorities) else ()
+        return str(Command(("cosign", "sign", "-a", f"{APPROVES}={self.uid}", *flags, self.image)))
 
 
 def fulcio_identity(user: str) -> str:

@@ -101,10 +101,7 @@ def examine(job: SigningJob, chain: Chain, inquiry: Inquiry) -> ChainStatus:
     if revoked:
         # A revoked job or profile is listed by its ARN, and a revoked certificate by a hash that tells a reader nothing.
         names = (entity[:200] if entity.startswith("arn") else "a certificate of the chain" for entity in revoked)
-        refusal = Refused(Code.REVOKED, "AWS Signer has revoked the signature", found=", ".join(dict.fromkeys(names)))
-        raise refusal.advising(
-            "find out why; if the image is safe, sign it again with an active profile that the policy names"
-        )
+        raise Refused(Code.REVOKED, "AWS Signer has revoked the signature", found=", ".join(dict.fromkeys(names)))
     return ChainStatus(requests=(), unknown=(), until=inquiry.now + inquiry.limits.aws_signer_status_age)
 
 

@@ -18,7 +18,7 @@ from typing import Final, Literal
 import re2
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Refused
+from controller.base.errors import Clue, Code, Invalid, Refused
 from controller.verify.certificates import FULCIO_CLAIMS, AlternativeName, Certificate
 
 Kind = Literal["exact", "glob", "regex"]
@@ -160,11 +160,13 @@ class TrustedIdentity:
             error = Refused(
                 Code.WRONG_ISSUER, message, expected=str(self.issuer), found=certified.issuer[:_MAX_CHARACTERS_IN_MESSAGE]
             )
-            raise error.advising(self.issuer.advice("issuer", certified.issuer))
+            raise error.advising(self.issuer.advice("issuer", certified.issuer)).noting(Clue.EXTENDS_TRUST)
         if not self.subject.matches(certified.name.value):
             found = f"{certified.name.kind} {certified.name.value[:_MAX_CHARACTERS_IN_MESSAGE]}"
             error = Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=str(self.subject), found=found)
-            raise error.advising(self.subject.advice("subject", certified.name.value))
+            error.noting(Clue.TRUSTED_SUBJECT, self.subject.text)
+            error.noting(Clue.SUBJECT, certified.name.value[:_MAX_CHARACTERS_IN_MESSAGE])
+            raise error.advising(self.subject.advice("subject", certified.name.value)).noting(Clue.EXTENDS_TRUST)
         for name, expected in self.claims.items():
             if claims.get(name) != expected:
                 raise _wrong_claim(name, expected, claims)

@@ -164,8 +164,7 @@ class KeylessAuthority:
             trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, now)
         except Refused as error:
             # These steps fail for a signature from another Sigstore instance. In that case, name that instance.
-            if advice := _other_instance_advice(leaf, root):
-                error.advising(advice).noting(Clue.OTHER_INSTANCE)
+            _note_other_instance(error, leaf, root)
             raise error from None
 
         # 5. Identity.
@@ -260,8 +259,7 @@ class KeylessAuthority:
 def _expiry_warning(valid_until: float) -> Reason:
     """Return the warning for a signature without a proven time, which counts only while its certificate is valid."""
     message = f"the signature counts only until {validity.format_time(valid_until)}, because nothing proves its time"
-    advice = "sign again with a timestamp or a log entry, so that the signature outlasts its certificate"
-    return Reason(Code.TIME_NOT_PROVEN, message, advice=advice, trait=Trait.REPLACEABLE)
+    return Reason(Code.TIME_NOT_PROVEN, message, trait=Trait.REPLACEABLE)
 
 
 def _refuse_root_in_bundle(certificates: Sequence[Certificate]) -> None:
@@ -320,14 +318,14 @@ def _check_validity(verified_proofs: Proofs, now: float, periods: Sequence[Perio
         raise no_time_error from error
 
 
-def _other_instance_advice(leaf: Certificate, root: TrustedRoot) -> str:
-    """Return advice if the certificate names the CA of a built-in root other than `root`. The name is not verified."""
+def _note_other_instance(error: Refused, leaf: Certificate, root: TrustedRoot) -> None:
+    """Add advice if the certificate names the CA of a built-in root other than `root`. The name is not verified."""
     if any(ca.subject == leaf.issuer for authority in root.authorities for ca in authority.chain):
-        return ""
+        return
     for instance in _KNOWN_INSTANCES:
         if leaf.issuer.endswith(instance.ca_name_suffix):
-            return (
+            error.noting(Clue.OTHER_INSTANCE, instance.description).noting(Clue.EXTENDS_TRUST).advising(
                 f"the certificate names {instance.description}: if this is intended, ask the platform team for an "
                 f"authority with keyless.trustRoot: {instance.root_name} (as a flag: --root {instance.root_name})"
             )
-    return ""
+            return

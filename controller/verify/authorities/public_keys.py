@@ -267,13 +267,12 @@ class KeyedAuthority:
                 f"key {vault_key.key.fingerprint} signed the SHA-256 of the content, as cosign does with Ed25519 in Vault"
             )
             error = Refused(Code.SIGNATURE_INVALID, reason, expected="an Ed25519 signature of the content itself")
-            return error.advising("sign with an ECDSA or RSA key of Vault, and have the policy trust that key")
+            return error.advising("tell the platform team that cosign needs an ECDSA or RSA key of Vault")
         if azure_key := self._find_signer_of_halves(evidence, message):
             reason = f"the signature of key {azure_key.key.fingerprint} is split in two, as by cosign with Azure Key Vault"
             error = Refused(Code.SIGNATURE_INVALID, reason, expected="a plain RSA signature")
             return error.advising(
-                "sign with a cosign that has the fix for RSA keys in Azure (sigstore/sigstore#2355), "
-                "or with an EC key that the policy trusts"
+                "give the pipeline a cosign that has the fix for RSA keys in Azure (sigstore/sigstore#2355)"
             )
         for _, hint in _signatures_and_hints(evidence):
             hinted_key = self._by_hint.get(hint)

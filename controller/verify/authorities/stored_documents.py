@@ -45,7 +45,7 @@ from controller.verify.signed_content import SignedContent
 
 _NAME_THE_IMAGE: Final = (
     "write the statement with the image as its subject; with BuildKit, name the image (--tag), or add oci-artifact=true to "
-    "--output. Then sign the new index or manifest"
+    "--output. Then run the pipeline again"
 )
 _OPENVEX_TYPE_PREFIX: Final = "https://openvex.dev/ns"
 

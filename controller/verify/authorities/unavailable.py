@@ -80,7 +80,7 @@ class DisabledAuthority:
             Refused: Always: `Revoked`.
         """
         error = Refused(Code.REVOKED, "the trusted key is disabled in its KMS", found=self.description)
-        raise error.advising("ask the platform team to enable the key again, or to name another key in the policy")
+        raise error.advising("ask the platform team why this key is disabled, and which key signs new builds")
 
 
 class IncompleteAuthority:

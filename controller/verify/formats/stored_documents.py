@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Final
 
-from controller.base.errors import Clue, Code, Invalid, Reason, Refused
+from controller.base.errors import Code, Invalid, Reason, Refused
 from controller.base.model import media_types
 from controller.base.model.attachments import Attachment, Discovery, DocumentLayer, Gap, HeldDocuments, ListingEntryId
 from controller.base.model.document_places import DocumentPlace, UnusedDocument
@@ -44,9 +44,7 @@ def read(held: HeldDocuments, limits: Limits) -> tuple[tuple[Evidence, ...], Gap
     if len(signatures) <= limit:
         return tuple(pieces), None
     message = f"the list of signatures of {held.holder.digest.short} is over limits.signaturesPerDocument"
-    reason = Reason(Code.LIMIT_EXCEEDED, message, expected=f"at most {limit}", found=str(len(signatures))).noting(
-        Clue.LIST_LIMIT
-    )
+    reason = Reason(Code.LIMIT_EXCEEDED, message, expected=f"at most {limit}", found=str(len(signatures)))
     gap = Gap(str(held.origin), reason, is_final=True, hides_attestations=True, holder=held.holder.digest)
     return tuple(pieces), gap
 

@@ -135,7 +135,7 @@ async def test_the_report_names_the_namespaces_that_are_ready_to_enforce(
     [
         ({"mode": "Warn"}, "needs the exception in mode Enforce"),
         ({"mode": "Audit"}, "needs the exception in mode Enforce"),
-        ({}, "although the signer is revoked"),
+        ({}, "has revoked"),
         ({"unsafeKeepTag": {"reason": "a tool compares tags"}}, "must be pinned"),
     ],
 )

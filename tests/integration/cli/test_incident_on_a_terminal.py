@@ -95,7 +95,7 @@ async def test_every_line_fits_the_terminal(incident: Incident) -> None:
 async def test_a_terminal_gets_each_cause_once_and_a_pipe_whole_values(incident: Incident) -> None:
     digest = str(incident.images[0].digest)
     for command, cause, rows in (
-        (("status", "--failing"), "the signer is revoked by policy leaked", 3),
+        (("status", "--failing"), "that policy leaked has revoked", 3),
         (("find", "--vulnerability", "CVE-2024-3094", "--show-unknown"), "no usable scan", 4),
     ):
         shown, piped = await incident.shown(*command), await incident.piped(*command)

@@ -79,10 +79,12 @@ async def test_an_sbom_in_the_tag_of_ko_is_named_and_does_not_count(scenario: Sc
     scenario.images.image("shop/web", cosign_tag(scenario.image.digest, "sbom"))
     code, text = await verify()
     assert f"found only an SBOM in tag sha256-{scenario.image.digest.hex[:12]}….sbom, which has no signature" in text
-    assert (code, "the files of ko build --sbom-dir" in text, "IndexOrEach" in text) == (1, True, is_index), text
+    assert (code, "syft --from registry" in text and "ko build" not in text, "IndexOrEach" in text) == (1, True, is_index), (
+        text
+    )
     manifest = scenario.write("pod.yaml", pod(scenario.name))
     report = await sigward("report", "-f", manifest, *scenario.flags(), "-o", "json")
-    assert ("ko build --sbom-dir" in report.out, "found none" in report.out) == (True, False), report.out
+    assert ("an SBOM in tag" in report.out, "ko build" in report.out) == (True, False), report.out
 
     scenario.spec["platforms"] = "IndexOrEach"
     for image in scenario.image.platforms or (scenario.image,):

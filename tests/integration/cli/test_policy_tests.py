@@ -233,10 +233,10 @@ def test_a_missing_answer_is_reported_with_the_image_to_record(suite: Suite) -> 
     assert (ran.code, expected in message, expected in (suite.folder / "out.xml").read_text()) == (3, True, True)
 
 
-def test_the_advised_record_command_names_the_image(suite: Suite) -> None:
+def test_the_advice_to_record_names_the_image(suite: Suite) -> None:
     suite.tests(case("never asked", web("2"), "Allow"), record="record")
     message = "".join(run("test", suite.folder, "--explain").out.replace("\\\n", "").split())
-    assert f"sigwardrecord{web('2')}--policy" in message.replace("│", "")
+    assert f"record{web('2')}again" in message.replace("│", "")
 
 
 def test_a_missing_record_folder_is_reported_with_its_line(suite: Suite) -> None:

@@ -24,8 +24,8 @@ from tests.support.tables.advice.scenario import Scenario
 
 pytestmark = pytest.mark.slow
 
-BUILD_AGAIN = "build the image again, and have it signed by a trusted signer that is not revoked"
-NAMES_REVOKED = "names a signer that is revoked by policy leaked"
+BUILD_AGAIN = "build a new image from its source"
+NAMES_REVOKED = "names a key that policy leaked has revoked"
 
 
 def revocation(key: str, images: str = "*/**") -> dict[str, Any]:
@@ -88,7 +88,7 @@ async def test_the_revocation_of_another_key_or_image_changes_no_advice(
     assert ("add its key" in explained, NAMES_REVOKED in explained) == (True, False)
 
 
-@pytest.mark.parametrize(("signer", "cause"), [("ci", "the signer is revoked by policy leaked"), ("release", NAMES_REVOKED)])
+@pytest.mark.parametrize(("signer", "cause"), [("ci", "that policy leaked has revoked"), ("release", NAMES_REVOKED)])
 async def test_no_other_cause_hides_a_revocation(
     api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, signer: str, cause: str
 ) -> None:

@@ -34,9 +34,9 @@ def words(result: CommandResult) -> str:
 async def test_a_refusal_names_the_value_with_which_an_index_passes(scene: DocumentScene, tmp_path: Path) -> None:
     index, _ = scene.documents.built(CLEAN, CLEAN)
     scene.sign(index)
-    refusal = words(await run("verify", index, stored_sbom_policy(), tmp_path))
+    refusal = words(await run("explain", index, stored_sbom_policy(), tmp_path))
     assert "only a document in the index, which counts only with storedAs: SignedIndex" in refusal
-    assert "→ if a trusted signer has signed the index, ask the platform team to set storedAs: " in refusal
+    assert "with storedAs: [Attestation, SignedIndex]" in refusal
 
     explained = await run("explain", index, stored_sbom_policy(INDEX), tmp_path)
     assert explained.code == 0
@@ -56,10 +56,10 @@ async def test_the_advice_for_a_referrer_leads_to_a_pass(scene: DocumentScene, t
     assert "cosign attest" not in without_document
 
     referrer = scene.documents.attach(image, scanned(CLEAN))
-    assert "storedAs: [Attestation, SignedManifest]" in words(await run("verify", image, stored_sbom_policy(), tmp_path))
+    assert "storedAs: [Attestation, SignedManifest]" in words(await run("explain", image, stored_sbom_policy(), tmp_path))
     unsigned = words(await run("verify", image, stored_sbom_policy(MANIFEST), tmp_path))
     assert "without a signature, which storedAs: SignedManifest needs" in unsigned
-    assert str(referrer.pinned) in unsigned
+    assert referrer.digest.short in unsigned
 
     scene.sign(referrer)
     assert (await run("verify", image, stored_sbom_policy(MANIFEST), tmp_path)).code == 0
@@ -68,11 +68,11 @@ async def test_the_advice_for_a_referrer_leads_to_a_pass(scene: DocumentScene, t
 async def test_the_advice_for_an_index_is_to_sign_it_or_to_build_again(scene: DocumentScene, tmp_path: Path) -> None:
     index, _ = scene.documents.built(CLEAN, DENIED)
     unsigned = words(await run("verify", index, stored_sbom_policy(INDEX), tmp_path))
-    assert f"sign the index as a signer that the policy trusts: {index.pinned}" in unsigned
+    assert "in an index that is signed by" in unsigned
     assert "IndexOrEach" not in unsigned
     scene.sign(index)
     denied = words(await run("verify", index, stored_sbom_policy(INDEX), tmp_path))
-    assert "build without this package, or with a version that is allowed; then build the image again" in denied
+    assert "run your pipeline again" in denied
     assert "cosign attest" not in denied
 
 

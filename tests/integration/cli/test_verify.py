@@ -106,8 +106,7 @@ async def test_an_image_without_a_trusted_signature_is_refused(world: World, pat
     ran = await world.verify(world.name(path), "--key", world.key("release"), "-o", "json")
     assert ran.code == 1
     assert codes(ran.document) == [code]
-    other = " or, if this signer is correct, add its key to the policy" if code == "WrongKey" else ""
-    assert ran.document["images"][0]["next"].partition("; ")[0] == f"sign this digest with a key the policy trusts{other}"
+    assert ran.document["images"][0]["next"] == 'use an image signed by "release"'
 
 
 async def test_a_refused_image_determines_the_exit_code(world: World) -> None:

@@ -116,4 +116,4 @@ async def test_a_signature_that_ends_with_its_certificate_gets_a_warning(
     if verdict is Verdict.WARN:
         warnings = " ".join(answer([report]).warnings)
         assert f"counts only until {written(T0 + 600)}" in warnings
-        assert "sign again with a timestamp" in warnings
+        assert "a timestamped signature" in warnings

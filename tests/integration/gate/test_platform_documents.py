@@ -12,7 +12,8 @@ from controller.base.model.reference import Digest
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.findings import refusals
+from controller.messages.causes import refusals
+from controller.messages.steps import in_words, steps_for
 from controller.output import tree
 from controller.output.text import explanation
 from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX, SPDX, VULN
@@ -215,7 +216,7 @@ class TestCoverage:
         assert lines(await site.evaluate("IndexOrEach")) == BOTH_PASS
         report = await site.evaluate()
         assert lines(report) == [("", "NoEvidence")]
-        assert "platforms: IndexOrEach" in str(refusals(report)[0].next_step)
+        assert "platforms: IndexOrEach" in in_words(steps_for(report))
 
     async def test_a_platforms_own_document_fails_beside_one_for_the_index(self, site: Site) -> None:
         site.attest(site.index, platform_cyclonedx(CLEAN))
@@ -233,7 +234,7 @@ class TestCoverage:
             site.attest(platform, syft_spdx(site.index, site.amd), SPDX)
         report = await site.evaluate(platforms)
         assert lines(report) == [(AMD, "Pass"), (ARM, "ContentContradicts")]
-        assert "one document for each platform" in str(refusals(report)[0].next_step)
+        assert "of each platform" in in_words(steps_for(report))
         site.attest(site.arm, syft_spdx(site.index, site.arm), SPDX)
         assert lines(await site.evaluate(platforms)) == BOTH_PASS
 

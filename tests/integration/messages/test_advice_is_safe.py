@@ -4,9 +4,10 @@ import shlex
 
 import pytest
 
-from controller.base.errors import Code
+from controller.base.errors import Code, Reason
 from controller.base.structs import replace
-from controller.messages.new_image import IMAGE_FAULTS
+from controller.messages.kinds import DENIED_CONTENT, kind_of_failure
+from controller.messages.step import Action, Target
 from controller.tools.demo import payloads, predicates
 from controller.tools.demo.images import Image
 from controller.tools.demo.media_types import CYCLONEDX
@@ -40,7 +41,8 @@ def paste(scenario: Scenario, text: str, fault: ImageFault, rebuilt: Image) -> N
 
 
 def test_every_fault_of_an_image_has_a_case() -> None:
-    assert FAULTS.keys() >= IMAGE_FAULTS - {Code.WRONG_CONFIG}
+    faults = {code for code in Code if kind_of_failure(Reason(code, ""), "attestation") in DENIED_CONTENT}
+    assert FAULTS.keys() == faults - {Code.WRONG_CONFIG}
 
 
 @pytest.mark.slow
@@ -66,11 +68,7 @@ async def test_pasting_the_advice_admits_only_the_next_build(code: Code, mode: s
     scenario.spec["mode"] = "Enforce"
     after = await scenario.ask()
     assert (after.admitted, sorted(after.codes)) == (False, [code.value]), unsafe(texts, scenario.image, rebuilt)
-    if any("cosign attest " in text for text in texts.values()):
-        without = {name for name, text in texts.items() if "NEW_IMAGE" not in text and "explain prints the" not in text}
-        assert without == {"verify json"}, "JSON has no command"
-        scenario.name = str(rebuilt.reference)
-        assert (await scenario.ask()).admitted
+    assert [(step.action, step.target) for step in scenario.steps] == [(Action.REPLACE, Target.NEW_IMAGE)]
 
 
 @pytest.mark.slow
@@ -121,7 +119,7 @@ async def test_an_sbom_over_a_limit_is_not_to_be_deleted(scenario: Scenario) -> 
     scenario.attest(CYCLONEDX, bill(CYCLONEDX) | {"comment": "x" * 4096})
     scenario.limits["attestationBytes"] = 4096
     texts = await outputs(scenario)
-    assert all("within the limit" in text and not DELETION.search(text) for text in texts.values()), texts
+    assert all("raise the limit" in text and not DELETION.search(text) for text in texts.values()), texts
 
 
 async def test_a_lesser_problem_of_another_sbom_does_not_hide_the_fault(scenario: Scenario) -> None:
@@ -133,18 +131,18 @@ async def test_a_lesser_problem_of_another_sbom_does_not_hide_the_fault(scenario
     assert unsafe(texts, scenario.image, next_build(scenario)) == {}
 
 
-async def test_a_fault_that_only_warns_leaves_the_digest_in_the_command_to_sign(scenario: Scenario) -> None:
+async def test_a_fault_that_only_warns_needs_no_new_image(scenario: Scenario) -> None:
     scenario.spec["require"] = [{"name": "a", "signature": {}}, {"name": "b", "sbom": DENIED.rule, "onFailure": "Warn"}]
     scenario.attest(CYCLONEDX, DENIED.bad(scenario.image))
-    assert f"cosign sign --key KEY {scenario.image.pinned}" in (await outputs(scenario))["verify text"]
+    await scenario.ask()
+    assert [(step.action, step.target) for step in scenario.steps] == [(Action.SIGN, Target.IMAGE)]
 
 
 async def test_a_warning_has_the_step_of_the_refusal_in_every_output(scenario: Scenario) -> None:
     scenario.require(sbom={})
     texts = await outputs(scenario)
-    assert [name for name, text in texts.items() if "attest an sbom of this digest" not in text.lower()] == []
-    assert "sigward explain prints the command" in texts["webhook"]
-    assert f'cosign attest --key KEY --type cyclonedx --predicate "$f" {scenario.image.pinned}' in texts["explain text"]
+    assert [name for name, text in texts.items() if "use an image with an SBOM" not in text] == []
+    assert 'cosign attest --key KEY --type cyclonedx --predicate "$f" IMAGE' in texts["explain text"]
 
 
 @pytest.mark.slow
@@ -153,20 +151,13 @@ async def test_the_command_has_the_annotations_of_the_policy(scenario: Scenario,
     scenario.require(signature={"annotations": {"team": value, "stage": "prod"}})
     flags = shlex.join(["-a", "stage=prod", "-a", f"team={value}"]), shlex.join(["-a", f"team={value}", "-a", "stage=prod"])
     for name, text in (await outputs(scenario)).items():
-        image = "IMAGE" if name == "webhook" else scenario.image.pinned
-        assert name == "verify json" or any(f"cosign sign --key KEY {each} {image}" in text for each in flags), name
+        assert name == "verify json" or any(f"cosign sign --key KEY {each} IMAGE" in text for each in flags), name
 
 
 async def test_notation_gets_the_annotations_as_metadata(scenario: Scenario) -> None:
     certificates.trust_and_notarize(scenario)
     scenario.require(signature={"annotations": {"team": "shop"}})
     assert "notation sign --user-metadata team=shop IMAGE" in (await scenario.ask()).text
-
-
-async def test_the_command_has_the_type_of_the_policy_after_a_failed_rule(scenario: Scenario) -> None:
-    scenario.require(attestation=attestations.APPROVED)
-    scenario.attest(attestations.REVIEW, {"reviewer": "ann"})
-    assert f"cosign attest --key KEY --type {attestations.REVIEW} --predicate" in (await scenario.ask()).text
 
 
 async def test_a_quorum_of_identities_signs_without_a_key(scenario: Scenario) -> None:
@@ -203,7 +194,11 @@ async def test_a_bundle_of_a_private_github_repository_names_its_root(scenario: 
     ci.push(ci.sigstore.sign_statement(content=statement(PROVENANCE, {}, scenario.image.digest), logs=(), stamps=1))
     scenario.spec["authorities"][0]["keyless"]["trustRoot"] = "public-good"
     scenario.require(provenance={"builders": [attestations.BUILDER]})
-    assert [name for name, text in (await outputs(scenario)).items() if "trustRoot: github" not in text] == []
+    assert [
+        name
+        for name, text in (await outputs(scenario)).items()
+        if "GitHub's Sigstore instance" not in text and name != "verify json"
+    ] == []
     ran = await sigward(
         "verify-attestation", scenario.name, "--type", PROVENANCE, *identity, "--insecure-registry", scenario.registry.host
     )

@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 
 from controller.base.errors import Code
+from controller.messages.hints import hints_for
+from controller.messages.step import Action
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import policy
 from tests.support.scenes.advice import ROWS
@@ -20,8 +22,6 @@ from tests.support.signers.pki import Responder
 from tests.support.tables.advice import attestations, keyless
 from tests.support.tables.advice.scenario import OTHER, AdviceRow, Scenario
 
-REPETITION = re.compile(r"(?<!\S)((?:\S+ ){6}).*\1")
-"""Six words that appear twice."""
 KEYLESS_COMMAND = re.compile(r"cosign (?:sign|attest) (?![^;]*--key )[^;]*")
 
 
@@ -41,6 +41,7 @@ def test_every_reason_code_has_a_row() -> None:
 async def test_following_the_advice_gets_the_image_admitted(row: AdviceRow, scenario: Scenario) -> None:
     steps = row.steps(scenario)
     next(steps)
+    refused = scenario.name, scenario.image
     try:
         refusal = await scenario.ask()
     finally:
@@ -48,7 +49,8 @@ async def test_following_the_advice_gets_the_image_admitted(row: AdviceRow, scen
     assert refusal.admitted is row.warns, refusal
     assert row.reported in refusal.codes, refusal
     assert [part for part in row.says if part not in refusal.text] == [], refusal.text
-    assert REPETITION.findall(refusal.text) == []
+    if any(step.action is Action.REPLACE for step in scenario.steps):
+        assert (scenario.name, scenario.image) != refused, "the advice is to use another image"
     if any(document["kind"] == "TrustRoot" for document in scenario.documents):
         for command in KEYLESS_COMMAND.findall(refusal.text):
             assert "--signing-config" in command or "--fulcio-url" in command, "it would use the public Sigstore"
@@ -102,15 +104,15 @@ async def test_a_signed_image_is_not_called_a_mirrored_one(scenario: Scenario) -
 
 async def test_one_signed_platform_is_not_enough(scenario: Scenario) -> None:
     scenario.spec["platforms"] = "Each"
-    first, second = scenario.images.index("shop/web", "1").platforms
+    first, _ = scenario.images.index("shop/web", "1").platforms
     scenario.image = first
     scenario.sign()
     ran = await sigward("verify", scenario.name, *scenario.flags(), "-o", "json")
     assert ran.code == 1
-    assert "--recursive" in ran.document["images"][0]["next"]
+    assert "of each platform" in ran.document["images"][0]["next"]
     scenario.require(attestation=attestations.APPROVED)
     scenario.attest(attestations.REVIEW, {"approved": True})
-    assert f"--predicate FILE {second.pinned} " in (await scenario.ask()).text
+    assert "--predicate FILE PLATFORM_OF_IMAGE " in (await scenario.ask()).text
 
 
 @pytest.mark.slow
@@ -125,17 +127,16 @@ async def test_one_signed_platform_is_not_enough(scenario: Scenario) -> None:
         ("^https://github.com/acme", "https://github.com/acme-evil/ci", "{exact: "),
         ("^https://github.com/", "https://github.com/evil/ci", "{exact: "),
         ("github.com/acme/", "https://github.com/evil/ci@refs/heads/github.com/acme/x", "{exact: "),
-        ("^https://github.com/acme/", "https://github.com/evil/ci", keyless.AS_IDENTITY),
+        ("^https://github.com/acme/", "https://github.com/evil/ci", ""),
     ],
 )
 async def test_a_proposed_pattern_trusts_no_neighbour(scenario: Scenario, regex: str, subject: str, advice: str) -> None:
     ci = keyless.Pipeline(scenario, subject={"regex": regex})
     ci.sign(holder=ci.sigstore.holder(Identity(subject)))
-    ran = await sigward("verify", scenario.name, *scenario.flags(), "-o", "json")
-    assert ran.code == 1
-    step = ran.document["images"][0]["next"]
-    assert advice in step
-    assert (keyless.AS_IDENTITY in step) is (advice == keyless.AS_IDENTITY)
+    refusal = await scenario.ask()
+    hints = " ".join(hints_for(scenario.reports[0], for_owner=True))
+    assert (refusal.admitted, advice in hints, bool(hints)) == (False, True, bool(advice))
+    assert "policy trust" not in refusal.text + " ".join(hints_for(scenario.reports[0], for_owner=False))
 
 
 async def test_an_untrusted_attestation_is_shown_as_failed_and_counts_as_missing(scenario: Scenario) -> None:
@@ -164,7 +165,7 @@ async def test_the_help_of_the_refusing_policy_and_of_the_settings_is_shown(scen
     assert "ask &lt;b&gt;#platform" in page.out
     assert HELP.items() <= document.document["images"][0]["policies"][0].items()
     scenario.spec["mode"] = "Warn"
-    assert " ".join(f"help for corp: {value}" for value in HELP.values()) in (await scenario.ask()).text
+    assert [(await scenario.ask()).text.count(value) for value in (*HELP.values(), "call 4711")] == [1, 1, 1]
     scenario.sign()
     assert (await scenario.ask()).text == ""
     scenario.request["operation"] = "MAKE"

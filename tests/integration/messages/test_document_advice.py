@@ -10,13 +10,11 @@ from controller.base.errors import Code
 from controller.policy.api.predicate_types import ALIASES
 from controller.tools.demo import predicates
 from controller.tools.demo.media_types import CYCLONEDX
-from controller.tools.demo.signer import Style, cosign_tag
+from controller.tools.demo.signer import Style
 from tests.support.builders.evidence import bill
-from tests.support.builders.stored_documents import DocumentBuilder
 from tests.support.drivers.commandline import sigward
 from tests.support.scenes.advice import next_build, scenario
 from tests.support.signers.pki import NOW, moment
-from tests.support.tables.advice.documents import SBOM
 from tests.support.tables.advice.faults import FAULTS
 from tests.support.tables.advice.outputs import DELETION, outputs
 from tests.support.tables.advice.scenario import RELEASE, Scenario
@@ -44,17 +42,17 @@ def attested(texts: Mapping[str, str]) -> set[str]:
 @pytest.mark.parametrize("rule", RULES, ids=str)
 async def test_the_command_for_a_single_image_creates_the_document(scenario: Scenario, rule: dict[str, Any]) -> None:
     scenario.require(**rule, onMissing="Deny")
-    assert attested(await outputs(scenario)) == {"IMAGE", str(scenario.image.pinned)}
+    assert attested(await outputs(scenario)) == {"IMAGE"}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("rule", RULES, ids=str)
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach", "Each"])
 async def test_no_command_attests_a_document_for_an_index(scenario: Scenario, platforms: str, rule: dict[str, Any]) -> None:
-    index = scenario.images.index("shop/web", "1")
+    scenario.images.index("shop/web", "1")
     scenario.require(**rule, platforms=platforms, onMissing="Deny")
     texts = await outputs(scenario)
-    assert attested(texts) == (set() if platforms == "Index" else {str(index.platforms[0].pinned)})
+    assert attested(texts) == {"PLATFORM_OF_IMAGE"}
     assert all(("set platforms: IndexOrEach" in text) is (platforms == "Index") for text in texts.values())
 
 
@@ -62,18 +60,18 @@ async def test_a_warning_has_no_command_while_the_digest_may_be_an_index(scenari
     scenario.name = str(scenario.images.index("shop/web", "1").pinned)
     scenario.require(sbom={})
     texts = await outputs(scenario)
-    assert attested(texts) == set()
-    assert "sigward explain prints the command" in texts["webhook"]
+    assert attested(texts) == {"PLATFORM_OF_IMAGE"}
+    assert ("cosign" in texts["webhook"], "one per platform" in texts["webhook"]) == (False, True)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach"])
-async def test_the_next_build_of_an_index_needs_a_document_for_each_platform(scenario: Scenario, platforms: str) -> None:
+async def test_an_index_with_a_denied_package_gets_no_command(scenario: Scenario, platforms: str) -> None:
     scenario.image = scenario.images.index("shop/web", "1")
     scenario.require(sbom=DENIED.rule, platforms=platforms)
     scenario.attest(CYCLONEDX, DENIED.bad(scenario.image))
     texts = await outputs(scenario)
-    assert attested(texts) == (set() if platforms == "Index" else {"NEW_PLATFORM_IMAGE"})
+    assert attested(texts) == set()
     assert not any(DELETION.search(text) for text in texts.values())
 
 
@@ -85,14 +83,12 @@ async def test_a_failing_document_of_an_index_is_not_replaced_for_the_index(scen
     scenario.require(sbom={}, platforms=platforms)
     scenario.attest(CYCLONEDX, bill(CYCLONEDX) | {"components": []})
     texts = await outputs(scenario)
-    assert attested(texts) == (set() if platforms == "Index" else {"PLATFORM_IMAGE"})
-    layer = f"only layer 1 of {index.repository}:{cosign_tag(index.digest, 'att')}"
-    expected = "set platforms: IndexOrEach" if platforms == "Index" else f"must delete it from the registry: {layer}"
-    assert [name for name, text in texts.items() if expected not in text] == []
+    assert attested(texts) == {"PLATFORM_OF_NEW_IMAGE"}
+    assert not any(DELETION.search(text) for text in texts.values())
 
 
 @pytest.mark.slow
-async def test_every_output_names_the_attestation_to_delete(scenario: Scenario) -> None:
+async def test_only_explain_names_the_attestation_of_another_image(scenario: Scenario) -> None:
     scenario.require(sbom={"select": "All"})
     for described in (next_build(scenario), scenario.image):
         document = predicates.cyclonedx(described, moment(NOW))
@@ -102,7 +98,10 @@ async def test_every_output_names_the_attestation_to_delete(scenario: Scenario) 
     (failing,) = (check for check in checks if check["reason"])
     assert (len(checks), failing["reason"]["code"]) == (2, "ContentContradicts")
     reference = re.escape(f"registry: {scenario.image.repository}@{failing['evidence'].split()[-1]}") + "[0-9a-f]{52}"
-    assert [name for name, text in (await outputs(scenario)).items() if not re.search(reference, text)] == []
+    assert [name for name, text in (await outputs(scenario)).items() if re.search(reference, text)] == [
+        "explain text",
+        "explain html",
+    ]
 
 
 async def test_a_scan_with_vulnerabilities_is_marked(scenario: Scenario) -> None:
@@ -112,19 +111,10 @@ async def test_a_scan_with_vulnerabilities_is_marked(scenario: Scenario) -> None
     assert "✗ cosign attestation at " in (await outputs(scenario))["verify text"]
 
 
-async def test_the_name_of_a_repository_does_not_change_the_advice(scenario: Scenario) -> None:
-    scenario.image = scenario.images.image("shop/attest", "1")
-    scenario.name = str(scenario.image.reference)
-    scenario.require(sbom={"storedAs": ["SignedManifest"]}, onMissing="Deny")
-    DocumentBuilder(scenario.registry).attach(scenario.image, SBOM)
-    texts = await outputs(scenario)
-    assert [name for name, text in texts.items() if "if the document is yours, sign its manifest" not in text.lower()] == []
-
-
 async def test_the_advice_of_a_reason_follows_the_platforms(scenario: Scenario) -> None:
     scenario.image = scenario.images.index("shop/web", "1")
     scenario.require(vulnerabilities={}, platforms="IndexOrEach")
     scenario.attest(ALIASES["vuln"], {"scanner": {"result": None}})
     text = (await scenario.ask_webhook()).text
     assert "cosign drops a plain report" in text
-    assert "with one document for each platform" in text
+    assert "of each platform" in text

@@ -71,7 +71,7 @@ async def test_evidence_of_a_private_repository_comes_before_a_missing_signature
     scenario.spec["authorities"] = [identity("public-good")]
     scenario.spec["require"] = [{"name": "signed", **SIGNED}, {"name": "bom", **SBOM}]
     for text in ((await scenario.ask()).text, (await sigward("verify", scenario.name, *scenario.flags())).out):
-        assert ("trustRoot: github" in " ".join(text.split()), "cosign sign" in text) == (True, False), text
+        assert ("GitHub's Sigstore instance" in " ".join(text.split()), "cosign sign" in text) == (True, False), text
 
 
 async def test_the_command_for_approvers_names_a_private_instance(faulty_registry: FaultyRegistry) -> None:

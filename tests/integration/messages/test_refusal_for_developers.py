@@ -80,12 +80,12 @@ async def test_following_all_steps_once_ends_the_refusal_and_admits_no_bad_image
                 run_command(scenario, rebuilt if target == "NEW_IMAGE" else image, verb, type_name)
             after = await ask(image)
             if select == "Newest":
-                assert "add a trustRoot" in after or is_bad, (case, after)
+                assert "has no trustRoot" in after or is_bad, (case, after)
                 assert after, case
             else:
-                assert len(commands) == failing, (case, text)
+                assert len(commands) == failing - case.count("bad"), (case, text)
                 assert bool(after) is is_bad, (case, text, after)
-                assert ("NEW_IMAGE" in text) is is_bad, (case, text)
+                assert all((target == "NEW_IMAGE") is is_bad for *_, target in commands), (case, text)
 
 
 async def test_the_common_refusals_are_short_and_name_the_pipeline(scenario: Scenario) -> None:
@@ -94,19 +94,10 @@ async def test_the_common_refusals_are_short_and_name_the_pipeline(scenario: Sce
     one = await refusal(scenario)
     scenario.documents.append(policy("sboms", authorities=[authority("ci", RELEASE)], require=[SBOM]))
     two = await refusal(scenario)
-    assert two.splitlines() == [
-        f"Sigward refused {scenario.name}@{scenario.image.digest} (container c0):",
-        '- it has no signature by "vendor" or "ci" (policy corp, signed)',
-        '- it has no SBOM attested by "ci" (policy sboms, sbom)',
-        'Build it with the pipeline that signs as "ci". That pipeline needs these steps:',
-        "  cosign sign --key KEY IMAGE",
-        (
-            '  f=$(mktemp) && syft --from registry -o cyclonedx-json="$f" IMAGE && '
-            'cosign attest --key KEY --type cyclonedx --predicate "$f" IMAGE'
-        ),
-        "New signatures can take 20 s to be noticed.",
-        "The platform team can grant an exception.",
-    ]
+    await scenario.ask()
+    (step,) = scenario.steps
+    assert step.signers is not None
+    assert ([signer.authority for signer in step.signers.among], len(step.commands)) == (["ci"], 2)
     assert (len(one) <= 420, len(two) <= 600) == (True, True), (len(one), len(two))
 
 
@@ -145,7 +136,7 @@ async def test_an_image_that_its_registry_has_dropped_is_not_called_unsigned(sce
         scenario.registry.delete_tag(scenario.image.path, cosign_tag(scenario.image.digest, "sig"))
         scenario.now += 3600
         text = (await webhook.validate(scenario.review())).message
-    assert ("is not in its registry" in text, "a tag that stays" in text, "cosign" in text) == (True, True, False), text
+    assert ("is not in its registry" in text, "has been deleted" in text, "cosign" in text) == (True, True, False), text
 
 
 @pytest.mark.parametrize("is_in_registry", [False, True])
@@ -192,6 +183,6 @@ async def test_an_open_vex_statement_needs_another_status_and_not_another_produc
         scenario.attest("https://openvex.dev/ns", document)
 
     state(1, status="under_investigation")
-    assert "a newer statement with the status fixed, or not_affected" in await refusal(scenario)
+    assert "a newer OpenVEX statement with the status fixed, or not_affected" in await refusal(scenario)
     state(2, status="not_affected", justification="vulnerable_code_not_in_execute_path")
     assert await refusal(scenario) == ""

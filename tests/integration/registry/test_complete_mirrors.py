@@ -10,7 +10,8 @@ import yaml
 from controller.base import settings
 from controller.base.errors import Invalid
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.findings import pinned_name, refusals
+from controller.messages.denial import message
+from controller.messages.hints import hints_for
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer
@@ -50,12 +51,16 @@ async def evaluate(image: object, require: dict[str, Any], registries: dict[str,
         return await gate.evaluate(image, policies)
 
 
+def hints(report: Report) -> str:
+    return "; ".join(hints_for(report, for_owner=True))
+
+
 def printed_settings(report: Report) -> dict[str, Any]:
     """The settings in the advice, as a user would paste them."""
-    return dict(yaml.safe_load("\n".join(re.findall("`([^`]+)`", str(refusals(report)[0].next_step)))))
+    return dict(yaml.safe_load("\n".join(re.findall("`([^`]+)`", hints(report)))))
 
 
-async def test_the_printed_setting_admits_an_index_without_asking_the_origin(
+async def test_a_complete_mirror_admits_an_index_without_asking_the_origin(
     origin: FaultyRegistry, mirror: FaultyRegistry
 ) -> None:
     index = ImageBuilder(mirror).index("cache/ledger", "1")
@@ -63,13 +68,12 @@ async def test_the_printed_setting_admits_an_index_without_asking_the_origin(
     image, own = f"{origin.host}/ledger:1", {"mirrors": [f"{mirror.host}/cache"]}
     refused = await evaluate(image, CONTENTS, {origin.host: own, mirror.host: {}})
     assert refused.undecided
-    assert printed_settings(refused) == {"mirrorsComplete": True}
-    assert "never for an outage" in str(refusals(refused)[0].next_step)
-    assert f"searched in {mirror.host}/cache/ledger, then {origin.host}/ledger" in str(refusals(refused)[0].next_step)
+    assert "mirrorsComplete" not in message([refused]) + hints(refused), "the mirror may be a cache"
+    assert f"searched in {mirror.host}/cache/ledger, then {origin.host}/ledger" in hints(refused)
 
     origin.heal()
     origin.requests.clear()
-    admitted = await evaluate(image, CONTENTS, {origin.host: own | printed_settings(refused), mirror.host: {}})
+    admitted = await evaluate(image, CONTENTS, {origin.host: own | {"mirrorsComplete": True}, mirror.host: {}})
     assert (admitted.verdict, codes(admitted), list(origin.requests)) == (Verdict.ALLOW, [], [])
 
 
@@ -85,7 +89,7 @@ async def test_evidence_that_all_complete_mirrors_lack_is_absent(
     own = {"mirrors": [f"{mirror.host}/one", f"{mirror.host}/two"], "mirrorsComplete": True}
     report = await evaluate(f"{origin.host}/web:1", SIGNED, {origin.host: own, mirror.host: {}})
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["NoEvidence"])
-    assert str(refusals(report)[0].next_step).endswith(f"searched in {mirror.host}/one/web, then {mirror.host}/two/web")
+    assert f"searched in {mirror.host}/one/web, then {mirror.host}/two/web" in hints(report)
 
 
 @pytest.mark.parametrize("is_first", [True, False])
@@ -115,9 +119,11 @@ async def test_a_failing_mirror_does_not_turn_a_refusal_into_an_outage(
 async def test_the_printed_settings_admit_a_copy_with_its_signature(origin: FaultyRegistry, mirror: FaultyRegistry) -> None:
     copy = ImageBuilder(mirror).image("team/ledger", "1")
     Signer(mirror).sign(copy, RELEASE, docker_reference=f"{origin.host}/vendor/ledger")
-    printed = printed_settings(await evaluate(copy.reference, NAMED, {origin.host: {}, mirror.host: {}}))
+    assert "the setting remap" in hints(await evaluate(copy.reference, NAMED, {origin.host: {}, mirror.host: {}}))
+    remap = {str(copy.repository): f"{origin.host}/vendor/ledger"}
+    printed = printed_settings(await evaluate(copy.reference, NAMED, {origin.host: {}, mirror.host: {}}, remap=remap))
     registries = {origin.host: {"mirrors": printed["mirrors"]}, mirror.host: {}}
-    assert (await evaluate(copy.reference, NAMED, registries, remap=printed["remap"])).verdict is Verdict.ALLOW
+    assert (await evaluate(copy.reference, NAMED, registries, remap=remap)).verdict is Verdict.ALLOW
 
 
 async def test_evidence_beside_a_copy_counts_only_in_a_declared_mirror(
@@ -132,12 +138,12 @@ async def test_evidence_beside_a_copy_counts_only_in_a_declared_mirror(
 
     undeclared = await with_settings({})
     assert undeclared.undecided
-    assert f"searched in {origin.host}/vendor/ledger" in str(refusals(undeclared)[0].next_step)
+    assert f"searched in {origin.host}/vendor/ledger" in hints(undeclared)
     assert (await with_settings({"mirrors": [mirror.host]})).undecided  # the host's mirror does not include `team`
     assert (await with_settings(printed_settings(undeclared))).verdict is Verdict.ALLOW
     origin.heal()
     unsigned = await with_settings({})
-    assert (codes(unsigned), pinned_name(unsigned)) == (["NoEvidence"], f"{origin.host}/vendor/ledger@{copy.digest}")
+    assert (codes(unsigned), f"from {origin.host}/vendor/ledger" in message([unsigned])) == (["NoEvidence"], True)
 
 
 async def test_the_mirror_of_a_path_is_not_asked_for_other_paths(origin: FaultyRegistry, mirror: FaultyRegistry) -> None:

@@ -40,7 +40,7 @@ async def test_a_key_counts_until_it_is_disabled(scene: CloudScene, signed: Imag
     assert (ran.code, uri in ran.out) == (0, True), ran.out
     scene.services.is_disabled = True
     ran = await scene.run("verify", signed, trusting(uri, onUnavailable="Warn"))
-    assert (ran.code, "(Revoked)" in ran.out, "enable the key again" in ran.out) == (1, True, True), ran.out
+    assert (ran.code, "(Revoked)" in ran.out, "why this key is disabled" in ran.out) == (1, True, True), ran.out
 
 
 @pytest.mark.parametrize("kind", [KeyType.P384, KeyType.RSA2048])

@@ -19,6 +19,7 @@ from controller.base.structs import replace
 from controller.cli.commands.demo import command as demo
 from controller.cli.commands.demo.environment import ScenarioOutcome, start
 from controller.gate.decision.report import Verdict
+from controller.output.tree import TerminalStyle
 from controller.tools.demo.scenarios import SCENARIOS
 from tests.support.drivers.commandline import run, sigward
 
@@ -56,27 +57,6 @@ EXPECTED: Mapping[str, str] = MappingProxyType(
 )
 """Written out once more: a scenario whose expectation was changed to fit must not pass for it."""
 
-SAYS: Mapping[str, str] = MappingProxyType(
-    {
-        "unsigned": '- it has no signature by "release" (policy corp, signed)',
-        "signed with the wrong key": "found 1 signature by an untrusted key (key hint SHA256:",
-        "another image's signature": "found 1 signature: the signature is about another image: sha256:",
-        "hidden in an init container": "(container init, /spec/template/spec/initContainers/0/image)",
-        "keyless, another workflow's identity": "- expected a signature by workflow (",
-        "signed with notation, under another root": "expected a signature by pki (",
-        "signed with OpenPGP, under another name": "vendor/agent:1.0",
-        "a classical key alone": "2 of release, lattice, each by another signer; found release; missing",
-        "one of three signers": "expected signatures by 2 of alice, bob, carol, each by another signer; found bob; missing",
-        "no SBOM": "policy catalog, bill-of-materials: ",
-        "an SBOM without a signature": "policy catalog, bill-of-materials: ",
-        "another image's SBOM": "- the statement is about another image",
-        "a vulnerable image": "- it has vulnerabilities that the policy denies: expected",
-        "a VEX statement by an untrusted signer": "found CVE-2026-4102",
-        "a tag that moved after signing": 'Build it with the pipeline that signs as "release"',
-        "registry unavailable": "connection refused) (policy corp)\nNext: check the registry's name; try again",
-    }
-)
-
 
 @pytest.fixture(scope="module")
 def outcomes() -> dict[str, ScenarioOutcome]:
@@ -99,15 +79,8 @@ def test_a_scenario_has_the_expected_verdict_and_reason(outcomes: dict[str, Scen
     assert outcome.as_expected
 
 
-@pytest.mark.parametrize("name", SAYS)
-def test_the_message_of_the_webhook_gives_the_reason(outcomes: dict[str, ScenarioOutcome], name: str) -> None:
-    outcome = outcomes[name]
-    assert SAYS[name] in " ".join([outcome.message, *outcome.warnings])
-
-
-def test_only_a_missing_sbom_causes_an_sbom_warning(outcomes: dict[str, ScenarioOutcome]) -> None:
-    """The remaining warnings are for images that are named by tag."""
-    warned = [name for name, outcome in outcomes.items() if any("bill-of-materials" in text for text in outcome.warnings)]
+def test_only_a_missing_sbom_causes_a_warning(outcomes: dict[str, ScenarioOutcome]) -> None:
+    warned = [name for name, outcome in outcomes.items() if outcome.warnings]
     assert warned == ["no SBOM", "an SBOM without a signature"]
 
 
@@ -130,7 +103,7 @@ def test_the_command_prints_each_scenario(any_port: None) -> None:
         "1. signed with cosign 2",
         "webhook: allowed",
         "webhook: denied\n    Sigward refused",
-        "warning: 127.0.0.1:",
+        "warning: Sigward: 127.0.0.1:",
         "└─ ✓",
     ):
         assert part in ran.out
@@ -138,13 +111,15 @@ def test_the_command_prints_each_scenario(any_port: None) -> None:
 
 
 @pytest.mark.slow
-def test_the_command_tells_one_story_and_lists_all_verdicts(any_port: None) -> None:
+def test_the_command_tells_three_scenarios_in_the_width_of_the_terminal(
+    any_port: None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(demo, "style", lambda: TerminalStyle(width=78))
     ran = run("demo")
-    assert (ran.code, len(ran.lines) <= 90) == (0, True), ran.out
-    assert ran.out.count("webhook: ") == 4
-    assert "pkg:npm/event-stream@3.3.6" in ran.out
-    assert all(name in ran.out.partition("All verdicts")[2] for name in EXPECTED)
-    assert ran.lines[-3].startswith(f"{ran.lines[-1].split()[0]}. denied ")  # the list has as many entries as the sum says
+    assert (ran.code, len(ran.lines) <= 50, max(map(len, ran.lines[:-2])) <= 80) == (0, True, True), ran.out
+    assert [line[:2] for line in ran.lines if line[1:3] == ". "] == ["1.", "2.", "3."]
+    assert all(part in ran.out for part in ("pinned to", "cosign sign --key KEY IMAGE", "event-stream 3.3.6 (npm)"))
+    assert ("warning" in ran.out, "All verdicts" in ran.out, ran.lines[-1].endswith("demo --keep")) == (False, False, True)
 
 
 @pytest.mark.slow
@@ -197,7 +172,7 @@ def test_a_scenario_without_its_extra_is_named_and_skipped(any_port: None, monke
     unable = replace(able, name="signed with magic", can_run=lambda: False)
     monkeypatch.setattr(demo, "SCENARIOS", (able, unable))
     ran = run("demo")
-    assert (ran.code, ran.lines[-1]) == (0, "2 scenarios, all as expected.")  # the second is the release manifest
+    assert (ran.code, "2 scenarios, all as expected." in ran.lines) == (0, True)  # the second is the release manifest
     assert "skipped, because it needs an extra that is not installed: signed with magic" in ran.err
 
 

@@ -55,7 +55,7 @@ async def test_the_event_of_a_long_refusal_keeps_its_first_and_last_lines(
         await until(lambda: api.all("events"))
     note = api.all("events")[0]["note"]
     assert len(note.encode()) <= 1024 < len(answer.message)
-    assert (f"Sigward refused {image}" in note, note.endswith("can grant an exception.")) == (True, True)
+    assert (f"Sigward refused {image}" in note, note.endswith("to be noticed.")) == (True, True)
 
 
 async def test_a_denied_pod_causes_an_event_on_its_owner(

@@ -40,7 +40,7 @@ async def test_only_the_listed_digest_is_admitted(tmp_path: Path, legacy: Image,
             for document in (pod(pinned), workload("Deployment", pod_spec(str(image.reference)))):
                 assert (await webhook.validate(review(document))).allowed is (image is legacy)
         refusal = await webhook.validate(review(pod(f"{legacy.reference}@{later.digest}")))
-        assert "The platform team can grant an exception" in refusal.message
+        assert "it has no signature" in refusal.message
         elsewhere = workload("Pod", pod_spec(str(legacy.pinned)), namespace="pay")
         assert "policy corp, signed" in (await webhook.validate(review(elsewhere, namespace="pay"))).message
 

@@ -91,8 +91,7 @@ async def test_a_failed_validation_denies_with_the_message_of_the_policy(
         assert (await ask(webhook, str(image.reference), "prod")).allowed
         refused = await ask(webhook, str(image.reference), "dev")
         assert not refused.allowed
-        assert "- nobody of the team that runs it has reviewed it: expected predicate.rev" in refused.message
-        assert "found false (policy corp, reviewed)" in refused.message
+        assert "- nobody of the team that runs it has reviewed it (policy corp, reviewed)" in refused.message
         for secret in ("ann", "bob", "lab"):  # the message must not contain values of the predicate
             assert f"'{secret}'" not in refused.message
             assert f" {secret} " not in refused.message
@@ -142,7 +141,7 @@ async def test_functions_of_kubernetes_decide_conditions_and_validations(
             image = images.image(f"shop/web{number}", "1")
             signer.attest(image, RELEASE, predicate_type=TYPE, predicate=good | change)
             answer = await ask(webhook, str(image.reference), "prod")
-            assert (answer.allowed, "found false" in answer.message) == (not change, bool(change))
+            assert (answer.allowed, "that meets this rule" in answer.message) == (not change, bool(change))
             assert (await ask(webhook, str(image.reference), "dev")).allowed
 
 

@@ -186,7 +186,7 @@ async def test_a_kept_tag_is_verified_anew_for_every_pod(tmp_path: Path, images:
         assert (await webhook.validate(review(workload("Deployment", pod_spec(str(signed.reference)))))).warnings == []
         for _ in range(2):
             answer = await webhook.validate(request)
-            expected = f"{signed.reference}: not pinned (unsafeKeepTag of policy p0): the operator compares names"
+            expected = f"Sigward: {signed.reference}: not pinned (unsafeKeepTag of policy p0): the operator compares names"
             assert (answer.allowed, answer.warnings) == (True, [expected])
         line = webhook.audit_lines[-1]["images"][0]
         assert (line["digest"], line["unpinned"], line["tagKeptBy"]) == (str(signed.digest), True, ["p0"])

@@ -83,7 +83,8 @@ async def test_a_restart_warns_only_of_pods_that_will_be_refused(
             answer = await webhook.validate(request)
             (warning,) = answer.warnings
             assert answer.allowed
-            assert warning.startswith(f"new Pods will be refused: {bad}: policy corp, signed: expected a signature")
+            assert warning.startswith(f"Sigward: {bad}: it has no signature")
+            assert warning.endswith("new Pods will be refused.")
         for request in (
             restart("Deployment", good),
             restart("Pod", bad),
@@ -99,4 +100,4 @@ async def test_a_silent_registry_does_not_block_a_restart(tmp_path: Path, faulty
     async with Webhook(tmp_path, CORP, local(faulty_registry.host, limits=Limits(restart_warning_wait=0.05))) as webhook:
         answer = await webhook.validate(restart("Deployment", f"{faulty_registry.host}/shop/web:1"))
     assert answer.allowed
-    assert answer.warnings[0].startswith("new Pods may be refused")
+    assert answer.warnings[0].endswith("new Pods may be refused.")

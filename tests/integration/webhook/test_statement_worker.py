@@ -66,7 +66,7 @@ class Scene:
         assert (await self.admit(LONG_SBOM)).allowed
         denial = await self.admit(WITH_DENIED_PACKAGE)
         assert not denial.allowed
-        assert "a denied package is in the image" in denial.message
+        assert "which the policy does not allow" in denial.message
 
 
 @pytest.fixture

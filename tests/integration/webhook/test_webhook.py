@@ -103,7 +103,7 @@ async def test_warn_mode_admits_with_a_warning(tmp_path: Path, registry: Embedde
         assert answer.allowed
         reason, step = answer.warnings
         assert "corp" in reason
-        assert "cosign sign" in step
+        assert 'signed by "release"' in step
         assert webhook.audit_lines[-1]["verdict"] == "Warn"
 
 

@@ -66,7 +66,7 @@ async def test_an_openpgp_signature_is_required_and_admitted(
     missing = await validated(webhook, image.reference)
     assert not missing.allowed
     assert "policy vendor" in missing.message
-    assert "OpenPGP key" in missing.message
+    assert "skopeo copy --sign-by" in missing.message
     assert "skopeo copy --sign-by KEY" in missing.message
     lookaside.add(image, signed_message(claim(image.digest, str(image.reference)), openpgp_key()))
     assert (await validated(webhook, image.reference)).allowed
@@ -78,7 +78,7 @@ async def test_an_openpgp_signature_is_required_and_admitted(
     [
         ("digest", "WrongDigest", "about another image"),
         ("name", "WrongIdentity", "for another image name"),
-        ("key", "WrongKey", "found 1 signature by an untrusted key (OpenPGP key"),
+        ("key", "WrongKey", "only one by another key"),
         ("type", "WrongPayloadType", "not an image signature"),
         ("bytes", "SignatureInvalid", "is invalid"),
         ("time", "OutsideValidity", "has expired"),

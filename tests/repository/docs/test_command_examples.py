@@ -8,9 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from controller.base.errors import Code, Reason
 from controller.cli import COMMANDS, command_line
-from controller.messages.requirement_advice import next_step
+from controller.messages.remedies import BY_CODE
 from controller.policy.api.files import read_directory
 from tests.support.builders.policies import LIMITS
 from tests.support.drivers.commandline import run
@@ -62,8 +61,7 @@ def test_the_policy_folders_in_examples_exist() -> None:
 
 
 def test_commands_in_the_next_steps_of_reason_codes() -> None:
-    steps = [next_step(Reason(code, "")) for code in Code]
-    typed = [step.command.removeprefix("sigward ") for step in steps if step.command.startswith("sigward ")]
+    typed = [text.partition(": sigward ")[2] for text in BY_CODE.values() if ": sigward " in text]
     assert typed
     assert all(map(is_accepted, typed))
 

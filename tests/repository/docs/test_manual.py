@@ -150,11 +150,11 @@ def test_every_yaml_example_parses_and_every_complete_policy_is_valid() -> None:
     assert {compile_policy(each, LIMITS, roots).invalid_reason for each in documents if each.kind in POLICY_KINDS} == {None}
 
 
-def test_troubleshooting_has_the_text_of_each_refusal_of_the_example_policies() -> None:
-    table = text(DOCS / "guides/operations/troubleshooting.md").partition("## Texts of refusals")[2].partition("\n## ")[0]
+def test_the_reference_has_the_text_of_each_refusal_of_the_example_policies() -> None:
+    table = text(DOCS / "reference/reason-codes.md").partition("## Texts of refusals")[2].partition("\n## ")[0]
     phrases = re.findall(r'"([^"]+)"', table)
     messages = [line for line in text(ROOT / "tests/repository/docs/refusals.md").splitlines() if line.startswith("    ")]
-    refusals = [line for line in messages if line.startswith("    - ") and "the same " not in line]
+    refusals = [line for line in messages if line.startswith("    - it")]  # the others are messages of policies
     assert refusals
     assert [line for line in refusals if not any(phrase in line for phrase in phrases)] == []
     written = "".join([*messages, *map(text, ROOT.glob("controller/**/*.py"))])

@@ -18,8 +18,6 @@ ALLOWED = {
     "output/html.py:_distinct_checks",
     "output/text.py:_check_branch",
     "gate/decision/reasons.py:_gap_reason",
-    "report/denial.py:_expected_signers",
-    "report/denial.py:_found_problem",
     # The text is that of another program, which has no code for the case.
     "operator/status/writer.py:_write",
 }
@@ -80,7 +78,7 @@ def test_no_function_searches_the_text_of_a_reason() -> None:
         f"{path.relative_to(package)}:{function}"
         for path in package.rglob("*.py")
         if any(word in (source := path.read_text()) for word in ("Reason", ".reason"))
-        for function in _searching_functions(source, with_parameters=package / "report" in path.parents)
+        for function in _searching_functions(source, with_parameters=package / "messages" in path.parents)
     }
     assert searching == ALLOWED
 

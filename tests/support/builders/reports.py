@@ -8,6 +8,8 @@ from controller.gate.decision.report import (
     Check,
     ContainerImage,
     Coverage,
+    Demand,
+    DemandedSigner,
     Outcome,
     PolicyResult,
     Report,
@@ -17,6 +19,7 @@ from controller.gate.decision.report import (
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
+from controller.policy.compile.requirements import SignerKind
 
 CORP = PolicyId("ClusterTrustPolicy", "", "corp")
 IMAGE = "registry.example.com/shop/web:1.4"
@@ -37,6 +40,7 @@ WRONGLY_SIGNED = RequirementResult(
     Effect.DENY,
     summary(Clue.SAYS_NOT_MET, Code.WRONG_KEY, f"a signature by release ({RELEASE})", f"1, by {INTERN}"),
     (BY_INTERN,),
+    demand=Demand((DemandedSigner("release", SignerKind.KEY),)),
 )
 NO_SBOM = RequirementResult(
     "bill",
@@ -44,6 +48,7 @@ NO_SBOM = RequirementResult(
     Outcome.MISSING,
     Effect.WARN,
     summary(Clue.SAYS_MISSING, Code.NO_EVIDENCE, "an SBOM of type https://cyclonedx.org/bom by ci", "none"),
+    demand=Demand((DemandedSigner("ci", SignerKind.KEY),), ("https://cyclonedx.org/bom",)),
     coverage=Coverage(is_single=True),
 )
 UNREACHABLE = Reason(Code.UNREACHABLE, "image: registry.example.com did not answer", found="the connection broke: refused")

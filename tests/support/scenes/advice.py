@@ -13,6 +13,7 @@ from tests.support.signers.pki import Responder
 from tests.support.tables.advice import (
     attestations,
     certificates,
+    combinations,
     conditions,
     documents,
     inputs,
@@ -33,5 +34,5 @@ def next_build(scenario: Scenario) -> Image:
     return scenario.images.image("shop/web", "2", content=b"the next build")
 
 
-_MODULES = (signatures, keyless, certificates, attestations, documents, conditions, services, inputs)
+_MODULES = (signatures, keyless, certificates, attestations, documents, conditions, services, inputs, combinations)
 ROWS = [row for module in _MODULES for row in module.TABLE.rows]

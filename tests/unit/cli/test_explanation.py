@@ -9,8 +9,7 @@ from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.decision import reasons
 from controller.gate.decision.report import Outcome, Verdict
-from controller.messages.command_advice import command_line_step
-from controller.messages.requirement_advice import next_step
+from controller.messages.remedies import remedy
 from controller.output import html
 from controller.output.text import explanation, summary
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
@@ -22,6 +21,7 @@ REFUSED = """\
 │  verdict  Deny
 │  digest   sha256:cd8c8063e1ece780d8881a24978c0be61d45b606683427e59f36c8d3790cb8a6
 │  at       /spec/containers/0/image
+│  cause    it has no signature by "release", only one by another key
 ├─ ✗ policy corp (ClusterTrustPolicy, Enforce): refused
 │  └─ ✗ signed (signature): failed (WrongKey)
 │     │  expected  a signature by release (key SHA256:ab12cd34ef56…)
@@ -30,16 +30,15 @@ REFUSED = """\
 │        └─ ✗ cosign signature at tag sha256-cd8c8063e1ec….sig, layer 1
 │             why    no trusted key made this signature (WrongKey)
 │             found  a signature by key SHA256:9c41aa00bb11…
-└─ → sign this digest with a key the policy trusts or, if this signer is correct, add its key to the
-       policy
-     cosign sign --key KEY \\
-       registry.example.com/shop/web@sha256:cd8c8063e1ece780d8881a24978c0be61d45b606683427e59f36c8d3790cb8a6"""
+└─ → use an image signed by "release". If your pipeline signs as "release", it needs this step:
+     cosign sign --key KEY IMAGE"""
 
 WARNED = """\
 ! registry.example.com/shop/web:1.4 (web)
 │  verdict  Warn
 │  digest   sha256:cd8c8063e1ece780d8881a24978c0be61d45b606683427e59f36c8d3790cb8a6
 │  at       /spec/containers/0/image
+│  cause    it has no SBOM by "ci"
 ├─ ! policy corp (ClusterTrustPolicy, Enforce): warned about
 │  ├─ ✓ signed (signature): pass
 │  │  └─ ✓ release: key SHA256:ab12cd34ef56…
@@ -47,20 +46,20 @@ WARNED = """\
 │  └─ ! bill (sbom): missing, warned about (NoEvidence)
 │       expected  an SBOM of type https://cyclonedx.org/bom by ci
 │       found     none
-└─ → attest an SBOM of this digest with a key the policy trusts
-     f=$(mktemp) && syft --from registry -o cyclonedx-json="$f" \\
-       registry.example.com/shop/web@sha256:cd8c8063e1ece780d8881a24978c0be61d45b606683427e59f36c8d3790cb8a6 \\
-       && cosign attest --key KEY --type cyclonedx --predicate "$f" \\
-       registry.example.com/shop/web@sha256:cd8c8063e1ece780d8881a24978c0be61d45b606683427e59f36c8d3790cb8a6"""
+└─ → have "ci" attest an SBOM. The pipeline of "ci" needs this step:
+     f=$(mktemp) && syft --from registry -o cyclonedx-json="$f" IMAGE \\
+       && cosign attest --key KEY --type cyclonedx --predicate "$f" IMAGE"""
 
 UNDECIDED = """\
 ? registry.example.com/shop/web:1.4 (web)
 |  verdict  Deny (undecided)
 |  at       /spec/containers/0/image
+|  cause    it could not be checked: image: registry.example.com did not answer (the connection
+|           broke: refused)
 |- ? policy corp (ClusterTrustPolicy, Enforce): undecided, refused
 |    why    image: registry.example.com did not answer (Unreachable)
 |    found  the connection broke: refused
-`- > check the registry's name; try again; if it fails again, contact the operators of the registry"""
+`- > try again; if it fails again, contact the operators of the registry"""
 
 
 def test_a_refusal_lists_image_policy_and_check_and_ends_with_the_next_step() -> None:
@@ -106,7 +105,7 @@ def test_a_revoked_image_is_reported_with_its_next_step() -> None:
     revoked = Reason(Code.REVOKED, "the image is revoked", found=str(reports.DIGEST))
     text = explanation(reports.image_report(Verdict.DENY, reports.failed(revoked)), TerminalStyle())
     assert "why    the image is revoked (Revoked)" in text
-    assert "→ this was revoked: deploy another build" in text
+    assert "→ deploy another build" in text
 
 
 def test_lines_fit_into_100_columns_except_links_and_commands() -> None:
@@ -210,13 +209,6 @@ def test_a_policy_with_an_undecided_requirement_is_undecided() -> None:
     assert "? signed (signature): undecided" in text
 
 
-def test_the_next_step_for_an_insecure_registry_is_a_setting() -> None:
-    assert next_step(Reason(Code.UNREACHABLE, "").noting(Clue.NEEDS_PLAIN_HTTP, "x")).text.startswith(
-        "ask the platform team to add this registry"
-    )
-    assert next_step(Reason(Code.UNREACHABLE, "")).text.startswith("check the registry's name; try again")
-
-
 @pytest.mark.parametrize(
     ("code", "clue", "flag"),
     [
@@ -227,9 +219,9 @@ def test_the_next_step_for_an_insecure_registry_is_a_setting() -> None:
 )
 def test_the_next_step_of_a_command_names_a_flag(code: Code, clue: Clue, flag: str) -> None:
     reason = Reason(code, "").noting(clue, "x:5000")
-    assert flag in command_line_step(reason).text
-    assert "x:5000" in command_line_step(reason).text
-    assert "--" not in next_step(reason).text  # a refusal of the webhook is not read at a command line
+    assert flag in remedy(reason, for_command=True)
+    assert "x:5000" in remedy(reason, for_command=True)
+    assert "--" not in remedy(reason, for_command=False)  # a refusal of the webhook is not read at a command line
 
 
 def test_the_html_page_shows_each_reason_and_check_once() -> None:

@@ -3,7 +3,7 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from controller.messages.findings import short_digests
+from controller.messages.sanitize import short_digests
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
 

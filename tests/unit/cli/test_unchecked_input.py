@@ -7,7 +7,7 @@ import pytest
 
 from controller.base.errors import Clue, Code, Reason
 from controller.inspection.inputs.unread_policies import find_unread
-from controller.messages.command_advice import command_line_step
+from controller.messages.remedies import remedy
 from tests.support.drivers.commandline import run
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key
@@ -60,8 +60,8 @@ def test_suggest_says_how_to_name_an_image() -> None:
 
 @pytest.mark.parametrize(
     ("variable", "advice"),
-    [("namespace", "with -n"), ("object", "with -f"), ("request", "--dry-run=server"), ("", "attest a statement")],
+    [("namespace", "with -n"), ("object", "with -f"), ("request", "--dry-run=server"), ("", "the rule needs")],
 )
 def test_a_variable_that_the_command_lacks_needs_no_new_attestation(variable: str, advice: str) -> None:
     reason = Reason(Code.EXPRESSION_FAILED, "", clues=((Clue.UNKNOWN_VARIABLE, variable),) if variable else ())
-    assert advice in command_line_step(reason, "attestation").text
+    assert advice in remedy(reason, for_command=True)

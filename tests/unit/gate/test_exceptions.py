@@ -107,9 +107,9 @@ def test_the_warning_names_owner_ticket_reason_and_expiry() -> None:
     broken = exception(owner="alice", ticket="INC-7", expiresAt=ends)
     report = verdict([corp, broken])
     assert report.verdict is Verdict.WARN
-    warning, lifted = refusal.warnings([report])
-    assert "the exception lifts this refusal: expected a signature by release" in lifted
-    message = f"policy corp, signed: admitted by exception outage of alice (INC-7) until {ends}: registry is down"
+    warning, lifted = refusal.answer([report]).warnings
+    assert 'no signature by "release" (policy corp, signed). The exception lifts this refusal' in lifted
+    message = f"admitted by exception outage of alice (INC-7) until {ends}: registry is down"
     assert message in warning
     assert len(warning) <= 256
     tree = text.explanation(report, TerminalStyle(ascii=True, width=200))

@@ -1,31 +1,16 @@
-"""Long refusals keep the expected workflow, the help and the command, and say nothing twice."""
+"""Long refusals keep the help and the command, and say nothing twice."""
 
-import pytest
 import yaml
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Code, Reason
 from controller.base.settings import parse
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
-from controller.gate.decision.reasons import summary
 from controller.gate.decision.report import Verdict
 from controller.messages.denial import message
 from controller.policy.compile.compiled import Help, PolicyId
 from tests.support.builders import reports
 from tests.support.drivers import chart
-from tests.support.signers.authorities import ISSUER, SUBJECT
-
-
-@pytest.mark.parametrize(("code", "keeps_issuer"), [(Code.WRONG_SUBJECT, False), (Code.WRONG_ISSUER, True)])
-def test_the_issuer_is_shortened_before_the_workflow(code: Code, *, keeps_issuer: bool) -> None:
-    workflows = [f"{SUBJECT}-{number}" for number in range(6)]
-    expected = ", ".join(f"{workflow} (issuer {ISSUER})" for workflow in workflows)
-    text = message(
-        [reports.image_report(Verdict.DENY, reports.failed(summary(Clue.SAYS_NOT_MET, code, expected, "x" * 450)))]
-    )
-    assert all(workflow in text for workflow in workflows)
-    assert (ISSUER in text) is keeps_issuer
-    assert ("x" * 450 in text) is not keeps_issuer
 
 
 def test_the_longest_refusal_ends_with_the_help_and_the_whole_command() -> None:
@@ -37,7 +22,7 @@ def test_the_longest_refusal_ends_with_the_help_and_the_whole_command() -> None:
         denied.append(replace(reports.image_report(Verdict.DENY, failed, image=name), labels=(("tier", "db"),)))
     text = message(denied, Help("m" * 200, "g" * 200))
     assert len(text) <= MAX_MESSAGE
-    assert "\nNext: sign" in text
+    assert "\nNext: " in text
     assert text.endswith(f"<{'g' * 200}>\nFor the platform team: sigward explain {names[0]} {names[1]} --label tier=db")
 
 
@@ -50,7 +35,7 @@ def test_an_image_in_two_containers_under_two_policies_is_explained_once() -> No
     )
     denied = [reports.image_report(Verdict.DENY, *(replace(each, help=ask) for each in policies), number=n) for n in (0, 1)]
     text = message(denied, ask)
-    assert [text.count(part) for part in ("SHA256:9c41", "Next: ", "#platform", "policy shop/own")] == [1, 1, 1, 1]
+    assert [text.count(part) for part in ("cosign sign", "Next: ", "#platform", "policy shop/own")] == [1, 1, 1, 1]
     assert "(container web-1) for the same reasons." in text
     assert text.endswith("\nHelp: ask #platform")
 

@@ -42,7 +42,7 @@ def test_a_verification_contains_every_report() -> None:
     assert (document["version"], document["result"], document["exitCode"]) == (1, "Refused", 1)
     check = document["images"][2]["policies"][0]["requirements"][0]["checks"][0]
     assert (check["proved"], check["reason"]["code"], check["trusts"]) == (False, "WrongKey", reports.RELEASE)
-    assert document["images"][2]["next"].startswith("sign this digest with a key the policy trusts or, if ")
+    assert document["images"][2]["next"] == 'use an image signed by "release"'
 
 
 @pytest.mark.parametrize(

@@ -31,8 +31,8 @@ from controller.tools.demo.scenarios import SCENARIOS as ADMISSIONS
 
 SCENARIOS: Final = (*ADMISSIONS, SIGNING_REQUEST)
 _EXAMPLES: Final = """\
-  sigward demo                        four scenarios, and the verdicts of all
-  sigward demo --all                  every scenario with its checks
+  sigward demo                        three scenarios: signed, unsigned, and a denied package
+  sigward demo --all                  every scenario with its checks, and all verdicts
   sigward demo --only unsigned --only "wrong key"
   sigward demo --output json
   sigward demo --report report.html

@@ -4,6 +4,8 @@ A scenario pushes images, and returns a Kubernetes object that uses them. `Envir
 in an AdmissionReview, over TLS.
 """
 
+import base64
+import copy
 import json
 import os
 import shlex
@@ -25,7 +27,7 @@ from controller.base.net.self_signed import self_signed
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.admission.pods import ImageTable
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.findings import findings, refusals
+from controller.messages.causes import causes, refusals
 from controller.output.yaml import as_yaml
 from controller.policy.compile.effect import Effect
 from controller.tools.demo import release
@@ -50,6 +52,7 @@ class ScenarioOutcome(Struct, frozen=True):
     message: str
     warnings: tuple[str, ...]
     reports: tuple[Report, ...]
+    pinned_images: tuple[str, ...] = ()
 
     @property
     def actual(self) -> str:
@@ -58,7 +61,7 @@ class ScenarioOutcome(Struct, frozen=True):
         strictest = min(self.reports, key=lambda report: order.index(report.verdict))
         if strictest.verdict is Verdict.DENY:
             return f"{strictest.verdict} {refusals(strictest)[0].reason.code}"
-        warned = findings(strictest, Effect.WARN)
+        warned = causes(strictest, Effect.WARN)
         return f"{strictest.verdict} {warned[0].reason.code}" if warned else str(strictest.verdict)
 
     @property
@@ -85,15 +88,25 @@ class Environment(Struct, frozen=True):
         arranged = scenario.arrange(self.stage)
         # `arrange` returns the Kubernetes object. For some scenarios it is a coroutine.
         document = arranged if isinstance(arranged, dict) else await arranged
-        url = f"https://{_HOST}:{self.webhook.port}/validate?timeout={TIMEOUT}s"
-        async with self.client.post(url, json=_admission_review(document)) as answer:
-            response = (await answer.json())["response"]
+        # As the API server does, let `/mutate` pin the images first. `/validate` gets the changed object.
+        pinned = copy.deepcopy(document)
+        changes = json.loads(base64.b64decode((await self._ask("mutate", document)).get("patch", "")) or "[]")
+        names = [_set_image(pinned, change["path"], change["value"]) for change in changes if change["op"] == "replace"]
+        response = await self._ask("validate", pinned)
         group = document["apiVersion"].rpartition("/")[0]
         subjects = ImageTable(paths=(), limits=Limits()).images((group, document["kind"]), document, _NAMESPACE)
         # The webhook's answer has only a message. Evaluate the same images again, to get the reports with every check.
         reports = await self.webhook.explain(subjects, TIMEOUT)
         message = str(response.get("status", {}).get("message", ""))
-        return ScenarioOutcome(scenario, response["allowed"], message, tuple(response.get("warnings", ())), reports)
+        return ScenarioOutcome(
+            scenario, response["allowed"], message, tuple(response.get("warnings", ())), reports, tuple(names)
+        )
+
+    async def _ask(self, route: str, document: Document) -> Document:
+        url = f"https://{_HOST}:{self.webhook.port}/{route}?timeout={TIMEOUT}s"
+        async with self.client.post(url, json=_admission_review(document)) as answer:
+            response: Document = (await answer.json())["response"]
+        return response
 
     def instructions(self, outcomes: Sequence[ScenarioOutcome]) -> str:
         """Write the files for the commands to try, and return a text with the running servers and these commands."""
@@ -124,8 +137,7 @@ class Environment(Struct, frozen=True):
 
     def _example_commands(self, admitted_image: str, denied_image: str) -> Iterator[Sequence[object]]:
         """Yield the commands to try, as lists of words. An image is empty if no scenario had this result."""
-        program = [sys.argv[0]] if os.access(sys.argv[0], os.X_OK) else [sys.executable, "-m", "controller"]
-        sigward = ["sigward"] if shutil.which("sigward") else program
+        sigward = program_words()
         policy_flags = ("--policy", self.folder / "policies", "--config", self.folder / "sigward.yaml")
         if denied_image:
             yield (*sigward, "explain", denied_image, *policy_flags)
@@ -175,6 +187,22 @@ async def start(port: int = _ANY_FREE_PORT) -> AsyncIterator[Environment]:
                 tls_context = ssl.create_default_context(cafile=str(certificate))
                 async with webhook, ClientSession(connector=TCPConnector(ssl=tls_context)) as client:
                     yield Environment(folder, stage, webhook, client)
+
+
+def _set_image(document: Any, pointer: str, image: str) -> str:
+    """Write an image's name at a JSON pointer, and return the name."""
+    *path, last = pointer.split("/")[1:]
+    for part in path:
+        document = document[int(part) if isinstance(document, list) else part]
+    document[last] = image
+    return image
+
+
+def program_words() -> list[str]:
+    """Return how the user can start Sigward again."""
+    if shutil.which("sigward"):
+        return ["sigward"]
+    return [sys.argv[0]] if os.access(sys.argv[0], os.X_OK) else [sys.executable, "-m", "controller"]
 
 
 def _admission_review(document: Document) -> Document:

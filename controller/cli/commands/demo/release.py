@@ -13,7 +13,7 @@ from controller.base.settings import RegistrySettings, Settings
 from controller.cli.commands.batch import command as batch
 from controller.inspection.batch import manifest as batch_manifest
 from controller.json_models import output_models
-from controller.output.tree import WIDTH, Mark, TerminalStyle
+from controller.output.tree import Mark, TerminalStyle
 from controller.tools.demo import release
 from controller.tools.demo.setup import Stage
 
@@ -39,7 +39,7 @@ class ReleaseOutcome(Struct, frozen=True):
     def text(self, style: TerminalStyle) -> str:
         """Return the story, the manifest and the results."""
         indent = "  "
-        width = WIDTH - len(indent)
+        width = style.width - len(indent)
         narrow = TerminalStyle(style.colour, style.ascii, width)
         manifest = "\n".join(textwrap.fill(line, width, subsequent_indent=" ") for line in self.manifest.splitlines())
         parts = [textwrap.fill(release.STORY, width), manifest, batch.as_text(self.document, narrow)]

@@ -1,19 +1,23 @@
 """The text output of `sigward demo`."""
 
+import shlex
 import textwrap
 from collections.abc import Sequence
 from typing import Final
 
 from controller.cli.commands.demo import release as demo_release
-from controller.cli.commands.demo.environment import ScenarioOutcome
-from controller.messages.sanitize import clean
-from controller.output.text import branch
-from controller.output.tree import WIDTH, Mark, TerminalStyle, draw
+from controller.cli.commands.demo.environment import ScenarioOutcome, program_words
+from controller.messages.sanitize import clean, short_digests
+from controller.messages.steps import steps_for
+from controller.output.text import branch, shell_lines
+from controller.output.tree import Mark, TerminalStyle, draw
 from controller.tools.demo import release
 from controller.tools.demo.scenarios import STORY
 
 _INTRODUCTION: Final = (
-    "A registry and the admission webhook run in this process. Each scenario sends a real AdmissionReview over TLS. "
+    "A registry and the admission webhook run in this process. Each scenario sends a real AdmissionReview over TLS."
+)
+_POLICIES: Final = (
     "The policies are: corp (signed by the key release), payments (signed by two of three people), catalog (also an SBOM), "
     "platform (signed by its release workflow, without a key), and others."
 )
@@ -27,53 +31,68 @@ def as_text(
     *,
     brief: bool,
 ) -> str:
-    """Return the scenarios and a table of their verdicts.
+    """Return the scenarios, and a table of their verdicts unless `brief`.
 
     `release_outcome` is the result of a last scenario, which verifies a demo release with `sigward batch`; None if it did
     not run. With `brief`, only the introductory scenarios (`STORY`) and those with an unexpected result are described.
     """
-    parts = ["\n".join(textwrap.wrap(_INTRODUCTION, WIDTH))]
-    for number, outcome in enumerate(outcomes, 1):
-        if not brief or not outcome.as_expected:
-            parts.append(_scenario_text(number, outcome, style, with_checks=True))
-        elif outcome.scenario.name in STORY:
-            parts.append(_scenario_text(number, outcome, style, with_checks=False))
+    parts = [textwrap.fill(_INTRODUCTION if brief else f"{_INTRODUCTION} {_POLICIES}", style.width)]
+    told = [outcome for outcome in outcomes if not brief or not outcome.as_expected or outcome.scenario.name in STORY]
+    for number, outcome in enumerate(told, 1):
+        parts.append(_scenario_text(number, outcome, style, with_checks=not brief or not outcome.as_expected))
     if release_outcome and (not brief or not release_outcome.as_expected):
         parts.append(release_outcome.text(style))
-    if len(outcomes) > 1:
-        parts.append(_verdict_table(outcomes, release_outcome, style, brief=brief))
+    if len(outcomes) > 1 and not brief:
+        parts.append(_verdict_table(outcomes, release_outcome, style))
     parts.append(_closing_line(outcomes, release_outcome))
+    if brief and all(each.as_expected for each in (*outcomes, release_outcome) if each):
+        program = shlex.join(program_words())
+        parts.append(
+            f"Next, see them all, or keep the registry running and try commands yourself:\n"
+            f"  {program} demo --all\n  {program} demo --keep"
+        )
     return "\n\n".join(parts)
 
 
 def _scenario_text(number: int, outcome: ScenarioOutcome, style: TerminalStyle, *, with_checks: bool) -> str:
     """Return the story and the lesson of a scenario, the answer of the webhook, and the checks behind it."""
     scenario = outcome.scenario
-    lines = [style.bold(f"{number}. {scenario.name}"), *_wrap(scenario.story), *_wrap(scenario.lesson), ""]
+    lines = [style.bold(f"{number}. {scenario.name}"), *_wrap(scenario.story, style), *_wrap(scenario.lesson, style), ""]
     mark = Mark.BAD
     if outcome.allowed:
         mark = Mark.WARN if outcome.warnings else Mark.GOOD
-    answer = _wrap("webhook: allowed" if outcome.allowed else "webhook: denied")
+    answer = _wrap("webhook: allowed" if outcome.allowed else "webhook: denied", style)
+    for image in outcome.pinned_images if outcome.allowed else ():
+        answer += _wrap(f"pinned to {image}", style, _INDENT * 2)
+    commands = {str(each): each for report in outcome.reports for step in steps_for(report) for each in step.commands}
     for line in outcome.message.splitlines():
-        answer += _wrap(clean(line), _INDENT * 2)
+        if command := commands.get(line.strip()):
+            answer += [_INDENT * 3 + part for part in shell_lines(command.words)]
+        else:
+            answer += _wrap(line, style, _INDENT * 2)
     for warning in outcome.warnings:
-        answer += _wrap(f"warning: {clean(warning)}")
+        answer += _wrap(f"warning: {warning}", style)
     lines += [style.paint(line, mark) for line in answer]
     if not with_checks:
         return "\n".join(lines)
 
     lines.append("")
-    narrow = TerminalStyle(style.colour, style.ascii, WIDTH - len(_INDENT))
+    narrow = TerminalStyle(style.colour, style.ascii, style.width - len(_INDENT))
     for report in outcome.reports:
         lines += textwrap.indent(draw(branch(report), narrow), _INDENT).splitlines()
     if not outcome.as_expected:
-        lines += _wrap(f"NOT AS EXPECTED: expected {scenario.expected}, found {outcome.actual}")
+        lines += _wrap(f"NOT AS EXPECTED: expected {scenario.expected}, found {outcome.actual}", style)
     return "\n".join(lines)
 
 
-def _wrap(text: str, indent: str = _INDENT) -> list[str]:
+def _wrap(text: str, style: TerminalStyle, indent: str = _INDENT) -> list[str]:
     return textwrap.wrap(
-        text, WIDTH, initial_indent=indent, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+        short_digests(clean(text)),
+        style.width,
+        initial_indent=indent,
+        subsequent_indent=indent,
+        break_long_words=False,
+        break_on_hyphens=False,
     )
 
 
@@ -81,13 +100,13 @@ def _verdict_table(
     outcomes: Sequence[ScenarioOutcome],
     release_outcome: demo_release.ReleaseOutcome | None,
     style: TerminalStyle,
-    *,
-    brief: bool,
 ) -> str:
-    lines = [style.bold("All verdicts") + (" (`sigward demo --all` tells each scenario)" if brief else "")]
+    lines = [style.bold("All verdicts")]
     number_width = len(str(len(outcomes)))
     for number, outcome in enumerate(outcomes, 1):
         word, mark = ("allowed", Mark.GOOD) if outcome.allowed else ("denied", Mark.BAD)
+        if outcome.allowed and outcome.warnings:
+            word, mark = "warned", Mark.WARN
         verdict = style.paint(f"{word:<8}", mark)
         lines.append(f"{number:>{number_width}}. {verdict} {outcome.scenario.name}")
     if release_outcome:

@@ -21,7 +21,7 @@ from controller.inspection.inputs.left_out import as_incomplete, entry, in_order
 from controller.json_models.output_models import LeftOut
 from controller.json_models.search_models import SearchMatch, SearchResult, SearchRow, SearchSummary, SearchUnknown
 from controller.kube.running_images import ONLY_NEW_PODS
-from controller.messages.findings import short_digests
+from controller.messages.sanitize import short_digests
 from controller.output import exit_codes, json, left_out
 from controller.output.csv import csv_text
 from controller.output.tables import Table

@@ -38,6 +38,7 @@ from controller.gate.pipeline.memory.place_hints import SIGNATURE_PLACES, PlaceH
 from controller.gate.pipeline.memory.resolved import Resolved
 from controller.gate.pipeline.memory.store import EvidenceStore
 from controller.policy.compile.compiled import CompiledPolicy
+from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import config_rules
 from controller.policy.predicates.image_config import ImageConfig
 from controller.registry.replay.shared_answers import ObservedSource
@@ -175,6 +176,7 @@ class _Case:
         self.policy = policy
         self.live = live
         self.earlier: Inquiry | None = None
+        self.earlier_denial: PolicyResult | None = None
 
 
 class _Evaluation:
@@ -298,6 +300,7 @@ class _Evaluation:
         known, policy = self._known, case.policy
         view = case.view = self._views[case.live]
         case.result, case.findings = self._result(policy, case.live)
+        case.earlier_denial = None
         if view.overdue and self._evaluator.hints and case.result.outcome is Outcome.PASS and is_pass_final([policy]):
             # No further signature could change the result, so the slow source is not awaited.
             decide_without = partial(self._decide_without, policy, view)
@@ -333,6 +336,8 @@ class _Evaluation:
         if step:
             return [step]
         if not inquiries.is_replaced(case.result, result, view):
+            if view.bridged and result.effect is Effect.DENY:
+                case.earlier_denial = result
             known.earlier_lacks_feed |= any(
                 each.reason and each.reason.code is Code.FEED_STALE for each in result.requirements
             )
@@ -390,6 +395,8 @@ class _Evaluation:
             self._suppliers.count("evidence", "stale")
         errors = [error for case in cases if case.policy.revoked.digests and (error := case.view.unreadable)]
         report = self._decision.report([case.result for case in cases], resolved.digest, errors[0] if errors else None)
+        if denials := [case.earlier_denial for case in cases if case.earlier_denial]:
+            report = replace(report, earlier_denials=tuple(denials))
         secrets = self._suppliers.secrets
         if secrets and secrets.contents and secrets.contents.has_failed:
             problem = "the shared cache, which holds the earlier evidence, did not answer, try again in a moment"

@@ -30,10 +30,7 @@ A workflow (`_WORKFLOW`) may run anything, on any machine. It has its level only
 _GITHUB_BUILD_TYPE: Final = "https://actions.github.io/buildtypes/workflow/v1"
 """Build type in the provenance by GitHub's own action (actions/attest-build-provenance). Its builder is the job's workflow.
 """
-_ATTESTATION_ADVICE: Final = (
-    "build with a builder that signs its provenance as an attestation (storedAs: Attestation), "
-    "or ask the platform team to remove level"
-)
+_ATTESTATION_ADVICE: Final = "build with a builder that signs its provenance as an attestation (storedAs: Attestation)"
 
 
 class ProvenanceRule(Fingerprinted, frozen=True):

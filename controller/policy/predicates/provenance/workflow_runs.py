@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Code, Reason
 from controller.policy.predicates.provenance.build_types import builds_own_repository, source_of
 from controller.policy.predicates.provenance.builds import (
     DOCUMENT_NAME,
@@ -26,10 +26,7 @@ _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _RUNNER_AS_BUILDER: Final = re.compile(r"https://github\.com/actions/runner/((?:github|self)-hosted)")
 """The builder in the provenance by npm."""
 _MAX_VALUE_LENGTH: Final = 200
-_ADVICE: Final = (
-    "find out why this workflow signed provenance of another run; then build the image again, and attest its provenance "
-    "in the same run"
-)
+_ADVICE: Final = "find out why this workflow signed provenance of another run; then build the image again"
 
 
 def find_contradiction(build: Build, claims: Mapping[str, str]) -> Reason | None:
@@ -91,4 +88,4 @@ def _reason(code: Code, attribute: str, certified: str, stated: str) -> Reason:
     message = f"{DOCUMENT_NAME} names another {attribute} than the signer's certificate"
     return Reason(
         code, message, f"{certified[:_MAX_VALUE_LENGTH]}, as in the certificate", stated[:_MAX_VALUE_LENGTH], _ADVICE
-    ).noting(Clue.ADVICE_ATTESTS)
+    )

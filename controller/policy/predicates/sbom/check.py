@@ -7,6 +7,7 @@ speed, a `ComponentFilter` skips the components that certainly meet all rules.
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cache
 from typing import Any, Final
 
@@ -30,6 +31,7 @@ from controller.policy.predicates.sbom.package_lists import LISTED_KINDS, Packag
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
 _LABEL: Final = "the SBOM"
+_MAX_NAME_LENGTH: Final = 160
 _LISTS_ONLY_IMAGES: Final = Reason(
     Code.WRONG_PREDICATE_TYPE,
     "it lists images, and not their software",
@@ -178,7 +180,11 @@ class SbomRule(Fingerprinted, frozen=True):
         if violation.trait is Trait.LACKS_DETAIL:
             return defect or violation
         if defect:  # it is reported first, but must not conceal the violation
-            violation = replace(defect, found=f"{defect.found}; also {violation.message}: {violation.found}")
+            violation = replace(
+                defect,
+                found=f"{defect.found}; also {violation.message}: {violation.found}",
+                also=(violation, *violation.also),
+            )
         return replace(violation, trait=Trait.VIOLATION)
 
     def _component_problem(
@@ -190,8 +196,11 @@ class SbomRule(Fingerprinted, frozen=True):
     ) -> Reason | None:
         """Return the first violation, or else the first missing detail, which must not conceal a violation."""
         missing_detail = None
-        for problem in filter(None, self._component_problems(sbom, candidates, packages, evaluation)):
+        problems = filter(None, self._component_problems(sbom, candidates, packages, evaluation))
+        for problem in problems:
             if problem.trait is not Trait.LACKS_DETAIL:
+                with suppress(Refused):  # the remaining rules only add to the message
+                    return replace(problem, also=tuple(problems))
                 return problem
             missing_detail = missing_detail or problem
         return missing_detail
@@ -214,11 +223,12 @@ class SbomRule(Fingerprinted, frozen=True):
         if not self.denied:
             return None
         denied_packages = DeniedPackages(self.denied, knows_groups=generators.knows_groups(sbom))
-        hits = [hit for component in candidates for hit in denied_packages.hits(component)]
+        hits = {hit: component for component in candidates for hit in denied_packages.hits(component)}
         if not hits:
             return None
         expected = "none of " + first_few([denied.text for denied in self.denied])
-        return Reason(Code.PACKAGE_DENIED, "a denied package is in the image", expected, first_few(hits))
+        reason = Reason(Code.PACKAGE_DENIED, "a denied package is in the image", expected, first_few(list(hits)))
+        return reason.listing(_plain_name(component, hit) for hit, component in hits.items())
 
     def _unreadable_purl_problem(self, candidates: Iterable[Component]) -> Reason | None:
         """Find invalid package URLs, if the policy denies packages: such a URL could hide a denied package."""
@@ -233,12 +243,16 @@ class SbomRule(Fingerprinted, frozen=True):
     def _licence_problem(self, candidates: Iterable[Component], evaluation: LicenseEvaluation) -> Reason | None:
         """Find components with a licence that `evaluation` does not accept."""
         descriptions: list[str] = []
+        items: list[str] = []
         licences_of_refused_components: list[License] = []
         for component in candidates:
             licences = component.licences or _WITHOUT_LICENCE
             for licence in licences:
                 if problem := evaluation.problem(licence):
                     descriptions.append(f"{problem} ({component})")
+                    items.append(
+                        f"{f'{component.name} {component.version}'.strip()[:_MAX_NAME_LENGTH] or component} ({problem})"
+                    )
                     licences_of_refused_components += licences
                     break
         if not descriptions:
@@ -247,9 +261,11 @@ class SbomRule(Fingerprinted, frozen=True):
         # The message differs if the policy's `onUnrecognized` is the only cause. So evaluate again without that setting.
         lists_only = LicenseEvaluation(replace(self.licences, unrecognized=None))
         if any(lists_only.problem(licence) for licence in licences_of_refused_components):
-            return Reason(Code.LICENSE_DENIED, "a licence in the image is not accepted", str(self.licences), found)
+            return Reason(Code.LICENSE_DENIED, "a licence in the image is not accepted", str(self.licences), found).listing(
+                items
+            )
         reason = Reason(Code.LICENSE_DENIED, "a licence in the image is not recognised", ONLY_RECOGNIZED, found)
-        return reason.noting(Clue.UNRECOGNIZED_LICENSE)
+        return reason.listing(items).noting(Clue.UNRECOGNIZED_LICENSE)
 
     def _non_package_licence_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
         """Find a denied licence of a file, or of the program that the document describes.
@@ -274,7 +290,15 @@ class SbomRule(Fingerprinted, frozen=True):
         found = first_few(without_supplier)
         return Reason(
             Code.SUPPLIER_MISSING, "a component has no supplier", "a supplier for each", found, trait=Trait.LACKS_DETAIL
-        )
+        ).listing(without_supplier)
+
+
+def _plain_name(component: Component, hit: str) -> str:
+    """Name a denied package as `event-stream 3.3.6 (npm)`. A `hit` that says more than its package URL stays as it is."""
+    for package in filter(None, map(package_urls.parse_purl, component.purls)):
+        if str(package) == hit:
+            return f"{f'{package.name} {package.version}'.strip()} ({package.kind})"[:_MAX_NAME_LENGTH]
+    return hit
 
 
 @cache

@@ -125,9 +125,9 @@ class ScanRule(Fingerprinted, frozen=True):
         if now <= old_at:
             return (), old_at
         message = f"the scanner's database is of {format_time(built)[:10]}, and older than maxAge"
-        advice = "update the scanner's database, scan the image again, and attest the result"
+        advice = "update the scanner's database"
         warning = Reason(Code.TOO_OLD, message, advice=advice, trait=Trait.REPLACEABLE)
-        return (warning.noting(Clue.ADVICE_ATTESTS),), math.inf
+        return (warning.noting(Clue.NEEDS_NEW_EVIDENCE),), math.inf
 
     def _sort_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], list[ScanFinding], float]:
         """Return the blocking findings with the worst first, the minor ones, and when an ignored one becomes blocking."""
@@ -197,12 +197,15 @@ def grace_warning(in_grace: Sequence[ScanFinding], grace: float) -> Reason:
     """Return the warning about findings in their grace. It names the one that counts first."""
     first = min(in_grace, key=lambda finding: finding.published or 0.0)
     more = f" (+{len(in_grace) - 1} more)" if len(in_grace) > 1 else ""
-    return Reason(
-        Code.IN_GRACE, f"a vulnerability counts from {format_time((first.published or 0.0) + grace)}: {first}{more}"
-    )
+    time = format_time((first.published or 0.0) + grace)
+    reason = Reason(Code.IN_GRACE, f"a vulnerability counts from {time}: {first}{more}")
+    return reason.listing((first, *in_grace)).noting(Clue.TIME, time)
 
 
 def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:
     """Return the reason against a scan with these blocking findings, which are sorted with the worst first."""
-    found = first_few([str(finding) for finding in blocking])
-    return Reason(Code.VULNERABLE, "it has vulnerabilities that the policy denies", expected, found, trait=Trait.VIOLATION)
+    found = [str(finding) for finding in blocking]
+    message = "it has vulnerabilities that the policy denies"
+    reason = Reason(Code.VULNERABLE, message, expected, first_few(found), trait=Trait.VIOLATION)
+    # Unlike their texts, the findings are in memory anyway.
+    return reason.listing(dict(zip(found, blocking, strict=True)).values())

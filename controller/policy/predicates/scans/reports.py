@@ -45,9 +45,8 @@ def read_cosign(predicate: Any) -> Scan:
         error = Refused(
             Code.MALFORMED, f"{DOCUMENT_NAME} is empty", expected="the scanner's report in scanner.result", found="none"
         )
-        raise error.noting(Clue.ADVICE_ATTESTS).advising(
-            "cosign drops a plain report: put it into scanner.result (Trivy: --format cosign-vuln), and attest it again "
-            "with --type vuln"
+        raise error.noting(Clue.NEEDS_NEW_EVIDENCE).advising(
+            "cosign drops a plain report: put it into scanner.result (Trivy: --format cosign-vuln)"
         )
     report = read_document(result, f"{DOCUMENT_NAME}: scanner.result")
     scan = replace(_read_report(report, _scan_times(document)), database_built=_database_built(document, report))

@@ -53,11 +53,8 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
         found = ", ".join(sorted(classes))[:MAX_VALUE_LENGTH] or "no results"
         raise (
             Refused(Code.MALFORMED, f"{DOCUMENT_NAME} is not about packages", expected="os-pkgs or lang-pkgs", found=found)
-            .noting(Clue.ADVICE_ATTESTS)
-            .advising(
-                "scan with --scanners vuln, and attest the result; if the image has no packages, scan it with Grype, or ask "
-                "the platform team to add it to match.excludeImages of a separate policy for scans"
-            )
+            .noting(Clue.NEEDS_NEW_EVIDENCE)
+            .advising("scan with --scanners vuln; if the image has no packages, scan it with Grype")
         )
     return chain.from_iterable(map(_findings_of_result, results))
 

@@ -12,7 +12,7 @@ not suppressed. An `Occurrence` is the vulnerable package within one program tha
 from collections.abc import Sequence
 from typing import Final
 
-from controller.base.errors import Reason
+from controller.base.errors import Clue, Reason
 from controller.base.structs import replace
 from controller.policy.predicates.sbom.package_urls import PackageUrl
 from controller.policy.predicates.scans.model import MAX_VALUE_LENGTH, ScanFinding
@@ -22,10 +22,6 @@ from controller.policy.predicates.scans.vex_products import Occurrence, ProductM
 
 _MAX_FINDINGS: Final = 3
 """The refusal lists only this many findings, so only these are explained."""
-_ADVICE: Final = (
-    "update the named packages, build and scan again; only if this image is not affected, ask the signer of the OpenVEX "
-    "document for a newer statement {}"
-)
 _WITH_STATUS: Final = "with the status fixed, or not_affected and a justification"
 _WITH_PRODUCT: Final = "that names the image by its digest, or the package with its version"
 
@@ -35,8 +31,9 @@ def add_explanation(reason: Reason, remaining: Sequence[ScanFinding], vex: Trust
     for finding in remaining[:_MAX_FINDINGS]:
         if explanation := _explanation(finding, vex):
             why, needed = explanation
-            message = f"{reason.message} (the OpenVEX statement about {finding.id[:MAX_VALUE_LENGTH]} {why})"
-            return replace(reason, message=message, advice=_ADVICE.format(needed))
+            remark = f"the OpenVEX statement about {finding.id[:MAX_VALUE_LENGTH]} {why}"
+            explained = replace(reason, message=f"{reason.message} ({remark})")
+            return explained.noting(Clue.REMARK, remark).noting(Clue.NEEDS_VEX, needed)
     return reason
 
 

@@ -113,7 +113,8 @@ class _Login:
         if answer.status == HTTPStatus.BAD_REQUEST and any(word in answer.body for word in (b"DENIED", b"expired")):
             # ECR rejects a login with 400. If we returned that answer, the reader of referrers would take the 400 for "this
             # registry has no referrers API", and would miss the evidence.
-            raise undecided(answer, what, hint="the cloud credentials were renewed and are still rejected", refused=True)
+            hint = "the cloud credentials were renewed and are still rejected"
+            raise undecided(answer, what, hint=hint, refused=True).noting(Clue.REMARK, hint)
         return answer
 
     def _check_realm(self, realm: str) -> None:

@@ -24,7 +24,6 @@ REVIEW: Final = "https://example.com/review/v1"
 APPROVED: Final = {"predicateType": REVIEW, "validations": [{"expression": "predicate.approved"}]}
 BUILDER: Final = "https://sigward.dev/demo/builder"
 GENERATOR: Final = "https://github.com/slsa-framework/slsa-github-generator/.github/workflows/generator_container_slsa3.yml@refs/tags/v2.1.0"
-ACCEPTED_BUILDER: Final = "with a builder that the policy accepts"
 
 
 def attest_sbom(scenario: Scenario, *components: DemoComponent) -> None:
@@ -42,7 +41,7 @@ def attest_scan(scenario: Scenario, *found: predicates.DemoFinding) -> None:
     scenario.attest(ALIASES["vuln"], predicates.scan(scenario.image, moment(NOW), found))
 
 
-@TABLE.row(Code.WRONG_PREDICATE_TYPE, f"cosign attest --key KEY --type {REVIEW} ")
+@TABLE.row(Code.WRONG_PREDICATE_TYPE)
 def another_type(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     attest_sbom(scenario)
@@ -50,7 +49,7 @@ def another_type(scenario: Scenario) -> Iterator[None]:
     scenario.attest(REVIEW, {"approved": True})
 
 
-@TABLE.row(Code.NO_EVIDENCE, "once for the digest of each platform: cosign attest")
+@TABLE.row(Code.NO_EVIDENCE)
 def only_the_index_is_attested(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     scenario.spec["platforms"] = "Each"
@@ -61,15 +60,16 @@ def only_the_index_is_attested(scenario: Scenario) -> Iterator[None]:
         scenario.signer.attest(platform, RELEASE, predicate_type=REVIEW, predicate={"approved": True})
 
 
-@TABLE.row(Code.VALIDATION_FAILED, "NEW_IMAGE (or ask the signer to correct the statement")
+@TABLE.row(Code.VALIDATION_FAILED)
 def not_approved(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     scenario.attest(REVIEW, {"approved": False})
     yield
+    scenario.rebuild()
     scenario.attest(REVIEW, {"approved": True})
 
 
-@TABLE.row(Code.VALIDATION_FAILED, "only a new image helps")
+@TABLE.row(Code.VALIDATION_FAILED)
 def all_must_pass(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation={**APPROVED, "select": "All"})
     scenario.attest(REVIEW, {"approved": False})
@@ -79,7 +79,7 @@ def all_must_pass(scenario: Scenario) -> Iterator[None]:
     scenario.attest(REVIEW, {"approved": True})
 
 
-@TABLE.row(Code.EXPRESSION_FAILED, "with the fields that the rule reads")
+@TABLE.row(Code.EXPRESSION_FAILED)
 def missing_field(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     scenario.attest(REVIEW, {"reviewer": "ann"})
@@ -87,7 +87,7 @@ def missing_field(scenario: Scenario) -> Iterator[None]:
     scenario.attest(REVIEW, {"approved": True})
 
 
-@TABLE.row(Code.SBOM_INCOMPLETE, "create a complete SBOM")
+@TABLE.row(Code.SBOM_INCOMPLETE)
 def component_without_name(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={})
     attest_sbom(scenario, DemoComponent("", "1.0.0"))
@@ -95,10 +95,10 @@ def component_without_name(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.PACKAGE_DENIED, "or with a version that is allowed")
+@TABLE.row(Code.PACKAGE_DENIED)
 def denied_package(scenario: Scenario) -> Iterator[None]:
-    scenario.require(sbom={"packages": {"deny": ["pkg:npm/a@0.9.0"]}})
-    attest_sbom(scenario, DemoComponent("a", "0.9.0"))
+    scenario.require(sbom={"packages": {"deny": ["pkg:npm/event-stream@3.3.6"]}})
+    attest_sbom(scenario, DemoComponent("event-stream", "3.3.6"))
     yield
     scenario.rebuild()
     attest_sbom(scenario)
@@ -111,7 +111,7 @@ def publish_feed(scenario: Scenario, *, hours_old: float = 0) -> None:
     scenario.documents[:] = [advisory_feed(scenario.registry, onStale="Deny")]
 
 
-@TABLE.row(Code.ADVISORY_MATCH, "pkg:npm/a@0.9.0 (MAL-2026-1 in feed daily)", "build without this package")
+@TABLE.row(Code.ADVISORY_MATCH)
 def affected_package(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"advisories": ["daily"]})
     publish_feed(scenario)
@@ -121,7 +121,7 @@ def affected_package(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.ADVISORY_UNCERTAIN, "MAL-2026-1 in feed daily", "create SBOMs with exact versions", warns=True)
+@TABLE.row(Code.ADVISORY_UNCERTAIN, warns=True)
 def package_without_version(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"advisories": ["daily"]})
     publish_feed(scenario)
@@ -131,7 +131,7 @@ def package_without_version(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.FEED_UNAVAILABLE, "AdvisoryFeed daily", "create or correct this feed")
+@TABLE.row(Code.FEED_UNAVAILABLE)
 def absent_feed(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"advisories": ["daily"]})
     attest_sbom(scenario)
@@ -139,7 +139,7 @@ def absent_feed(scenario: Scenario) -> Iterator[None]:
     publish_feed(scenario)
 
 
-@TABLE.row(Code.FEED_STALE, "older than its maxAge", "the job that builds it")
+@TABLE.row(Code.FEED_STALE)
 def stale_feed(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"advisories": ["daily"]})
     publish_feed(scenario, hours_old=100)
@@ -148,7 +148,7 @@ def stale_feed(scenario: Scenario) -> Iterator[None]:
     publish_feed(scenario)
 
 
-@TABLE.row(Code.IN_GRACE, "a vulnerability counts from", "before that time", warns=True)
+@TABLE.row(Code.IN_GRACE, warns=True)
 def new_vulnerability(scenario: Scenario) -> Iterator[None]:
     scenario.require(vulnerabilities={"grace": "14d"})
     finding = scans.trivy_vulnerability(PublishedDate=moment(NOW - DAY).isoformat())
@@ -158,7 +158,7 @@ def new_vulnerability(scenario: Scenario) -> Iterator[None]:
     attest_scan(scenario)
 
 
-@TABLE.row(Code.VEX_DROPPED, "lacks the statement for CVE-2026-1", "with a higher version", warns=True)
+@TABLE.row(Code.VEX_DROPPED, warns=True)
 def statement_removed_without_new_version(scenario: Scenario) -> Iterator[None]:
     scenario.require(vulnerabilities={"vex": {"of": ["release"]}})
     scenario.attest(ALIASES["vuln"], scans.predicate(scans.trivy(scans.trivy_vulnerability(), Metadata={})))
@@ -169,7 +169,7 @@ def statement_removed_without_new_version(scenario: Scenario) -> Iterator[None]:
     scenario.attest(ALIASES["openvex"], scans.openvex(excuse, timestamp=moment(NOW).isoformat(), version=2))
 
 
-@TABLE.row(Code.WRONG_PREDICATE_TYPE, "SBOM in Syft's own JSON", "cosign attest --type cyclonedx", warns=True)
+@TABLE.row(Code.WRONG_PREDICATE_TYPE, warns=True)
 def sbom_attested_without_type(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={})
     scenario.attest(ALIASES["custom"], {"Data": json.dumps({"artifacts": [], "artifactRelationships": []}), "Timestamp": ""})
@@ -177,26 +177,26 @@ def sbom_attested_without_type(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.OUTVOTED, "build the image again without the named finding", warns=True)
+@TABLE.row(Code.OUTVOTED, warns=True)
 def outvoted_sbom(scenario: Scenario) -> Iterator[None]:
-    scenario.require(sbom={"packages": {"deny": ["pkg:npm/a@0.9.0"]}})
-    attest_sbom(scenario, DemoComponent("a", "0.9.0"))
+    scenario.require(sbom={"packages": {"deny": ["pkg:npm/event-stream@3.3.6"]}})
+    attest_sbom(scenario, DemoComponent("event-stream", "3.3.6"))
     attest_sbom(scenario)
     yield
     scenario.rebuild()
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.LICENSE_DENIED, "build without packages under this licence")
+@TABLE.row(Code.LICENSE_DENIED)
 def denied_licence(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"licenses": {"deny": ["SSPL-1.0"]}})
-    attest_sbom(scenario, DemoComponent("b", "1.0.0", license="SSPL-1.0"))
+    attest_sbom(scenario, DemoComponent("docstore", "1.0.0", license="SSPL-1.0"))
     yield
     scenario.rebuild()
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.SUPPLIER_MISSING, "an SBOM that names every supplier")
+@TABLE.row(Code.SUPPLIER_MISSING)
 def no_supplier(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"requireSupplier": True})
     attest_sbom(scenario, DemoComponent("a", "1.0.0"))
@@ -204,7 +204,7 @@ def no_supplier(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.CONTENT_CONTRADICTS, "create the document from the pushed image")
+@TABLE.row(Code.CONTENT_CONTRADICTS)
 def sbom_of_the_last_build(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={})
     old = predicates.cyclonedx(scenario.image, moment(NOW))
@@ -214,7 +214,7 @@ def sbom_of_the_last_build(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.AMBIGUOUS, "create the statement again")
+@TABLE.row(Code.AMBIGUOUS)
 def duplicate_member(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     content = statement(REVIEW, {"approved": True, "second": False}, scenario.image.digest).replace(b"second", b"approved")
@@ -223,7 +223,7 @@ def duplicate_member(scenario: Scenario) -> Iterator[None]:
     scenario.attest(REVIEW, {"approved": True})
 
 
-@TABLE.row(Code.WRONG_BUILDER, ACCEPTED_BUILDER)
+@TABLE.row(Code.WRONG_BUILDER)
 def another_builder(scenario: Scenario) -> Iterator[None]:
     scenario.require(provenance={"builders": [BUILDER]})
     attest_provenance(scenario, builder="https://laptop.example")
@@ -232,7 +232,7 @@ def another_builder(scenario: Scenario) -> Iterator[None]:
     attest_provenance(scenario, builder=BUILDER)
 
 
-@TABLE.row(Code.WRONG_BUILD_TYPE, "with a build type that the policy accepts")
+@TABLE.row(Code.WRONG_BUILD_TYPE)
 def another_build_type(scenario: Scenario) -> Iterator[None]:
     scenario.require(provenance={"builders": [BUILDER], "buildTypes": ["https://ci.example/v2"]})
     attest_provenance(scenario, build_type="https://ci.example/v1")
@@ -241,7 +241,7 @@ def another_build_type(scenario: Scenario) -> Iterator[None]:
     attest_provenance(scenario, build_type="https://ci.example/v2")
 
 
-@TABLE.row(Code.LEVEL_NOT_MET, ACCEPTED_BUILDER)
+@TABLE.row(Code.LEVEL_NOT_MET)
 def low_level(scenario: Scenario) -> Iterator[None]:
     scenario.require(provenance={"builders": [BUILDER, GENERATOR], "level": 3})
     attest_provenance(scenario, builder=BUILDER)
@@ -250,7 +250,7 @@ def low_level(scenario: Scenario) -> Iterator[None]:
     attest_provenance(scenario, builder=GENERATOR)
 
 
-@TABLE.row(Code.WRONG_SOURCE, "build from the repository and ref in the policy")
+@TABLE.row(Code.WRONG_SOURCE)
 def fork(scenario: Scenario) -> Iterator[None]:
     scenario.require(provenance={"builders": [BUILDER], "source": {"repository": "https://git.example.com/shop/web"}})
     attest_provenance(scenario, repository="https://git.example.com/fork/web")
@@ -259,7 +259,7 @@ def fork(scenario: Scenario) -> Iterator[None]:
     attest_provenance(scenario, repository="https://git.example.com/shop/web")
 
 
-@TABLE.row(Code.WRONG_SOURCE, "than the signer's certificate", "then build the image again")
+@TABLE.row(Code.WRONG_SOURCE)
 def provenance_of_another_run(scenario: Scenario) -> Iterator[None]:
     def attest_in(repository: str) -> None:
         content = statement(ALIASES["slsaprovenance1"], provenances.workflow(), scenario.image.digest)
@@ -274,7 +274,7 @@ def provenance_of_another_run(scenario: Scenario) -> Iterator[None]:
     attest_in(provenances.SHOP)
 
 
-@TABLE.row(Code.MALFORMED, "take the document out of its wrapper")
+@TABLE.row(Code.MALFORMED)
 def wrapped_sbom(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={})
     scenario.attest(CYCLONEDX, {"sbom": predicates.cyclonedx(scenario.image, moment(NOW))})
@@ -282,15 +282,16 @@ def wrapped_sbom(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.LIMIT_EXCEEDED, "nested too deeply", "complete but within the limit")
+@TABLE.row(Code.LIMIT_EXCEEDED)
 def deep_sbom(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={})
     scenario.attest(CYCLONEDX, json.loads("[" * 70 + "]" * 70))
     yield
+    scenario.rebuild()
     attest_sbom(scenario)
 
 
-@TABLE.row(Code.VULNERABLE, "CVE-2026-1", "update the named packages")
+@TABLE.row(Code.VULNERABLE)
 def vulnerable(scenario: Scenario) -> Iterator[None]:
     scenario.require(vulnerabilities={})
     attest_scan(scenario, predicates.DemoFinding("CVE-2026-1", "CRITICAL", "openssl", "1.0", "1.1"))
@@ -299,7 +300,7 @@ def vulnerable(scenario: Scenario) -> Iterator[None]:
     attest_scan(scenario)
 
 
-@TABLE.row(Code.TOO_OLD, "scan this digest")
+@TABLE.row(Code.TOO_OLD)
 def old_scan(scenario: Scenario) -> Iterator[None]:
     def scan_at(time: float) -> None:
         content = statement(ALIASES["vuln"], predicates.scan(scenario.image, moment(time), ()), scenario.image.digest)
@@ -312,7 +313,7 @@ def old_scan(scenario: Scenario) -> Iterator[None]:
     scan_at(T0)
 
 
-@TABLE.row(Code.MALFORMED, "is empty", "cosign drops a plain report", "--format cosign-vuln")
+@TABLE.row(Code.MALFORMED)
 def report_dropped_by_cosign(scenario: Scenario) -> Iterator[None]:
     scenario.require(vulnerabilities={})
     scenario.attest(ALIASES["vuln"], scans.predicate(None))
@@ -320,7 +321,7 @@ def report_dropped_by_cosign(scenario: Scenario) -> Iterator[None]:
     attest_scan(scenario)
 
 
-@TABLE.row(Code.MALFORMED, "no results", "if the image has no packages, scan it with Grype")
+@TABLE.row(Code.MALFORMED)
 def image_without_packages(scenario: Scenario) -> Iterator[None]:
     scenario.require(vulnerabilities={})
     scenario.attest(ALIASES["vuln"], scans.predicate(scans.trivy(Results=[])))

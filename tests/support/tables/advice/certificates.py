@@ -33,42 +33,42 @@ def with_list(scenario: Scenario, status: str = "good") -> None:
     trust_and_notarize(scenario, by)
 
 
-@TABLE.row(Code.WRONG_ALGORITHM, "with an RSA or ECDSA key")
+@TABLE.row(Code.WRONG_ALGORITHM)
 def unsupported_key(scenario: Scenario) -> Iterator[None]:
     trust_and_notarize(scenario, pki.signer(key="ed", kind="Ed25519"))
     yield
     trust_and_notarize(scenario)
 
 
-@TABLE.row(Code.SIGNATURE_EXPIRED, "with a later --expiry or none")
+@TABLE.row(Code.SIGNATURE_EXPIRED)
 def expired_signature(scenario: Scenario) -> Iterator[None]:
     trust_and_notarize(scenario, expiry=NOW - 1)
     yield
     trust_and_notarize(scenario)
 
 
-@TABLE.row(Code.UNKNOWN_CRITICAL, "without the plugin")
+@TABLE.row(Code.UNKNOWN_CRITICAL)
 def unknown_header(scenario: Scenario) -> Iterator[None]:
     trust_and_notarize(scenario, headers={"com.example.x": "y"}, critical=(notation.SCHEME, "com.example.x"))
     yield
     trust_and_notarize(scenario)
 
 
-@TABLE.row(Code.PLUGIN_REQUIRED, "without the plugin")
+@TABLE.row(Code.PLUGIN_REQUIRED)
 def plugin(scenario: Scenario) -> Iterator[None]:
     trust_and_notarize(scenario, headers=notary.PLUGIN_HEADERS)
     yield
     trust_and_notarize(scenario)
 
 
-@TABLE.row(Code.CERTIFICATE_UNTRUSTED, "a certificate that the policy trusts: notation sign")
+@TABLE.row(Code.CERTIFICATE_UNTRUSTED)
 def another_company(scenario: Scenario) -> Iterator[None]:
     trust_and_notarize(scenario, pki.signer(issuer=pki.intermediate("Other")))
     yield
     trust_and_notarize(scenario)
 
 
-@TABLE.row(Code.WRONG_FORMAT, "cosign sign --key KEY IMAGE")
+@TABLE.row(Code.WRONG_FORMAT)
 def notation_instead_of_cosign(scenario: Scenario) -> Iterator[None]:
     trust_and_notarize(scenario)
     scenario.spec["authorities"] = [authority("release", RELEASE)]
@@ -76,14 +76,15 @@ def notation_instead_of_cosign(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.CERTIFICATE_REVOKED, "with a new certificate")
+@TABLE.row(Code.CERTIFICATE_REVOKED)
 def revoked_certificate(scenario: Scenario) -> Iterator[None]:
     with_list(scenario, "revoked")
     yield
+    scenario.rebuild()
     trust_and_notarize(scenario)
 
 
-@TABLE.row(Code.REVOCATION_UNKNOWN, "the authority that issued the certificate")
+@TABLE.row(Code.REVOCATION_UNKNOWN)
 def list_is_unavailable(scenario: Scenario) -> Iterator[None]:
     with_list(scenario)
     answer, scenario.responder.answers["/list"] = scenario.responder.answers["/list"], 500
@@ -91,7 +92,7 @@ def list_is_unavailable(scenario: Scenario) -> Iterator[None]:
     scenario.responder.answers["/list"] = answer
 
 
-@TABLE.row(Code.ADDRESS_NOT_ALLOWED, "to add this host to the setting revocationHosts")
+@TABLE.row(Code.ADDRESS_NOT_ALLOWED)
 def unlisted_host(scenario: Scenario) -> Iterator[None]:
     with_list(scenario)
     del scenario.settings["revocationHosts"]
@@ -99,7 +100,7 @@ def unlisted_host(scenario: Scenario) -> Iterator[None]:
     scenario.settings["revocationHosts"] = [scenario.responder.host]
 
 
-@TABLE.row(Code.UNREACHABLE, "the authority that issued the certificate")
+@TABLE.row(Code.UNREACHABLE)
 def broken_connection_to_the_list(scenario: Scenario) -> Iterator[None]:
     by = pki.signer(lists=(f"{scenario.registry.url}/list",))
     scenario.settings["revocationHosts"] = [scenario.registry.host]

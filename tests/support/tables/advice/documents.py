@@ -12,7 +12,7 @@ TABLE: Final = Table()
 SBOM: Final = scanned("left-pad")
 
 
-@TABLE.row(Code.NO_EVIDENCE, "found only referrer", "of type sbom/example", "--artifact-type application/")
+@TABLE.row(Code.NO_EVIDENCE)
 def signed_referrer_of_an_unknown_type(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"storedAs": ["SignedManifest"]}, onMissing="Deny")
     documents = DocumentBuilder(scenario.registry)
@@ -21,7 +21,7 @@ def signed_referrer_of_an_unknown_type(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(documents.attach(scenario.image, SBOM), RELEASE)
 
 
-@TABLE.row(Code.NO_EVIDENCE, "of type sbom/example, which is not the type of an attestation", "cosign attest")
+@TABLE.row(Code.NO_EVIDENCE)
 def referrer_in_place_of_an_attestation(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={}, onMissing="Deny")
     DocumentBuilder(scenario.registry).attach(scenario.image, SBOM, "sbom/example")
@@ -38,14 +38,14 @@ def _build(scenario: Scenario, provenance: dict[str, Any], *, has_subject: bool 
     scenario.signer.sign(index, RELEASE)
 
 
-@TABLE.row(Code.WRONG_DIGEST, "the statement has no subject", "name the image (--tag)", "oci-artifact=true")
+@TABLE.row(Code.WRONG_DIGEST)
 def exported_without_a_name(scenario: Scenario) -> Iterator[None]:
     _build(scenario, PROVENANCE, has_subject=False)
     yield
     _build(scenario, PROVENANCE)
 
 
-@TABLE.row(Code.MALFORMED, "names no builder", "(docker buildx build --provenance=builder-id=URL)")
+@TABLE.row(Code.MALFORMED)
 def built_without_a_builder_id(scenario: Scenario) -> Iterator[None]:
     _build(scenario, {**PROVENANCE, "runDetails": {"builder": {"id": ""}}})
     yield

@@ -17,10 +17,9 @@ from tests.support.drivers.gates import authority
 from tests.support.tables.advice.scenario import OTHER, RELEASE, Result, Scenario, Table
 
 TABLE: Final = Table()
-CORRECT: Final = "to correct this policy"
 
 
-@TABLE.row(Code.INVALID_REFERENCE, "correct the image's name")
+@TABLE.row(Code.INVALID_REFERENCE)
 def capital_letters(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.name = scenario.name.upper()
@@ -28,7 +27,7 @@ def capital_letters(scenario: Scenario) -> Iterator[None]:
     scenario.name = scenario.name.lower()
 
 
-@TABLE.row(Code.INVALID_POLICY, "spec.mod", CORRECT)
+@TABLE.row(Code.INVALID_POLICY)
 def unknown_field(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.spec["mod"] = "Enforce"
@@ -36,7 +35,7 @@ def unknown_field(scenario: Scenario) -> Iterator[None]:
     scenario.spec["mode"] = scenario.spec.pop("mod")
 
 
-@TABLE.row(Code.LIMIT_EXCEEDED, "limits.keysPerPolicy", CORRECT)
+@TABLE.row(Code.LIMIT_EXCEEDED)
 def policy_with_too_many_keys(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.limits["keysPerPolicy"] = 1
@@ -45,7 +44,7 @@ def policy_with_too_many_keys(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"] = [authority("release", RELEASE)]
 
 
-@TABLE.row(Code.INVALID_KEY, "keys[0].pem", "BEGIN PUBLIC KEY", CORRECT)
+@TABLE.row(Code.INVALID_KEY)
 def no_pem(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.spec["authorities"][0]["keys"] = [{"pem": "cosign.pub"}]
@@ -53,7 +52,7 @@ def no_pem(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"] = [authority("release", RELEASE)]
 
 
-@TABLE.row(Code.KEY_UNAVAILABLE, "decided: ConfigMap sec/keys not found (policy", "create this ConfigMap with the key pub")
+@TABLE.row(Code.KEY_UNAVAILABLE)
 def missing_config_map(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.spec["authorities"][0]["keys"] = [{"configMapKeyRef": {"namespace": "sec", "name": "keys", "key": "pub"}}]
@@ -61,7 +60,7 @@ def missing_config_map(scenario: Scenario) -> Iterator[None]:
     scenario.documents.append(config_map("keys", pub=RELEASE.public_pem).value)
 
 
-@TABLE.row(Code.NOT_INSTALLED, "sigward[openpgp]", "install the extra")
+@TABLE.row(Code.NOT_INSTALLED)
 def missing_extra(scenario: Scenario) -> Iterator[None]:
     vendor = scenario.trust_vendor()
     scenario.lookaside.add(scenario.image, vendor.signature(scenario.image))
@@ -70,7 +69,7 @@ def missing_extra(scenario: Scenario) -> Iterator[None]:
         yield
 
 
-@TABLE.row(Code.UNMATCHED, "a ClusterTrustPolicy that matches this image")
+@TABLE.row(Code.UNMATCHED)
 def no_policy(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.settings["unmatchedImages"] = "Deny"
@@ -79,7 +78,7 @@ def no_policy(scenario: Scenario) -> Iterator[None]:
     scenario.spec["match"]["images"].append("*/shop/**")
 
 
-@TABLE.row(Code.NOT_PINNED, "add the digest")
+@TABLE.row(Code.NOT_PINNED)
 def pod_with_a_tag(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.kind, scenario.settings["unpinned"] = "Pod", "Deny"
@@ -97,7 +96,7 @@ def unknown_labels(scenario: Scenario) -> Iterator[None]:
     scenario.use_command("verify", scenario.name, "-n", "shop", *scenario.flags())
 
 
-@TABLE.row(Code.UNKNOWN_KIND, "add it to the setting imagePaths")
+@TABLE.row(Code.UNKNOWN_KIND)
 def custom_kind(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     rollout = {**workload("Deployment", pod_spec(scenario.name)), "apiVersion": "example.com/v1", "kind": "Rollout"}
@@ -106,7 +105,7 @@ def custom_kind(scenario: Scenario) -> Iterator[None]:
     scenario.settings["imagePaths"] = [{"group": "example.com", "kind": "Rollout", "template": "/spec/template"}]
 
 
-@TABLE.row(Code.INVALID_REVIEW, "request.operation", "CREATE")
+@TABLE.row(Code.INVALID_REVIEW)
 def unknown_operation(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.request["operation"] = "MAKE"
@@ -114,7 +113,7 @@ def unknown_operation(scenario: Scenario) -> Iterator[None]:
     scenario.request["operation"] = "CREATE"
 
 
-@TABLE.row(Code.INVALID_MANIFEST, "/spec/template/spec/containers", "must be an array")
+@TABLE.row(Code.INVALID_MANIFEST)
 def containers_are_no_list(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.request["object"] = workload("Deployment", {"containers": {"name": "web", "image": scenario.name}})

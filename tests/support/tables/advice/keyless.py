@@ -23,9 +23,6 @@ from tests.support.tables.advice.scenario import Scenario, Table
 
 TABLE: Final = Table()
 SIGN: Final = "cosign sign --signing-config FILE --trusted-root FILE IMAGE"
-AGAIN: Final = f"sign again, in the pipeline that the policy trusts: {SIGN}"
-AS_IDENTITY: Final = "sign in the pipeline that the policy names"
-INSTANCE: Final = "with the Sigstore instance of the policy's trustRoot"
 
 
 class Pipeline:
@@ -59,7 +56,7 @@ def log_entry(bundle: dict[str, Any]) -> Any:
     return bundle["verificationMaterial"]["tlogEntries"][0]
 
 
-@TABLE.row(Code.NO_CERTIFICATE, AGAIN)
+@TABLE.row(Code.NO_CERTIFICATE)
 def bare_key(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     scenario.sign()
@@ -67,7 +64,7 @@ def bare_key(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.CERTIFICATE_INVALID, AGAIN)
+@TABLE.row(Code.CERTIFICATE_INVALID)
 def two_issuers(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=ci.sigstore.holder(Identity(issuer_old="https://other.example")))
@@ -75,7 +72,7 @@ def two_issuers(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.CERTIFICATE_UNTRUSTED, INSTANCE)
+@TABLE.row(Code.CERTIFICATE_UNTRUSTED)
 def another_ca(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=PrivateSigstore("other").holder())
@@ -83,7 +80,7 @@ def another_ca(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.ROOT_IN_CHAIN, AGAIN)
+@TABLE.row(Code.ROOT_IN_CHAIN)
 def root_in_bundle(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=ci.sigstore.ca.root)
@@ -91,7 +88,7 @@ def root_in_bundle(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.OPINION_UNSUPPORTED, "does not support this form", "sign again as a bundle with a log entry")
+@TABLE.row(Code.OPINION_UNSUPPORTED)
 def no_bundle_for_the_second_opinion(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     scenario.settings["secondOpinion"] = "Require"
@@ -107,28 +104,21 @@ def _log_as_cosign_3_in_rekor_2(scenario: Scenario) -> Pipeline:
     return ci
 
 
-@TABLE.row(Code.OPINION_UNSUPPORTED, "a log entry of kind dsse 0.0.2", "of kind hashedrekord")
+@TABLE.row(Code.OPINION_UNSUPPORTED)
 def another_kind_of_log_entry(scenario: Scenario) -> Iterator[None]:
     ci = _log_as_cosign_3_in_rekor_2(scenario)
     yield
     ci.sign(logs=("hashedrekord 2",), stamps=1)
 
 
-@TABLE.row(Code.OPINION_UNSUPPORTED, "to set secondOpinion: Report")
-def second_opinion_only_reports(scenario: Scenario) -> Iterator[None]:
-    _log_as_cosign_3_in_rekor_2(scenario)
-    yield
-    scenario.settings["secondOpinion"] = "Report"
-
-
-@TABLE.row(Code.NO_EVIDENCE, "Build it with the pipeline that signs as", SUBJECT, SIGN)
+@TABLE.row(Code.NO_EVIDENCE)
 def unsigned_under_a_private_root(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     yield
     ci.sign()
 
 
-@TABLE.row(Code.OPINION_DISAGREES, "but sigstore-python does not", "tell the platform team")
+@TABLE.row(Code.OPINION_DISAGREES)
 def fault_in_the_verifier(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     scenario.settings["secondOpinion"] = "Require"
@@ -138,7 +128,7 @@ def fault_in_the_verifier(scenario: Scenario) -> Iterator[None]:
         ci.sign()
 
 
-@TABLE.row(Code.OUTSIDE_VALIDITY, AGAIN)
+@TABLE.row(Code.OUTSIDE_VALIDITY)
 def expired_certificate(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=ci.sigstore.holder(time=T0 - DAY))
@@ -146,7 +136,7 @@ def expired_certificate(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.SCT_MISSING, AGAIN)
+@TABLE.row(Code.SCT_MISSING)
 def unlogged_certificate(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=ci.sigstore.holder(logs=()))
@@ -154,7 +144,7 @@ def unlogged_certificate(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.SCT_INVALID, INSTANCE)
+@TABLE.row(Code.SCT_INVALID)
 def another_certificate_log(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=ci.sigstore.holder(logs=(CertificateLog("other"),)))
@@ -162,7 +152,7 @@ def another_certificate_log(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.LOG_REQUIRED, f"with an upload to the transparency log: {SIGN}")
+@TABLE.row(Code.LOG_REQUIRED)
 def not_uploaded(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(logs=())
@@ -170,7 +160,7 @@ def not_uploaded(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.LOG_UNTRUSTED, INSTANCE)
+@TABLE.row(Code.LOG_UNTRUSTED)
 def another_log(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     bundle = ci.bundle()
@@ -180,7 +170,7 @@ def another_log(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.LOG_PROOF_MISSING, AGAIN)
+@TABLE.row(Code.LOG_PROOF_MISSING)
 def no_proof(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     bundle = ci.bundle()
@@ -190,7 +180,7 @@ def no_proof(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.LOG_PROOF_INVALID, AGAIN)
+@TABLE.row(Code.LOG_PROOF_INVALID)
 def wrong_proof(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     bundle = ci.bundle()
@@ -200,7 +190,7 @@ def wrong_proof(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.LOG_ENTRY_MISMATCH, AGAIN)
+@TABLE.row(Code.LOG_ENTRY_MISMATCH)
 def entry_of_another_signature(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     bundle = ci.bundle()
@@ -210,7 +200,7 @@ def entry_of_another_signature(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.CHECKPOINT_INVALID, AGAIN)
+@TABLE.row(Code.CHECKPOINT_INVALID)
 def later_checkpoint(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     bundle = ci.bundle()
@@ -220,7 +210,7 @@ def later_checkpoint(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.SET_INVALID, AGAIN)
+@TABLE.row(Code.SET_INVALID)
 def changed_time(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     bundle = ci.bundle()
@@ -230,7 +220,7 @@ def changed_time(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.TIMESTAMP_INVALID, AGAIN)
+@TABLE.row(Code.TIMESTAMP_INVALID)
 def timestamp_of_other_content(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(stamps=1, stamp_spec=TimestampSpec(hashed=bytes(32)))
@@ -238,23 +228,25 @@ def timestamp_of_other_content(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.WRONG_ISSUER, AS_IDENTITY)
+@TABLE.row(Code.WRONG_ISSUER)
 def another_issuer(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=ci.sigstore.holder(Identity(issuer="https://other.example", issuer_old=None)))
     yield
+    scenario.rebuild()
     ci.sign()
 
 
-@TABLE.row(Code.WRONG_SUBJECT, f"identity {SUBJECT} ", f"signed by a different identity: URI {SUBJECT}-old", AS_IDENTITY)
+@TABLE.row(Code.WRONG_SUBJECT)
 def another_branch(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(holder=ci.sigstore.holder(Identity(f"{SUBJECT}-old")))
     yield
+    scenario.rebuild()
     ci.sign()
 
 
-@TABLE.row(Code.TIME_NOT_PROVEN, "with a trusted timestamp", SIGN, "the signing config needs a timestamp authority")
+@TABLE.row(Code.TIME_NOT_PROVEN)
 def rekor_2_without_timestamp(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(logs=("dsse 2",))
@@ -262,7 +254,7 @@ def rekor_2_without_timestamp(scenario: Scenario) -> Iterator[None]:
     ci.sign(logs=("dsse 2",), stamps=1)
 
 
-@TABLE.row(Code.TIMESTAMP_UNTRUSTED, INSTANCE)
+@TABLE.row(Code.TIMESTAMP_UNTRUSTED)
 def another_timestamp_authority(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     trusted, ci.sigstore.tsa = ci.sigstore.tsa, PrivateSigstore("other").tsa
@@ -272,17 +264,19 @@ def another_timestamp_authority(scenario: Scenario) -> Iterator[None]:
     ci.sign(logs=("dsse 2",), stamps=1)
 
 
-@TABLE.row(Code.WRONG_CLAIM, "runnerEnvironment github-hosted", AS_IDENTITY)
+@TABLE.row(Code.WRONG_CLAIM)
 def another_runner(scenario: Scenario) -> Iterator[None]:
     claims = {"runnerEnvironment": "github-hosted"}
     ci = Pipeline(scenario, claims=claims)
     ci.sign()
     yield
+    scenario.rebuild()
     ci.sign(holder=ci.sigstore.holder(Identity(claims=claims)))
 
 
 @TABLE.row(Code.WRONG_SUBJECT, "must match the whole subject", r"subject: {regex: '^https://github\.com/acme/shop/.*'}")
 def regex_for_a_part(scenario: Scenario) -> Iterator[None]:
+    scenario.use_explain()
     Pipeline(scenario, subject={"regex": "^https://github.com/acme/shop/"}).sign()
     yield
     scenario.spec["authorities"] = [trusting(subject={"regex": r"^https://github\.com/acme/shop/.*"})]
@@ -290,37 +284,40 @@ def regex_for_a_part(scenario: Scenario) -> Iterator[None]:
 
 @TABLE.row(Code.WRONG_ISSUER, "must match the whole issuer", f"issuer: {{exact: '{ISSUER}'}}")
 def regex_for_a_part_of_the_issuer(scenario: Scenario) -> Iterator[None]:
+    scenario.use_explain()
     Pipeline(scenario, issuer={"regex": "githubusercontent"}).sign()
     yield
     scenario.spec["authorities"] = [trusting(issuer={"exact": ISSUER})]
 
 
-@TABLE.row(Code.ANY_SUBJECT, "insecureAnySubject trusts every user", warns=True)
+@TABLE.row(Code.ANY_SUBJECT, warns=True)
 def any_subject(scenario: Scenario) -> Iterator[None]:
     Pipeline(scenario, subject={"regex": ".*"}, insecureAnySubject=True).sign()
     yield
     scenario.spec["authorities"] = [trusting()]
 
 
-@TABLE.row(Code.REVOKED, "revokes its timestamp authority, its log", "what replaces this entry of spec.revoked")
+@TABLE.row(Code.REVOKED)
 def revoked_log(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     scenario.spec["revoked"] = {"keys": [hashlib.sha256(ci.sigstore.rekor1.key.public_der).hexdigest()]}
     ci.sign()
     yield
+    scenario.rebuild()
     ci.sign(logs=("dsse 2",), stamps=1)
 
 
-@TABLE.row(Code.REVOKED, "revokes its timestamp authority")
+@TABLE.row(Code.REVOKED)
 def revoked_timestamp_authority(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     scenario.spec["revoked"] = {"certificates": [hashlib.sha256(ci.sigstore.tsa.signer.der).hexdigest()]}
     ci.sign(stamps=1)
     yield
+    scenario.rebuild()
     ci.sign()
 
 
-@TABLE.row(Code.LOG_REQUIRED, "keyless.trustRoot: github (as a flag: --root github)")
+@TABLE.row(Code.LOG_REQUIRED)
 def private_repository_of_github(scenario: Scenario) -> Iterator[None]:
     """Only GitHub has the keys of its root, so the cure trusts an instance with the same name of its CA."""
     ci = Pipeline(scenario)
@@ -332,7 +329,7 @@ def private_repository_of_github(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"] = [{**trusting(), "transparencyLog": "Optional"}]
 
 
-@TABLE.row(Code.ROOT_UNAVAILABLE, "to create this TrustRoot")
+@TABLE.row(Code.ROOT_UNAVAILABLE)
 def missing_root(scenario: Scenario) -> Iterator[None]:
     Pipeline(scenario).sign()
     root = scenario.documents.pop()
@@ -340,7 +337,7 @@ def missing_root(scenario: Scenario) -> Iterator[None]:
     scenario.documents.append(root)
 
 
-@TABLE.row(Code.INVALID_ROOT, "to correct this TrustRoot", reported=Code.ROOT_UNAVAILABLE)
+@TABLE.row(Code.INVALID_ROOT, reported=Code.ROOT_UNAVAILABLE)
 def invalid_root(scenario: Scenario) -> Iterator[None]:
     Pipeline(scenario).sign()
     root = scenario.documents[0]

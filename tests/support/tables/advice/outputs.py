@@ -16,6 +16,7 @@ from tests.support.tables.advice.scenario import Scenario, has_its_feeds
 _COMMAND: Final = re.compile(r"(?:cosign (?:sign|attest)|notation sign|skopeo copy) .*?(\S*IMAGE|\S+@sha256:[0-9a-f]{64})")
 _ABOUT_THIS_IMAGE: Final = re.compile(
     r"\b(?:attest|sign|scan|create|convert)\b[^;.]*\b(?:this digest|this image|pushed image)"
+    r"|\bhave \S+ attest\b|\buse an image\b"
 )
 DELETION: Final = re.compile(r"\bdelete\b")
 
@@ -52,7 +53,7 @@ async def event(scenario: Scenario) -> str:
 
 def targets(text: str, refused: Image, rebuilt: Image) -> list[Image]:
     """The images that a user signs or attests after reading `text`. Every name without NEW_ means the refused image."""
-    named = [rebuilt if name.startswith("NEW_") else refused for name in _COMMAND.findall(text)]
+    named = [rebuilt if "NEW_" in name else refused for name in _COMMAND.findall(text)]
     return named + [refused] * bool(_ABOUT_THIS_IMAGE.search(text))
 
 

@@ -8,15 +8,22 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, Final
+from unittest.mock import patch
 
 import yaml
 
 from controller.base import settings
 from controller.base.errors import Code
 from controller.base.structs import replace
+from controller.gate.decision.report import Report
+from controller.messages.causes import deciding_causes, in_full
+from controller.messages.kinds import Kind
+from controller.messages.step import Step
+from controller.messages.steps import steps_for
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.openpgp import Vendor
 from controller.tools.demo.signer import Signer, Style
+from controller.webhook.answer import answer
 from tests.support.builders.reviews import pod_spec, review, workload
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
@@ -39,6 +46,7 @@ class Result:
     admitted: bool
     text: str
     codes: frozenset[str]
+    lines: tuple[str, ...] = ()
 
 
 class Scenario:
@@ -65,6 +73,7 @@ class Scenario:
             "limits": self.limits,
             "roots": {"refresh": "0s"},
         }
+        self.reports = list[Report]()
         self.ask: Callable[[], Awaitable[Result]] = self.ask_webhook
 
     def sign(self) -> None:
@@ -117,9 +126,23 @@ class Scenario:
         return Webhook(Path(mkdtemp(dir=self.folder)), files, settings.parse(self.settings), **options)
 
     async def ask_webhook(self, timeout: str = "30s") -> Result:  # noqa: ASYNC109 - the API server's parameter
-        async with self.webhook() as webhook:
-            await until(lambda: has_its_feeds(webhook))
-            return result_of(webhook, await webhook.validate(self.review(), timeout=timeout))
+        """Return the answer of a new webhook, and keep the reports behind it."""
+        with patch("controller.webhook.process.answer", wraps=answer) as wording:
+            async with self.webhook() as webhook:
+                await until(lambda: has_its_feeds(webhook))
+                response = await webhook.validate(self.review(), timeout=timeout)
+                self.reports = list(wording.call_args.args[0]) if wording.call_args else []
+                return result_of(webhook, response)
+
+    @property
+    def kinds(self) -> list[Kind]:
+        """The kinds of the causes in the last answer."""
+        return [cause.kind for report in self.reports for cause in in_full(report, deciding_causes(report))]
+
+    @property
+    def steps(self) -> list[Step]:
+        """The steps in the last answer."""
+        return [step for report in self.reports for step in steps_for(report)]
 
     def use_explain(self) -> None:
         """Run `explain`, which also has the hints to which nothing points."""
@@ -151,7 +174,8 @@ def has_its_feeds(webhook: Webhook) -> bool:
 def result_of(webhook: Webhook, answer: Response) -> Result:
     """Read an answer as a single line, with the reason codes of its audit line and audit annotations."""
     text = " ".join(line.strip() for line in answer.message.splitlines() or answer.warnings)
-    return Result(answer.allowed, text, _codes(webhook.audit.getvalue() + answer.text))
+    lines = (*answer.message.splitlines(), *(f"Warning: {warning}" for warning in answer.warnings))
+    return Result(answer.allowed, text, _codes(webhook.audit.getvalue() + answer.text), lines)
 
 
 def _codes(document: str) -> frozenset[str]:
@@ -164,7 +188,7 @@ Steps = Callable[[Scenario], Iterator[None]]
 
 @dataclass(frozen=True, slots=True)
 class AdviceRow:
-    """`says` are parts of the refusal. `reported` is the code in the audit log, if the cause is only a detail there."""
+    """`says` are parts of a command's output. `reported` is the code in the audit log, if the cause is only a detail."""
 
     code: Code
     says: tuple[str, ...]

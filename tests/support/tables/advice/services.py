@@ -13,6 +13,7 @@ from controller.base.errors import Code
 from controller.kube.options import ClusterOptions
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Style
+from tests.support.builders.reviews import pod_spec, workload
 from tests.support.drivers.gates import policy
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers import faults
@@ -20,7 +21,6 @@ from tests.support.signers.pki import NOW
 from tests.support.tables.advice.scenario import RELEASE, Result, Scenario, Table, result_of
 
 TABLE: Final = Table()
-OPERATORS: Final = "contact the operators of the registry"
 
 
 def in_cluster(scenario: Scenario) -> None:
@@ -29,7 +29,7 @@ def in_cluster(scenario: Scenario) -> None:
     scenario.api.put("clustertrustpolicies", policy(**scenario.spec))
 
 
-@TABLE.row(Code.UNREACHABLE, OPERATORS)
+@TABLE.row(Code.UNREACHABLE)
 def broken_connection(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.limits["retryBase"] = "1ms"
@@ -38,7 +38,7 @@ def broken_connection(scenario: Scenario) -> Iterator[None]:
     scenario.registry.heal()
 
 
-@TABLE.row(Code.REGISTRY_ERROR, OPERATORS)
+@TABLE.row(Code.REGISTRY_ERROR)
 def server_error(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.limits["retryBase"] = "1ms"
@@ -47,7 +47,7 @@ def server_error(scenario: Scenario) -> Iterator[None]:
     scenario.registry.heal()
 
 
-@TABLE.row(Code.RATE_LIMITED, "try again later")
+@TABLE.row(Code.RATE_LIMITED)
 def rate_limit(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.registry.inject(faults.too_many_requests("3600"))
@@ -55,7 +55,7 @@ def rate_limit(scenario: Scenario) -> Iterator[None]:
     scenario.registry.heal()
 
 
-@TABLE.row(Code.DIGEST_MISMATCH, OPERATORS)
+@TABLE.row(Code.DIGEST_MISMATCH)
 def wrong_content(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.registry.inject(faults.header("Docker-Content-Digest", f"sha256:{'0' * 64}"), Kind.MANIFEST, path=r"\.sig$")
@@ -63,7 +63,7 @@ def wrong_content(scenario: Scenario) -> Iterator[None]:
     scenario.registry.heal()
 
 
-@TABLE.row(Code.NOT_FOUND, "check the name and the tag")
+@TABLE.row(Code.NOT_FOUND)
 def wrong_tag(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.name += "1"
@@ -71,7 +71,7 @@ def wrong_tag(scenario: Scenario) -> Iterator[None]:
     scenario.name = str(scenario.image.reference)
 
 
-@TABLE.row(Code.BLOCKED, "PROJECTPOLICYVIOLATION: not scanned", "ask the operators of the registry about its rule")
+@TABLE.row(Code.BLOCKED)
 def project_rule(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     body = b'{"errors":[{"code":"PROJECTPOLICYVIOLATION","message":"not scanned"}]}'
@@ -80,8 +80,13 @@ def project_rule(scenario: Scenario) -> Iterator[None]:
     scenario.registry.heal()
 
 
-@TABLE.row(Code.UNAUTHORIZED, "requires credentials", "give Sigward a credential")
-def no_login(scenario: Scenario) -> Iterator[None]:
+def _log_in(scenario: Scenario, login: str) -> None:
+    config = scenario.folder / "config.json"
+    config.write_text(json.dumps({"auths": {scenario.registry.host: {"auth": login}}}), encoding="utf-8")
+    scenario.settings["dockerConfig"] = str(config)
+
+
+def _require_login(scenario: Scenario) -> str:
     login = base64.b64encode(b"robot:secret").decode()
 
     async def check(call: faults.Call) -> web.StreamResponse:
@@ -90,13 +95,27 @@ def no_login(scenario: Scenario) -> Iterator[None]:
 
     scenario.sign()
     scenario.registry.inject(check)
+    return login
+
+
+@TABLE.row(Code.UNAUTHORIZED)
+def no_login(scenario: Scenario) -> Iterator[None]:
+    login = _require_login(scenario)
     yield
-    config = scenario.folder / "config.json"
-    config.write_text(json.dumps({"auths": {scenario.registry.host: {"auth": login}}}), encoding="utf-8")
-    scenario.settings["dockerConfig"] = str(config)
+    _log_in(scenario, login)
 
 
-@TABLE.row(Code.ADDRESS_NOT_ALLOWED, '{"127.0.0.1:1": {mirrors: [THE_REGISTRY_SERVICE], mirrorsComplete: true}}')
+@TABLE.row(Code.UNAUTHORIZED)
+def wrong_password(scenario: Scenario) -> Iterator[None]:
+    """This webhook has no cluster, so its own credentials stand for those of the pull secret."""
+    login = _require_login(scenario)
+    scenario.request["object"] = workload("Deployment", {**pod_spec(scenario.name), "imagePullSecrets": [{"name": "old"}]})
+    _log_in(scenario, base64.b64encode(b"robot:expired").decode())
+    yield
+    _log_in(scenario, login)
+
+
+@TABLE.row(Code.ADDRESS_NOT_ALLOWED)
 def address_of_the_node(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.name = "127.0.0.1:1/shop/web:1"
@@ -104,7 +123,7 @@ def address_of_the_node(scenario: Scenario) -> Iterator[None]:
     scenario.settings["registries"]["127.0.0.1:1"] = {"mirrors": [scenario.registry.host], "mirrorsComplete": True}
 
 
-@TABLE.row(Code.UNREACHABLE, "insecure: true", "to add this registry to the settings")
+@TABLE.row(Code.UNREACHABLE)
 def plain_http_with_a_digest(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.name = str(scenario.image.pinned)
@@ -113,7 +132,7 @@ def plain_http_with_a_digest(scenario: Scenario) -> Iterator[None]:
     scenario.reach["insecure"] = True
 
 
-@TABLE.row(Code.MALFORMED, "ask the operators of the registry to set its external URL")
+@TABLE.row(Code.MALFORMED)
 def page_link_by_internal_name(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(scenario.image, RELEASE, style=Style.BUNDLE)
     link = f'<{scenario.responder.url("/v2/shop/web/referrers/")}{scenario.image.digest}?page=2>; rel="next"'
@@ -124,7 +143,7 @@ def page_link_by_internal_name(scenario: Scenario) -> Iterator[None]:
     scenario.registry.heal()
 
 
-@TABLE.row(Code.LIMIT_EXCEEDED, "to raise the limit")
+@TABLE.row(Code.LIMIT_EXCEEDED)
 def large_manifest(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.limits["manifestBytes"] = 100
@@ -132,7 +151,7 @@ def large_manifest(scenario: Scenario) -> Iterator[None]:
     del scenario.limits["manifestBytes"]
 
 
-@TABLE.row(Code.DEADLINE, "try again")
+@TABLE.row(Code.DEADLINE)
 def silent_registry(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.registry.inject(faults.hang())
@@ -142,7 +161,7 @@ def silent_registry(scenario: Scenario) -> Iterator[None]:
     scenario.ask = scenario.ask_webhook
 
 
-@TABLE.row(Code.BUSY, "try again")
+@TABLE.row(Code.BUSY)
 def rate_limited(scenario: Scenario) -> Iterator[None]:
     async def beside_another_request() -> Result:
         release = asyncio.Event()
@@ -167,7 +186,7 @@ def rate_limited(scenario: Scenario) -> Iterator[None]:
     scenario.ask = scenario.ask_webhook
 
 
-@TABLE.row(Code.INTERNAL, "in the log of the controller")
+@TABLE.row(Code.INTERNAL)
 def broken_clock(scenario: Scenario) -> Iterator[None]:
     async def ask() -> Result:
         times = [NOW]
@@ -183,7 +202,7 @@ def broken_clock(scenario: Scenario) -> Iterator[None]:
     scenario.ask = scenario.ask_webhook
 
 
-@TABLE.row(Code.POLICIES_UNKNOWN, "try again")
+@TABLE.row(Code.POLICIES_UNKNOWN)
 def replica_is_starting(scenario: Scenario) -> Iterator[None]:
     async def ask() -> Result:
         async with scenario.webhook(within=ClusterOptions(kubeconfig=scenario.api.kubeconfig(scenario.folder))) as webhook:

@@ -15,16 +15,15 @@ from tests.support.signers.sigstore import written
 from tests.support.tables.advice.scenario import OTHER, RELEASE, Scenario, Table
 
 TABLE: Final = Table()
-SIGN: Final = "cosign sign --key KEY IMAGE"
 
 
-@TABLE.row(Code.NO_EVIDENCE, 'it has no signature by "release"', SIGN)
+@TABLE.row(Code.NO_EVIDENCE)
 def unsigned(scenario: Scenario) -> Iterator[None]:
     yield
     scenario.sign()
 
 
-@TABLE.row(Code.NO_EVIDENCE, "for an index with signed platforms, ask for platforms: IndexOrEach")
+@TABLE.row(Code.NO_EVIDENCE, "it counts with platforms: IndexOrEach")
 def only_the_platforms_are_signed(scenario: Scenario) -> Iterator[None]:
     scenario.use_explain()
     scenario.image = scenario.images.index("shop/web", "1")
@@ -52,7 +51,7 @@ def mirrored_and_remapped(scenario: Scenario) -> Iterator[None]:
     scenario.settings["remap"] = {str(mirror.repository): str(scenario.image.repository)}
 
 
-@TABLE.row(Code.NO_EVIDENCE, "on linux/amd64, linux/arm64/v8)", "cosign sign --recursive --key KEY IMAGE")
+@TABLE.row(Code.NO_EVIDENCE)
 def only_the_index_is_signed(scenario: Scenario) -> Iterator[None]:
     scenario.spec["platforms"] = "Each"
     scenario.image = scenario.images.index("shop/web", "1")
@@ -62,14 +61,14 @@ def only_the_index_is_signed(scenario: Scenario) -> Iterator[None]:
         scenario.signer.sign(platform, RELEASE)
 
 
-@TABLE.row(Code.WRONG_KEY, "found 1 signature by an untrusted key (policy", "add its key to the policy")
+@TABLE.row(Code.WRONG_KEY)
 def untrusted_key(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(scenario.image, OTHER)
     yield
-    scenario.spec["authorities"] = [authority("release", RELEASE, OTHER)]
+    scenario.sign()
 
 
-@TABLE.row(Code.SIGNATURE_INVALID, SIGN)
+@TABLE.row(Code.SIGNATURE_INVALID)
 def forged_hint(scenario: Scenario) -> Iterator[None]:
     envelope = payloads.envelope(statement(COSIGN_SIGN, None, scenario.image.digest), OTHER)
     scenario.signer.add_bundle(scenario.image, envelope, RELEASE, COSIGN_SIGN)
@@ -77,7 +76,7 @@ def forged_hint(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.WRONG_DIGEST, SIGN)
+@TABLE.row(Code.WRONG_DIGEST)
 def signature_of_the_last_build(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     signed = scenario.image
@@ -87,7 +86,7 @@ def signature_of_the_last_build(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.WRONG_PAYLOAD_TYPE, SIGN)
+@TABLE.row(Code.WRONG_PAYLOAD_TYPE)
 def claim_of_another_tool(scenario: Scenario) -> Iterator[None]:
     scenario.signer.add_signature(
         scenario.image, payloads.claim(scenario.image.digest, scenario.name, kind="other"), RELEASE
@@ -96,7 +95,7 @@ def claim_of_another_tool(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.WRONG_ANNOTATION, "with stage=prod", "cosign sign --key KEY -a stage=prod IMAGE")
+@TABLE.row(Code.WRONG_ANNOTATION)
 def without_annotation(scenario: Scenario) -> Iterator[None]:
     scenario.require(signature={"annotations": {"stage": "prod"}})
     scenario.sign()
@@ -104,15 +103,16 @@ def without_annotation(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(scenario.image, RELEASE, annotations={"stage": "prod"})
 
 
-@TABLE.row(Code.WRONG_IDENTITY, "sign the image under this name")
+@TABLE.row(Code.WRONG_IDENTITY)
 def signed_under_another_name(scenario: Scenario) -> Iterator[None]:
     vendor = scenario.trust_vendor()
     scenario.lookaside.add(scenario.image, vendor.signature(scenario.image, f"{scenario.image.repository}:0"))
     yield
+    scenario.rebuild()
     scenario.lookaside.add(scenario.image, vendor.signature(scenario.image))
 
 
-@TABLE.row(Code.THRESHOLD_NOT_MET, "missing review", "ask another of the named signers")
+@TABLE.row(Code.THRESHOLD_NOT_MET)
 def one_of_two(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"].append(authority("review", OTHER))
     scenario.require(signature={"of": ["release", "review"], "threshold": 2})
@@ -121,7 +121,7 @@ def one_of_two(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(scenario.image, OTHER)
 
 
-@TABLE.row(Code.ROLE_NOT_MET, "1 as security (review)", "ask a signer with the missing role")
+@TABLE.row(Code.ROLE_NOT_MET)
 def missing_role(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"].append(authority("review", OTHER, role="security"))
     scenario.require(signature={"of": ["release", "review"], "perRole": {"security": 1}})
@@ -130,7 +130,7 @@ def missing_role(scenario: Scenario) -> Iterator[None]:
     scenario.signer.sign(scenario.image, OTHER)
 
 
-@TABLE.row(Code.OUTSIDE_VALIDITY, "a key that is valid today", SIGN)
+@TABLE.row(Code.OUTSIDE_VALIDITY)
 def expired_key(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"][0]["keys"].append({"pem": OTHER.public_pem, "notAfter": written(NOW - DAY)})
     scenario.signer.sign(scenario.image, OTHER)
@@ -138,7 +138,7 @@ def expired_key(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.REVOKED, "deploy another build")
+@TABLE.row(Code.REVOKED)
 def revoked_image(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.spec["revoked"] = {"digests": [str(scenario.image.digest)]}
@@ -147,7 +147,7 @@ def revoked_image(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.REVOKED, "the signer is revoked", "a trusted signer that is not revoked")
+@TABLE.row(Code.REVOKED)
 def revoked_signer(scenario: Scenario) -> Iterator[None]:
     scenario.spec["authorities"] = [authority("release", RELEASE, OTHER)]
     scenario.spec["revoked"] = {"keys": [hashlib.sha256(OTHER.public_der).hexdigest()]}
@@ -157,22 +157,26 @@ def revoked_signer(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
-@TABLE.row(Code.NEW_SIGNER, "to confirm this signer")
+@TABLE.row(Code.NEW_SIGNER)
 def new_signer(scenario: Scenario) -> Iterator[None]:
-    scenario.sign()
-    scenario.spec["newSigners"] = "Deny"
-    yield
+    scenario.spec |= {"newSigners": "Deny", "authorities": [authority("release", RELEASE, OTHER)]}
     scenario.spec["knownSigners"] = [{"signer": f"key:sha256:{hashlib.sha256(RELEASE.public_der).hexdigest()}"}]
-
-
-@TABLE.row(Code.DIGEST_NOT_LISTED, "to list yours")
-def unlisted_digest(scenario: Scenario) -> Iterator[None]:
-    scenario.require(digests=[f"sha256:{'0' * 64}"])
+    scenario.signer.sign(scenario.image, OTHER)
     yield
-    scenario.require(digests=[str(scenario.image.digest)])
+    scenario.rebuild()
+    scenario.sign()
 
 
-@TABLE.row(Code.UNSIGNED_ALLOWED, "admitted without a signature", warns=True)
+@TABLE.row(Code.DIGEST_NOT_LISTED)
+def unlisted_digest(scenario: Scenario) -> Iterator[None]:
+    listed = scenario.image
+    scenario.require(digests=[str(listed.digest)])
+    scenario.rebuild()
+    yield
+    scenario.name = str(listed.pinned)
+
+
+@TABLE.row(Code.UNSIGNED_ALLOWED, warns=True)
 def unsigned_by_policy(scenario: Scenario) -> Iterator[None]:
     scenario.require(unsafeAllowUnsigned={"reason": "the vendor does not sign"})
     yield
@@ -180,7 +184,7 @@ def unsigned_by_policy(scenario: Scenario) -> Iterator[None]:
     del scenario.spec["require"]
 
 
-@TABLE.row(Code.EXCEPTED, "admitted by exception outage", reported=Code.NO_EVIDENCE, warns=True)
+@TABLE.row(Code.EXCEPTED, reported=Code.NO_EVIDENCE, warns=True)
 def excepted(scenario: Scenario) -> Iterator[None]:
     document = dict(exception(match={"images": ["*/**"], "namespaces": ["shop"]}, expiresAt=written(NOW + 60)).value)
     document["metadata"]["creationTimestamp"] = written(NOW - 60)

@@ -261,7 +261,7 @@ def test_the_reason_names_the_denied_package() -> None:
         "none of pkg:npm/express@<5",
         "pkg:npm/express@4.21.2",
         trait=Trait.VIOLATION,
-    )
+    ).listing(["express 4.21.2 (npm)"])
 
 
 def test_a_null_character_in_a_pattern_is_no_wildcard() -> None:

@@ -10,7 +10,7 @@ import pytest
 from controller.base.errors import Code
 from controller.base.model.evidence import Evidence
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.findings import refusals
+from controller.messages.steps import in_words, steps_for
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.policy.predicates.scans import reports as scan_reports
 from tests.support.builders.evidence import statement
@@ -306,8 +306,7 @@ class TestAge:
     def test_nothing_proves_a_time(self) -> None:
         unproved = report_for(scan(), maxAge="80000h")
         assert code(unproved) is Code.TIME_NOT_PROVEN
-        step = refusals(unproved)[0].next_step.text
-        assert step == "add a trustRoot to the authority, and sign with a log entry or a timestamp"
+        assert "has no trustRoot" in in_words(steps_for(unproved))
 
     def test_the_older_of_both_times_counts(self) -> None:
         logged = T0

@@ -1,0 +1,296 @@
+"""The causes of a verdict, as data.
+
+A `Report` is a tree of policies, requirements and checks. Messages need a flat list instead: a `Cause` for each distinct
+reason. `causes` has one for each requirement that has an effect. `in_full` adds what such a reason conceals, and is the list
+that people read.
+"""
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from controller.base.errors import Clue, Code, Reason
+from controller.base.model.validity import format_time
+from controller.base.structs import replace
+from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Kind, kind_of_failure, kind_of_pass, kind_of_unknown
+from controller.policy.compile.compiled import PolicyId, TrustException
+from controller.policy.compile.effect import Effect
+
+_NO_REASON: Final = Reason(Code.INTERNAL, "denied without a reason")
+_UNDECIDED_CODES: Final = frozenset(
+    {
+        Code.UNREACHABLE,
+        Code.UNAUTHORIZED,
+        Code.RATE_LIMITED,
+        Code.REGISTRY_ERROR,
+        Code.DEADLINE,
+        Code.ADDRESS_NOT_ALLOWED,
+        Code.NAMESPACE_UNKNOWN,
+        Code.ROOT_UNAVAILABLE,
+        Code.KEY_UNAVAILABLE,
+        Code.FEED_UNAVAILABLE,
+        Code.FEED_STALE,
+        Code.BUSY,
+        Code.NOT_RECORDED,
+        Code.INTERNAL,
+    }
+)
+"""Reasons for an unknown result. The next attempt may have another result."""
+_NO_REQUIREMENT: Final = RequirementResult("", "", Outcome.FAILED, Effect.IGNORE)
+WRONG_SIGNER: Final = frozenset({Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM})
+_FOREIGN: Final = frozenset({Code.WRONG_KEY, Code.WRONG_FORMAT, Code.NO_CERTIFICATE})
+_OF_OTHER_AUTHORITY: Final = _FOREIGN | WRONG_SIGNER | {Code.CERTIFICATE_UNTRUSTED, Code.LOG_UNTRUSTED}
+"""The codes with which an authority rejects the valid evidence of another one."""
+_SHARED: Final = REVOKED_SIGNER | {Kind.OTHER_IDENTITY, Kind.OTHER_REF, Kind.OTHER_INSTANCE, Kind.EXCEPTED}
+"""These causes are told once, however many requirements they affect."""
+
+
+class Cause(Struct, frozen=True):
+    """A reason for a verdict.
+
+    Attributes:
+        kind: What is wrong.
+        reason: The reason, whose code programs know. `root` has its facts.
+        policies: All policies with this cause; empty if it concerns the image itself, such as an invalid name.
+        requirements: The names of the requirements; empty if a policy failed as a whole.
+        platforms: All platforms of an index with this cause.
+        result: The result of the first requirement.
+        is_definite: False if the result is unknown, so that the next attempt may have another result.
+        denies: Whether it would deny the image if all modes were Enforce.
+        signed_by: The authorities whose signatures the sentence names.
+        pull_secrets: The pull secrets that the workload names.
+    """
+
+    kind: Kind
+    reason: Reason
+    policies: tuple[PolicyId, ...] = ()
+    requirements: tuple[str, ...] = ()
+    platforms: tuple[str, ...] = ()
+    result: RequirementResult = _NO_REQUIREMENT
+    is_definite: bool = True
+    denies: bool = False
+    signed_by: tuple[str, ...] = ()
+    pull_secrets: tuple[str, ...] = ()
+
+    @property
+    def root(self) -> Reason:
+        """The underlying reason."""
+        return self.reason.cause or self.reason
+
+    @property
+    def policy_and_requirement(self) -> str:
+        """The policies and the requirements, for people: `policy corp, signed`. Empty without a policy."""
+        if not self.policies:
+            return ""
+        names = ", ".join((*map(str, self.policies), *self.requirements))
+        on_platforms = f" on {', '.join(self.platforms)}" if self.platforms else ""
+        return f"{'policy' if len(self.policies) == 1 else 'policies'} {names}{on_platforms}"
+
+
+def causes(report: Report, effect: Effect) -> tuple[Cause, ...]:
+    """Return the causes with exactly this effect, definite ones first. Equal reasons of several policies are merged."""
+    merged: dict[Hashable, Cause] = {}
+    for policy in report.policies:
+        for part in _parts(policy):
+            if part.effect is effect:
+                cause = cause_of(report, policy, part)
+                if part.exception:
+                    cause = replace(cause, kind=Kind.EXCEPTED, reason=_exception_reason(part.exception))
+                _merge(
+                    merged,
+                    (cause.reason, cause.requirements, cause.result.demand, bool(cause.platforms), cause.denies),
+                    cause,
+                )
+    return tuple(sorted(merged.values(), key=lambda cause: not cause.is_definite))
+
+
+def refusals(report: Report) -> tuple[Cause, ...]:
+    """Return why an image is denied. The result is never empty: a denial without a reason is a bug, and must be visible."""
+    return causes(report, Effect.DENY) or (replace(bare_cause(report.reason or _NO_REASON), denies=True),)
+
+
+def warning_causes(report: Report) -> tuple[Cause, ...]:
+    """Return the causes of warnings. If no policy warns, it is about the image itself, such as that no policy matches."""
+    of_image = (bare_cause(report.reason),) if report.verdict is Verdict.WARN and report.reason else ()
+    return causes(report, Effect.WARN) or of_image
+
+
+def deciding_causes(report: Report) -> tuple[Cause, ...]:
+    """Return the causes of a denial, or else of a warning."""
+    if report.verdict is Verdict.DENY:
+        return refusals(report)
+    return warning_causes(report) if report.verdict is Verdict.WARN else ()
+
+
+def lifted_causes(report: Report) -> list[Cause]:
+    """Return the causes for which an image would be refused without its exceptions."""
+    return [cause_of(report, policy, part) for policy in report.policies for part in _parts(policy) if part.exception]
+
+
+def has_definite_refusal(report: Report) -> bool:
+    """Return whether a denied image would be denied again, because at least one cause is definite."""
+    return any(cause.is_definite for cause in refusals(report))
+
+
+def bare_cause(reason: Reason) -> Cause:
+    """Return the cause for a reason that belongs to no policy."""
+    is_definite = reason.code not in _UNDECIDED_CODES
+    return Cause(Kind.OTHER if is_definite else kind_of_unknown(reason.cause or reason), reason, is_definite=is_definite)
+
+
+def cause_of(report: Report, policy: PolicyResult, part: PolicyResult | RequirementResult) -> Cause:
+    """Return why a policy as a whole, or a requirement of it, does not simply pass. Exceptions are ignored."""
+    reason, is_definite = part.reason or _NO_REASON, part.outcome is not Outcome.UNDECIDED
+    root = reason.cause or reason
+    kind = Kind.OTHER if is_definite else kind_of_unknown(root)
+    cause = Cause(
+        kind,
+        reason,
+        (policy.policy,),
+        is_definite=is_definite,
+        denies=part.enforced is Effect.DENY,
+        pull_secrets=report.container_image.pull_secrets,
+    )
+    if isinstance(part, PolicyResult):
+        if reason.code is Code.REVOKED:
+            return replace(cause, kind=Kind.REVOKED_IMAGE)
+        return replace(cause, kind=Kind.INVALID_POLICY) if part.is_invalid else cause
+    cause = replace(cause, requirements=(part.name,), platforms=(part.platform,) if part.platform else (), result=part)
+    if part.outcome is Outcome.PASS:
+        return replace(cause, kind=kind_of_pass(root))
+    return _as_failure(report, cause) if is_definite else cause
+
+
+def _as_failure(report: Report, cause: Cause) -> Cause:
+    """Give a failed requirement its kind. Evidence that another authority has made is not wrong, but only not enough."""
+    root, part = cause.root, cause.result
+    kind = kind_of_failure(root, part.kind)
+    if kind is Kind.FURTHER_SIGNATURE:
+        return replace(cause, kind=kind, signed_by=tuple(map(str, root.items)))
+    rejected = [check for check in part.checks if check.reason == root]
+    if others := tuple(dict.fromkeys(name for check in rejected for name in _other_authorities(report, check))):
+        return replace(cause, kind=Kind.FURTHER_SIGNATURE if part.kind == "signature" else Kind.MISSING, signed_by=others)
+    return replace(cause, kind=kind, signed_by=tuple(check.authority for check in rejected[:1]))
+
+
+def in_full(report: Report, given: Sequence[Cause]) -> list[Cause]:
+    """Return the `given` causes with all that they conceal. Revocations come first, because people search for them."""
+    found = [each for cause in given for each in (cause, *_concealed(report, cause))]
+    failing = [cause for cause in given if cause.kind is not Kind.EXCEPTED and cause.result.outcome is not Outcome.PASS]
+    lacks_signer = any(cause.result.demand.signers for cause in failing)
+    if lacks_signer and not is_signed(report, failing) and not any(cause.kind in REVOKED_SIGNER for cause in found):
+        found += list(_revoked_signatures(report, failing[0]))[:1]  # only another policy may know the key
+    policies = {policy for cause in failing if cause.denies for policy in cause.policies}
+    if earlier := tuple(each for each in report.earlier_denials if each.policy in policies):
+        found += _earlier_causes(replace(report, policies=earlier, earlier_denials=()))
+    for policy in report.policies:
+        if (expired := policy.expired_exception) and policy.policy in policies and policy.effect is Effect.DENY:
+            reason = Reason(Code.EXCEPTED, "", found=expired.name).noting(Clue.TIME, format_expiry(expired))
+            found.append(Cause(Kind.EXCEPTION_EXPIRED, reason, denies=True))
+    merged: dict[Hashable, Cause] = {}
+    for cause in found:
+        root, is_shared = cause.root, cause.kind in _SHARED or not cause.is_definite
+        facts = (root.value_of(Clue.HOST) or root.message, root.expected, root.found)
+        _merge(
+            merged,
+            (cause.kind, facts, cause.denies, None if is_shared else (cause.requirements, cause.result.demand)),
+            cause,
+        )
+    first = REVOKED_SIGNER | {Kind.REVOKED_IMAGE}
+    return sorted(merged.values(), key=lambda cause: (cause.kind not in first, cause.kind not in DENIED_CONTENT))
+
+
+def is_signed(report: Report, given: Iterable[Cause]) -> bool:
+    """Whether the image has the signers of a requirement `signature`, and none of the `given` causes lacks any."""
+
+    def has_signers(result: RequirementResult) -> bool:
+        return result.outcome is Outcome.PASS or (result.reason is not None and result.reason.code is Code.TOO_NEW)
+
+    if not all(has_signers(cause.result) for cause in given if cause.result.kind == "signature"):
+        return False
+    return any(has_signers(result) for result in results_of(report) if result.kind == "signature")
+
+
+def results_of(report: Report) -> Iterator[RequirementResult]:
+    """Yield the results of all requirements."""
+    return (result for policy in report.policies for result in policy.requirements)
+
+
+def _parts(policy: PolicyResult) -> Sequence[PolicyResult | RequirementResult]:
+    return (policy, *policy.requirements) if policy.reason else policy.requirements
+
+
+def _merge(merged: dict[Hashable, Cause], key: Hashable, cause: Cause) -> None:
+    first = merged.setdefault(key, cause)
+    if first is not cause:
+        merged[key] = replace(
+            cause if cause.result.kind == "signature" != first.result.kind else first,
+            policies=tuple(dict.fromkeys(first.policies + cause.policies)),
+            requirements=tuple(dict.fromkeys(first.requirements + cause.requirements)),
+            platforms=tuple(dict.fromkeys(first.platforms + cause.platforms)),
+        )
+
+
+def _other_authorities(report: Report, check: Check) -> list[str]:
+    """Return the authorities of any policy that have made the evidence which this check rejects as not its own."""
+    if check.reason is None or check.reason.code not in _OF_OTHER_AUTHORITY or check.names_revoked_key:
+        return []
+    return [
+        other.authority
+        for result in results_of(report)
+        for other in result.checks
+        if other.evidence == check.evidence
+        and other.authority != check.authority
+        and (other.signer or (other.reason and other.reason.code is Code.TOO_NEW))
+    ]
+
+
+def _concealed(report: Report, cause: Cause) -> Iterator[Cause]:
+    """Yield one cause of each further kind: in the same document, in other trusted statements, and in other signatures."""
+    result, seen = cause.result, {cause.kind, Kind.TOO_NEW, Kind.MISSING}
+    further = [(reason, "") for reason in cause.reason.also]
+    if result.outcome is not Outcome.PASS and cause.kind not in {Kind.EXCEPTED, Kind.TOO_NEW}:
+        counted = {check.authority for check in result.checks if check.reason is None}
+        for check in result.checks:
+            if check.reason is None:
+                continue
+            if check.signer:
+                reasons = (check.reason, *check.reason.also)
+                further += [(each, "") for each in reasons if kind_of_failure(each, result.kind) in DENIED_CONTENT]
+            elif result.kind == "signature" and cause.is_definite and check.authority not in counted:
+                is_foreign = check.reason.code in _FOREIGN or _other_authorities(report, check)
+                if not is_foreign and check.reason.code is not cause.root.code:
+                    further.append((check.reason, check.authority))
+    for reason, authority in further:
+        if (kind := kind_of_failure(reason, result.kind)) not in seen:
+            seen.add(kind)
+            yield replace(cause, kind=kind, reason=reason, is_definite=True, signed_by=(authority,))
+
+
+def _revoked_signatures(report: Report, beside: Cause) -> Iterator[Cause]:
+    for result in results_of(report):
+        for check in result.checks:
+            if check.reason and (check.is_revoked or check.names_revoked_key):
+                kind = kind_of_failure(check.reason, result.kind)
+                yield Cause(kind, check.reason, denies=beside.denies, signed_by=(check.authority,))
+
+
+def _earlier_causes(earlier: Report) -> Iterator[Cause]:
+    """Yield what stored evidence says against an image in an outage. Evidence that is missing may just not be stored."""
+    for cause in in_full(earlier, refusals(earlier)):
+        if cause.kind in DENIED_CONTENT | REVOKED_SIGNER or any(check.failing for check in cause.result.checks):
+            yield replace(cause, reason=cause.reason.noting(Clue.REMARK, "this is known from its stored evidence"))
+
+
+def _exception_reason(exception: TrustException) -> Reason:
+    owner = f" of {exception.owner}" if exception.owner else ""
+    ticket = f" ({exception.ticket})" if exception.ticket else ""
+    reason = Reason(Code.EXCEPTED, exception.reason, found=f"{exception.name}{owner}{ticket}")
+    return reason.noting(Clue.TIME, format_expiry(exception))
+
+
+def format_expiry(exception: TrustException) -> str:
+    """Return when an exception expires, in RFC 3339."""
+    return format_time(exception.until)

@@ -1,0 +1,98 @@
+"""Hints that only commands print, because they are guesses, or decisions for the owner of the policy (ADR 0028)."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from controller.base.errors import Clue, Code
+from controller.base.model.document_places import StoredAs
+from controller.base.model.evidence import Format
+from controller.gate.decision.report import Outcome, Report
+from controller.messages.causes import Cause, deciding_causes, in_full, results_of
+from controller.messages.commands import describes_one_platform
+from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Kind
+from controller.messages.steps import stays_failing
+from controller.policy.api.field_types import Platforms
+from controller.policy.compile.requirements import SignerKind
+
+_FOR_OWNER: Final = {
+    Kind.EMPTY_SBOM: "sbom.allowEmpty: true suits a policy for static programs, but also accepts the SBOM of a failed tool",
+    Kind.OTHER_NAME: "if this repository only holds copies, the setting remap accepts the signatures of their originals",
+    Kind.NEW_SIGNER: "spec.knownSigners confirms a signer; every image of this signer then passes",
+}
+
+
+def hints_for(report: Report, *, for_owner: bool) -> list[str]:
+    """Return the hints. `for_owner` adds those that change what a policy accepts, for `explain`. A bad image gets none."""
+    causes = in_full(report, deciding_causes(report))
+    if any(cause.kind in (DENIED_CONTENT - {Kind.BUILD}) | REVOKED_SIGNER | {Kind.REVOKED_IMAGE} for cause in causes):
+        return []
+    hints = [hint for cause in causes for hint in (*_about_pipeline(cause), *_about_copies(report, cause))]
+    if for_owner and not any(cause.kind is Kind.BUILD for cause in causes):
+        hints += [hint for cause in causes for hint in (*_about_trust(cause), *_about_policy(cause))]
+    return list(dict.fromkeys(hints))
+
+
+def _about_pipeline(cause: Cause) -> Iterator[str]:
+    result, demand = cause.result, cause.result.demand
+    if cause.kind is Kind.OTHER_INSTANCE:  # with flags instead of a policy, the user has only forgotten --root
+        yield cause.root.advice
+    if result.kind == "provenance" and cause.is_definite:
+        yield "BuildKit needs a builder-id and a Git URL as its context; cosign drops fields unless --type is the full URI"
+    if cause.kind is Kind.MISSING and demand.predicate_types and any(each.is_github_workflow for each in demand.signers):
+        yield "GitHub needs push-to-registry: true"
+    if cause.root.has(Clue.UNREAD_SBOM_FORMAT):
+        yield "syft convert can convert an SBOM to JSON"
+    if cause.root.code is Code.NOT_FOUND:
+        yield "a registry may drop an image whose last tag has moved, so use a tag that stays"
+
+
+def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
+    places, reference = report.places, report.reference
+    if report.registry_digest:
+        yield "the mirror is outdated, or converts images, as zot does without preserveDigest"
+    elif cause.kind is Kind.OTHER_NAME:
+        if places and reference and places.origin != reference.repository:
+            yield f"the setting remap gives the name {places.origin}"
+    elif places and (cause.result.outcome is Outcome.MISSING or not cause.is_definite):
+        yield f"evidence is searched in {', then '.join(map(str, places.searched))}"
+        if places.missing_mirror:
+            setting = f"`mirrors: [{places.missing_mirror}]` under registries.{places.origin.registry}"
+            yield f"the evidence beside the copy needs {setting}"
+    elif cause.reason.has(Clue.FOUND_UNUSED_DOCUMENT):
+        return
+    elif cause.kind is Kind.MISSING and not any(result.checks for result in results_of(report)):
+        copy = (
+            ""
+            if cause.result.demand.needs_name
+            else "copy its signatures too (referrers: oras cp -r, tags: crane copy), or "
+        )
+        yield f"for a mirrored image, {copy}ask for the setting remap"
+
+
+def _about_trust(cause: Cause) -> Iterator[str]:
+    # Evidence that another authority accepts has other kinds. Trusting its signer here would remove a second approval.
+    if cause.kind not in {Kind.OTHER_IDENTITY, Kind.OTHER_REF, Kind.UNUSABLE_EVIDENCE}:
+        return
+    result, root = cause.result, cause.root
+    if root.has(Clue.EXTENDS_TRUST) and root.advice:
+        yield f"{root.advice}; everything that it signs then counts for this authority"
+    has_certificates = any(signer.kind is SignerKind.CERTIFICATE for signer in result.demand.signers)
+    has_bundle = any(check.format == Format.BUNDLE for check in result.checks)
+    if root.code is Code.CERTIFICATE_UNTRUSTED and has_certificates and has_bundle:
+        yield "a bundle of cosign may lack your intermediate CA; if you add it to stores.ca, it is trusted like a root"
+
+
+def _about_policy(cause: Cause) -> Iterator[str]:
+    result, coverage = cause.result, cause.result.coverage
+    if cause.kind in _FOR_OWNER:
+        yield _FOR_OWNER[cause.kind]
+    if (way := cause.reason.value_of(Clue.NEEDS_STORED_AS)) and way != StoredAs.ATTESTATION:
+        ways = ", ".join(sorted({*result.demand.stored_as, way}))
+        yield f"with storedAs: [{ways}], the document counts if a trusted signer has signed its index or manifest"
+    may_be_index = not coverage.is_single and coverage.platforms in {None, Platforms.INDEX}
+    if cause.kind is Kind.MISSING and may_be_index and not describes_one_platform(result.demand):
+        yield "if only the platforms of an index have this evidence, it counts with platforms: IndexOrEach"
+    for check in result.checks if stays_failing(cause) else ():
+        is_misplaced = check.reason is not None and check.reason.code is Code.CONTENT_CONTRADICTS
+        if check.failing and is_misplaced and check.format != Format.SIGNED_INDEX:
+            yield f"an attestation describes another image, so its signer may delete it from the registry: {check.failing}"

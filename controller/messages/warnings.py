@@ -1,0 +1,121 @@
+"""The warnings of an answer. Each is one line that names Sigward, the image, what was found, and what will happen.
+
+    Sigward: shop/web:2: it has no SBOM by "ci" (policy corp, sbom). It will be refused once the policy is enforced.
+    Sigward: next for shop/web:2: have "ci" attest an SBOM
+    Sigward: help: ask in #platform <https://wiki.example.com/images>
+
+Kubernetes may cut a warning after `MAX_WARNING` characters, so a longer line leaves out whole parts.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from controller.base.errors import Code
+from controller.gate.admission.review import MAX_WARNING, MAX_WARNINGS
+from controller.gate.decision.report import Report, Verdict
+from controller.messages.causes import Cause, has_definite_refusal, in_full, lifted_causes, refusals, warning_causes
+from controller.messages.denial import helps
+from controller.messages.kinds import Kind
+from controller.messages.sanitize import clean, clip_middle, clip_words, short_digests
+from controller.messages.sentences import forms
+from controller.messages.steps import steps_for
+from controller.policy.compile.compiled import NO_HELP, Help
+from controller.policy.compile.effect import Effect
+
+_SHORT_NAME_LENGTH: Final = 48
+_DECISIONS: Final = frozenset({Code.EXCEPTED, Code.UNSIGNED_ALLOWED, Code.ANY_SUBJECT})
+"""Warnings about a decision of the platform team. The author of the workload has no step to take."""
+
+
+def warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, ...]:
+    """Return the warnings: the causes of all images, then their steps, and the help unless a refusal has it."""
+    remarks = [line for report in reports for line in _remarks(report)]
+    failing = [report for report in reports if report.verdict is Verdict.WARN or report.verdict is Verdict.DENY]
+    if not failing:
+        return tuple(dict.fromkeys(remarks))
+    lines, steps, needs_help = [], [], False
+    for report in failing:
+        causes = warning_causes(report)
+        lines += [_cause_line(report, cause, _consequence(cause)) for cause in in_full(report, causes)]
+        lifted = in_full(report, lifted_causes(report))
+        lines += [_cause_line(report, cause, "The exception lifts this refusal.") for cause in lifted]
+        needs_help |= bool(causes)
+        if report.verdict is Verdict.WARN:  # a refusal has its own steps
+            open_causes = [cause for cause in causes if cause.reason.code not in _DECISIONS]
+            steps += [_line(report, step.text, "next for ") for step in steps_for(report, open_causes)]
+    denied = [report for report in failing if report.verdict is Verdict.DENY]
+    shown = helps(denied, general) if denied else []
+    wanted = helps(failing, general, Effect.WARN) if needs_help else []
+    return _with_help([*lines, *remarks, *steps], [each for each in wanted if each not in shown])
+
+
+def restart_warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, ...]:
+    """Return the warnings for the denied images of a changed Pod template, whose new Pods would be refused."""
+    denied = [report for report in reports if report.verdict is Verdict.DENY]
+    lines = [
+        _cause_line(report, cause, f"Its new Pods {'will' if has_definite_refusal(report) else 'may'} be refused.")
+        for report in denied
+        for cause in in_full(report, refusals(report))
+    ]
+    return _with_help(lines, helps(denied, general)) if denied else ()
+
+
+def _consequence(cause: Cause) -> str:
+    if cause.denies:
+        return f"It {'will' if cause.is_definite else 'may'} be refused once the policy is enforced."
+    has_end = cause.kind is Kind.EXCEPTED or cause.kind is Kind.IN_GRACE
+    return "Until then, this is only a warning." if has_end else "This is only a warning."
+
+
+def _remarks(report: Report) -> Iterator[str]:
+    """Yield the warnings about outages and unpinned tags, which any verdict may have."""
+    if report.stale:
+        yield _line(report, "evaluated with earlier evidence, because its registry is unavailable")
+    if report.verdict is Verdict.DENY:
+        return
+    # Warn even in mode Audit, because a tenant can prevent the comparison, for example by a wrong pull secret.
+    if error := report.revocation_check_error:
+        problem = f"its tag or index could not be read ({error.code}); check the Pod's pull secret and the registry"
+        yield _line(report, f"may be a revoked image: {problem}")
+    if report.tag_kept_by and report.container_image.in_pod and "@" not in report.container_image.image:
+        for policy, why in report.tag_kept_by:
+            yield _line(report, f"not pinned (unsafeKeepTag of policy {policy}): {why}")
+    elif report.unpinned:
+        yield _line(report, "not pinned: the tag may name another image when it is pulled")
+
+
+def _names(report: Report) -> tuple[str, str]:
+    """Return the image's name, and its last part, such as `web:2`."""
+    name = short_digests(clean(report.container_image.image))
+    return name, clip_middle(name.rpartition("/")[2].partition("@")[0], _SHORT_NAME_LENGTH)
+
+
+def _line(report: Report, text: str, lead: str = "") -> str:
+    full, short = (f"Sigward: {lead}{name}: {clean(text)}" for name in _names(report))
+    return full if len(full) <= MAX_WARNING else clip_words(short, MAX_WARNING)
+
+
+def _cause_line(report: Report, cause: Cause, consequence: str) -> str:
+    """Leave out the image's registry, then parts of the sentence, then the policy, and at last all but what was found."""
+    names, texts = _names(report), list(forms(cause))
+    place = f" ({clean(cause.policy_and_requirement)})" if cause.policies else ""
+    for text in (*(each + place for each in texts), *texts):
+        for name in names:
+            if len(line := f"Sigward: {name}: {text}. {consequence}") <= MAX_WARNING:
+                return line
+    ending = ". It will be refused." if cause.denies else ""
+    return clip_words(f"Sigward: {names[-1]}: {texts[-1]}{ending}", MAX_WARNING)
+
+
+def _with_help(lines: Sequence[str], wanted: Sequence[Help]) -> tuple[str, ...]:
+    """Return as many lines as leave room for the help, and count the others."""
+    ending = []
+    for each in wanted:
+        whole, *parts = (clean(f"Sigward: help: {text}") for text in (each, each.message, each.url) if text)
+        ending += [whole] if len(whole) <= MAX_WARNING else parts
+    distinct = list(dict.fromkeys(lines))
+    room = MAX_WARNINGS - 2 * MAX_WARNING - sum(map(len, ending))  # this count and that of `fit_warnings` need a line each
+    for number, line in enumerate(distinct):
+        if (room := room - len(line)) < 0:
+            return (*distinct[:number], f"Sigward: {len(distinct) - number} more warnings do not fit here", *ending)
+    return (*distinct, *ending)

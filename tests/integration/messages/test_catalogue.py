@@ -1,0 +1,79 @@
+"""`catalogue.md` has the webhook's answer for every row of the table of advice. `SIGWARD_SNAPSHOTS=write` renews it."""
+
+import os
+import re
+from pathlib import Path
+from statistics import median
+
+import pytest
+
+from controller.gate.admission.review import MAX_WARNING
+from controller.messages.kinds import Kind
+from tests.support.scenes.advice import ROWS
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.lookaside import LookasideServer
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.pki import Responder
+from tests.support.tables.advice.scenario import AdviceRow, Scenario
+
+CATALOGUE = Path(__file__).parent / "catalogue.md"
+HEAD = """\
+# Every refusal and warning
+
+Each entry has the answer of the webhook in mode `Enforce`, and then in mode `Warn` if that differs.
+`test_catalogue.py` writes this file. It gives hosts, hashes and sizes a fixed value.
+"""
+
+
+def fixed(line: str) -> str:
+    line = re.sub(r"127\.0\.0\.1:\d{4,5}", "harbor.acme.test", line)
+    line = re.sub(r"(?<=Bytes \()\d+", "6000", line)
+    line = re.sub(r"(the connection broke: |harbor.acme.test failed \()[^)]+", r"\1connection reset by peer", line)
+    return re.sub(
+        r"(?<!revoked-)\b[0-9a-fA-F]{12,}\b",
+        lambda digits: ("3f9a1c07be52d864" * 4)[: 64 if len(digits[0]) == 64 else 12],
+        line,
+    )
+
+
+async def answers(row: AdviceRow, folder: Path, kinds: set[Kind]) -> list[tuple[str, ...]]:
+    async with FaultyRegistry() as registry, Responder() as responder, ApiServer() as api, LookasideServer() as lookaside:
+        scenario = Scenario(folder, registry, responder, api, lookaside)
+        steps = row.steps(scenario)
+        next(steps)
+        try:
+            if scenario.ask != scenario.ask_webhook:  # a command, or an answer that depends on timing
+                return []
+            enforced = await scenario.ask()
+            kinds.update(scenario.kinds)
+            for spec in (scenario.spec, *(each["spec"] for each in scenario.documents if each["kind"].endswith("Policy"))):
+                spec["mode"] = "Warn"
+            return list(dict.fromkeys((enforced.lines, (await scenario.ask()).lines)))
+        finally:
+            next(steps, None)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("without_lag")
+async def test_the_catalogue_is_current_and_has_every_kind(tmp_path: Path) -> None:
+    kinds: set[Kind] = set()
+    parts = [HEAD]
+    for row in ROWS:
+        if found := await answers(row, tmp_path, kinds):
+            parts.append(f"## {row.steps.__name__.replace('_', ' ')} ({row.code})\n")
+        for lines in filter(None, found):
+            parts.append("".join(f"    {fixed(line)}\n" for line in lines))
+            for line in lines:
+                assert not line.startswith("Warning: ") or re.fullmatch(rf"Warning: (?=Sigward).{{1,{MAX_WARNING}}}", line)
+    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
+        CATALOGUE.write_text("\n".join(parts), encoding="utf-8")
+    assert "\n".join(parts) == CATALOGUE.read_text(encoding="utf-8"), __doc__
+    assert set(Kind) - kinds == set()
+
+
+def test_refusals_are_short() -> None:
+    blocks = CATALOGUE.read_text(encoding="utf-8").replace("\n    ", "\n").split("\n\n")
+    refusals = [block.partition("\nWarning")[0] for block in blocks if block.startswith("Sigward refused")]
+    assert median(len(text) for text in refusals if text.count("\n- ") == 1) <= 400
+    (wrong_branch,) = (text for text in refusals if "fix-login" in text)
+    assert len(wrong_branch) <= 900
