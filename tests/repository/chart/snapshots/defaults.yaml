@@ -139,7 +139,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-7dcee5cf
+  name: sigward-check-cebfe209
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-044fc2b2
+  name: gate-check-b1f49230
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

@@ -100,7 +100,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-0594c7b9
+  name: sigward-check-06ffc1f3
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward
