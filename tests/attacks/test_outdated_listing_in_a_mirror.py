@@ -8,10 +8,13 @@ from typing import Any, Final
 
 import pytest
 
+from controller.base.errors import Code, Undecided
 from controller.base.model.media_types import NOTATION, OCI_INDEX
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.decision.report import Verdict
+from controller.registry.http.calls import Answer, Call
 from controller.registry.manifests import fallback_tag
+from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import Image
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
@@ -335,3 +338,21 @@ async def test_a_mirror_that_does_not_serve_a_failing_scan_does_not_erase_it(
     night.registry.inject(faults.status(429), path=newest_content(night, kind))
     night.cache.inject(answer, path=newest_content(night, kind))
     assert await night.result("All") == (Verdict.DENY, ["RateLimited"])
+
+
+@pytest.mark.parametrize("kind", [Kind.MANIFEST, Kind.BLOB])
+async def test_no_mirror_stands_in_for_a_download_that_is_busy(
+    night: Mirrored, kind: Kind, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A tenant can fill the registry's queue, and must not get a copy into the cache in this way."""
+    night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
+    content, fetch = newest_content(night, kind), RegistryTransport.fetch
+
+    async def with_full_queue(transport: RegistryTransport, call: Call) -> Answer:
+        if not call.endpoint.mirror and content in call.url.path:
+            raise Undecided(Code.BUSY, "the queue is full")
+        return await fetch(transport, call)
+
+    monkeypatch.setattr(RegistryTransport, "fetch", with_full_queue)
+    assert await night.result(require=SIGNED) == (Verdict.DENY, ["Busy"])
+    assert not any(content in request.path for request in night.cache.requests)
