@@ -14,6 +14,7 @@ from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
 from controller.json_models import output_models
 from controller.kube.running_images import ONLY_NEW_PODS
+from controller.messages import mirror_notes
 from controller.messages.causes import bare_cause, has_definite_refusal
 from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
 from controller.messages.sanitize import short_digests
@@ -201,6 +202,9 @@ class ClusterImpact(Struct, frozen=True):
 
     def _remarks(self) -> Iterator[str]:
         yield from left_out.lines(self.left_out)
+        yield from mirror_notes.of_images(
+            report for workload in (*self.workloads, *self.idle) for report in workload.reports
+        )
         if count := self._count_unmatched():
             workloads_have = "workload has" if count == 1 else "workloads have"
             yield f"{count} {workloads_have} an image that no cluster policy matches"

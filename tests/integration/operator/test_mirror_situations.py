@@ -198,3 +198,8 @@ async def test_the_commands_name_what_is_wrong_behind_a_pass(site: Cached, tmp_p
     (image,) = (await sigward(*arguments, "-o", "json")).document["images"]
     assert image["mirrorsAlone"] is (fault == "registry")
     assert image["rejectingMirrors"] == ([site.cache.host] if fault == "credentials" else [])
+
+    running = await sigward(command, "--running", "--kubeconfig", site.api.kubeconfig(tmp_path), *arguments[2:])
+    text = " ".join(running.out.split())
+    assert ("rests on the mirrors alone" in text) is (fault == "registry")
+    assert (f"{site.cache.host} has rejected the credentials" in text) is (fault == "credentials")
