@@ -159,7 +159,7 @@ async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_polici
         if sources.names_workloads:
             workloads = _read_given(sources, purpose, settings, cluster.namespace, has_installed=has_installed)
         else:
-            excluded = () if purpose is Purpose.FIND else settings.reverification.exclude_namespaces
+            excluded = await _excluded_namespaces(cluster, purpose)
             workloads = await read_running(cluster, sources.namespaces, excluded, counts_idle=purpose is not Purpose.RUNNING)
         policies = await _read_policies(sources, purpose, cluster, workloads, is_needed=needs_policies)
         inventory = _inventory(sources, purpose, workloads, policies, settings, has_installed=has_installed)
@@ -177,6 +177,19 @@ async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_polici
             enforcement=enforcement,
             documents=cluster.documents,
         )
+
+
+async def _excluded_namespaces(cluster: LiveCluster, purpose: Purpose) -> Sequence[str]:
+    """Return the namespaces to skip. The removal of a key also affects those that only the operator skips."""
+    excluded = () if purpose is Purpose.FIND else cluster.settings.reverification.exclude_namespaces
+    if purpose is not Purpose.KEY_REMOVAL:
+        return excluded
+    from controller.inspection.cluster.enforcement import read_enforcement  # noqa: PLC0415 - an extra
+
+    webhooks = (await read_enforcement(cluster.client, {}, cluster.settings.limits)).webhooks
+    if webhooks is None:  # any namespace may be checked
+        return ()
+    return [name for name in excluded if all(name in webhook.excluded_namespaces for webhook in webhooks)]
 
 
 def _read_given(

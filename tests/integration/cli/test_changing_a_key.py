@@ -121,6 +121,37 @@ async def test_new_signatures_do_not_hide_that_the_sbom_rules_would_stop_applyin
     assert (await site.without_old()).code == 0
 
 
+async def test_images_without_a_policy_do_not_change_the_answer(site: Site) -> None:
+    site.require(SIGNED, match={"images": [f"{site.registry.host}/shop/web"]})
+    site.running("web", OLD, NEW)
+    other = site.running("other", OLD)
+    for name, image in (("tagged", other.reference), ("absent", f"{other.repository}:absent")):
+        site.api.put("pods", running_pod(name, str(image), ownerReferences=[]))
+    ran = await site.without_old("text")
+    assert ran.code == 0, ran.out
+
+
+@pytest.mark.parametrize(("unchecked", "code"), [("shop", 0), ("kube-system", 1)])
+async def test_a_namespace_that_only_the_operator_skips_is_compared(site: Site, unchecked: str, code: int) -> None:
+    site.require(SIGNED)
+    site.running("web", OLD)
+    elsewhere = running_pod("lab", str(site.running("signed-again", OLD, NEW).pinned), ownerReferences=[])
+    elsewhere["metadata"]["namespace"] = "lab"
+    site.api.put("namespaces", {"metadata": {"name": "lab"}})
+    site.api.put("pods", elsewhere)
+    by_name = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": [unchecked]}
+    webhook = {
+        "name": "validate.sigward.dev",
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}],
+        "namespaceSelector": {"matchExpressions": [by_name]},
+    }
+    site.api.put("validatingwebhookconfigurations", {"metadata": {"name": "sigward"}, "webhooks": [webhook]})
+    config = site.folder / "settings.yaml"
+    config.write_text("reverification: {excludeNamespaces: [shop]}")
+    ran = await site.verify("--running", "--without-key", OLD.fingerprint, "--config", config)
+    assert ran.code == code, ran.out + ran.err
+
+
 async def test_the_summary_counts_workloads_that_only_get_a_warning(site: Site) -> None:
     site.require(SIGNED, SBOM)
     site.running("bare", NEW)
