@@ -74,8 +74,9 @@ async def are_the_only_obstacle(
     for subject, report in denied:
         reference, matched, results = Reference.parse(subject.image), select(subject), _denying_results(report)
         is_denied_as_unmatched = not matched.is_covered and evaluator.unmatched is Unmatched.DENY
-        # A revoked signer is revoked for all policies, whatever the result of the revoking policy is.
-        needed = [policy for policy in matched.all if policy.id in results or policy.revoked.signers]
+        # A policy that tolerates the unread image may deny it once it is readable. Revocations apply in every mode.
+        may_deny = {result.policy for result in report.policies if result.can_deny} | results.keys()
+        needed = [policy for policy in matched.all if policy.id in may_deny or policy.revoked]
         if is_denied_as_unmatched or not _will_match_pods(needed, subject, evaluator.remap, select):
             return False
         for policy in needed:

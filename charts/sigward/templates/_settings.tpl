@@ -39,6 +39,5 @@
 {{- $_ := set $own "mutate" .Values.pinning.enabled -}}
 {{- if not (hasKey .Values.settings "unpinned") }}{{ $_ := set $own "unpinned" "Deny" }}{{ end -}}
 {{- if and .Values.webhook.matchConditions (not (hasKey .Values.settings "evaluateOwnedReplicaSets")) }}{{ $_ := set $own "evaluateOwnedReplicaSets" true }}{{ end -}}
-{{- if .Values.webhook.objectSelector }}{{ $_ := set $own "templatesNeedCredentials" true }}{{ end -}}
 {{ mergeOverwrite (deepCopy .Values.settings) $own | toYaml }}
 {{- end }}

@@ -56,6 +56,9 @@ def configure(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--tls-secret", default="", metavar="NAME", help="Secret with the serving certificate (tls.crt and tls.key)"
     )
+    group.add_argument(
+        "--templates-need-credentials", action="store_true", help="turn on the setting templatesNeedCredentials"
+    )
     parser.add_argument("--tls-cert", type=Path, metavar="FILE", help="serving certificate with its chain (PEM)")
     parser.add_argument("--tls-key", type=Path, metavar="FILE", help="private key of the serving certificate (PEM)")
     host = "0.0.0.0"  # noqa: S104 - the API server calls from another machine
@@ -73,6 +76,8 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: The settings, the certificate, the address or the policies cannot be used.
     """
     settings = load(arguments.config)
+    if arguments.templates_need_credentials:
+        settings = settings.model_copy(update={"templates_need_credentials": True})
     cluster = _cluster_options(arguments)
     certificate = _certificate_files(arguments, settings)
 

@@ -11,6 +11,7 @@ import yaml
 
 from controller.base.concurrency.rate_limit import FairRateLimit
 from controller.base.settings import ImagePath, Settings, Unmatched
+from controller.cli.commands import serve
 from controller.gate.admission.review import MAX_WARNING
 from controller.kube import pull_secrets
 from controller.messages.unchecked_template import unchecked_warning
@@ -20,6 +21,7 @@ from controller.tools.demo.signer import Signer
 from tests.support.builders.pullsecrets import SHOP, account, of, pull_secret
 from tests.support.builders.reviews import KINDS, Document, pod_spec, review, workload
 from tests.support.drivers import chart
+from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook import reasons
 from tests.support.drivers.webhook_in_cluster import QUICK, put, webhook_in_cluster
@@ -172,12 +174,45 @@ async def test_the_same_policies_must_match_the_pods(
 
 
 @pytest.mark.slow
-def test_the_chart_tells_the_replicas_of_an_object_selector() -> None:
-    values = {
-        "webhook": {"objectSelector": {"matchLabels": {"check": "yes"}}, "unsafeAllowSelfExemption": True},
-        "settings": {"templatesNeedCredentials": False},
-    }
-    assert yaml.safe_load(chart.one("ConfigMap", values=values)["data"]["config.yaml"])["templatesNeedCredentials"] is True
+@pytest.mark.parametrize(
+    ("spec", "is_admitted"),
+    [
+        ({"mode": "Audit", "revoked": {"digests": [f"sha256:{'a' * 64}"]}}, False),
+        ({"onUnavailable": "Warn", "authorities": TRUSTED}, False),
+        ({"mode": "Warn", "authorities": TRUSTED}, True),
+    ],
+)
+async def test_a_policy_that_could_deny_a_readable_image_must_match_the_pods_too(
+    api: ApiServer, tmp_path: Path, closed: FaultyRegistry, private: Image, *, spec: Document, is_admitted: bool
+) -> None:
+    put(api, policy(match={"images": ["*/**"]}, authorities=TRUSTED))
+    put(api, policy("originals", match={"images": [f"{closed.host}/**"]}, **spec))
+    remap = {"mirror.invalid/cache": f"{closed.host}/shop"}
+    async with webhook_in_cluster(api, tmp_path, settings(closed, remap=remap)) as webhook:
+        assert (await webhook.validate(review(with_secret(private.reference)))).allowed is is_admitted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("selector", [{}, {"matchLabels": {"check": "yes"}}])
+async def test_the_chart_tells_only_new_replicas_of_an_object_selector(
+    api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, selector: Document
+) -> None:
+    """Replicas of 0.5.0 read the same settings file during an upgrade, and do not start with an unknown setting."""
+    values = {"webhook": {"objectSelector": selector, "unsafeAllowSelfExemption": True}}
+    text = chart.one("ConfigMap", values=values)["data"]["config.yaml"]
+    assert "templatesNeedCredentials" not in yaml.safe_load(text)
+    started = []
+
+    async def start(given: Settings, _options: object) -> None:
+        started.append(given.templates_need_credentials)
+
+    monkeypatch.setattr(serve, "run_app", start)
+    monkeypatch.setattr(serve, "log_to", lambda _stream: None)  # it would change the logging of later tests
+    (tmp_path / "config.yaml").write_text(text)
+    (container,) = chart.one("Deployment", values=values)["spec"]["template"]["spec"]["containers"]
+    arguments = [argument.replace("/etc/sigward", str(tmp_path)) for argument in container["args"]]
+    ran = await sigward(*arguments, "--kubeconfig", api.kubeconfig(tmp_path))
+    assert started == [bool(selector)], ran.err
 
 
 @pytest.mark.parametrize("change", ["new secret", "new password", "changed account"])
