@@ -137,8 +137,8 @@ def test_the_company_key_example_denies_a_signature_by_another_key() -> None:
 
 
 def test_the_test_file_in_the_guide_is_valid(tmp_path: Path) -> None:
-    text = (ROOT / "docs/guides/policies/testing.md").read_text(encoding="utf-8")
-    _, block = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
+    text = (ROOT / "docs/reference/policy-tests.md").read_text(encoding="utf-8")
+    (block,) = re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)
     path = tmp_path / "sigward-test.yaml"
     path.write_text(block, encoding="utf-8")
     assert [case.expect.verdict for case in policy_test_file.read(path, LIMITS).content.tests] == [
