@@ -18,7 +18,7 @@ from controller.tools.demo.media_types import COSIGN_SIGN, COSIGN_SIGNATURE, SPD
 from controller.tools.demo.signing_keys import KeyType
 from controller.verify import certificates, second_opinion, signed_content, signed_names
 from controller.verify.authorities import identity
-from controller.verify.authorities.identity import IdentityPattern
+from controller.verify.authorities.identity import IdentityPattern, TrustedIdentity
 from controller.verify.authorities.x509 import X509Authority
 from controller.verify.authorities.x509_trust import TrustAnchors
 from controller.verify.formats import notation
@@ -153,3 +153,10 @@ def test_the_second_opinion_needs_its_library(monkeypatch: pytest.MonkeyPatch) -
     second_opinion.check_installed()
     monkeypatch.setitem(sys.modules, "sigstore", None)
     assert outcome(second_opinion.check_installed) is Code.NOT_INSTALLED
+
+
+def test_an_identity_that_matches_any_subject_warns() -> None:
+    anybody = TrustedIdentity(IdentityPattern("exact", ISSUER), IdentityPattern("regex", ".*"), insecure_any_subject=True)
+    for who, codes in ((trusted(), []), (anybody, [Code.ANY_SUBJECT])):
+        (fact,) = SIGSTORE.authority(who).verify(bundle_evidence(SIGSTORE.sign_statement()), IMAGE, NOW)
+        assert [warning.code for warning in fact.warnings] == codes

@@ -108,3 +108,9 @@ def test_only_a_referrer_of_an_index_may_be_about_a_platform(place: DocumentPlac
 
 def test_an_attestation_needs_its_own_value_of_stored_as() -> None:
     assert outcome(AUTHORITY.verify, attestation(SBOM, KEY), IMAGE, pki.NOW) is Code.WRONG_FORMAT
+
+
+def test_a_malformed_statement_about_the_image_is_kept_as_a_failing_one() -> None:
+    (fact,) = AUTHORITY.verify(stored(statement(SPDX, kind="unknown")), IMAGE, pki.NOW)
+    assert fact.problem is not None
+    assert fact.problem.code is Code.MALFORMED
