@@ -149,6 +149,9 @@ controller/policy/predicates/scans/vex_matching.py:
     checks: ["occurrence.program is None"]
     reason: "`match_package` never answers NO for an unknown package, so the result is the same."
 controller/policy/predicates/validations.py:
+  - function: check_rule
+    checks: ["rule.message"]
+    reason: It adds a remark for the message.
   - function: _worded_for_signature
     checks: ["problem.code is Code.VALIDATION_FAILED"]
     reason: It chooses the message, and keeps the code.
@@ -169,8 +172,10 @@ controller/gate/decision/reasons.py:
     reason: It chooses among reasons with the same code.
 controller/gate/decision/statements.py:
   - function: _missing_reason
-    checks: ["reason.code is not Code.NO_EVIDENCE"]
-    reason: It explains a missing statement. The caller has chosen the outcome.
+    checks:
+      - reason.code is not Code.NO_EVIDENCE
+      - isinstance(rule, CompiledSbom) and (unfit := next(filter(_is_other_content, attestations), None))
+    reason: They explain a missing statement. The caller has chosen the outcome.
 controller/gate/decision/unused_documents.py:
   - function: mention_unused_documents
     checks: ["documents"]
