@@ -21,6 +21,7 @@ from controller.tools.signing.request import APPROVES
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.signing import HOUR, PARTS, PEOPLE, RELEASE, Release
 from tests.support.servers.authentication import Account, BasicAuthentication, TokenAuthentication
+from tests.support.servers.proxy import Proxy
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.servers.servers import Recorder
 from tests.support.servers.sigstore_services import SUBJECT, TOKEN, serving, trust_config
@@ -178,6 +179,23 @@ async def test_keyless_signs_as_the_service_account(release: Release, tmp_path: 
     assert SUBJECT in status["key"]
     release.set_status(phase="Waiting", message=None, logIndex=None)
     assert ((await release.signed())["logIndex"], release.pushed) == (status["logIndex"], PARTS)
+
+
+async def test_keyless_uses_the_proxy_of_the_environment(
+    release: Release, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """This depends on the version of the package `sigstore`: 4.6.0 ignores the variables, and connects directly."""
+    sigstore = PrivateSigstore()
+    async with serving(sigstore) as url, Proxy() as proxy:
+        monkeypatch.setenv("http_proxy", proxy.url)
+        for name in ("no_proxy", "NO_PROXY"):
+            monkeypatch.delenv(name, raising=False)
+        (tmp_path / "sigstore").write_text(TOKEN)
+        release.spec["key"] = {"keyless": {"trustConfig": trust_config(sigstore, url)}}
+        await release.request()
+        release.approve("alice", "bob")
+        await release.signed()
+    assert proxy.targets == {url.removeprefix("http://")}
 
 
 async def test_keyless_uses_the_public_instance_by_default(

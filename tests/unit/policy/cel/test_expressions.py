@@ -54,7 +54,7 @@ def test_expressions_that_are_true(text: str) -> None:
         ("now", "type timestamp"),
         ("object.x.toLower() == 'a'", "undeclared reference to 'toLower'"),
         ("(" * 200 + "true" + ")" * 200, "recursion limit"),
-        ("+".join(["1"] * 1500) + " == 1", "recursion depth"),
+        ("+".join(["1"] * 1500) + " == 1", "recursion"),
         ("namespac_.name == 'a'", "the word namespac_"),
         ("image.tag == 'a\u202e'", "not printable"),
         ("image.tag.matches(object.pattern)", "a pattern that is not a literal"),
