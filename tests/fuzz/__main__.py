@@ -35,14 +35,14 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="make fuzz ARGS=…", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="TARGET", help=f"default: all ({', '.join(targets)})")
     parser.add_argument(
-        "--seconds", type=int, default=600, help="processor time for each target; 0 runs only the seeds (default: 600)"
+        "--seconds", type=int, default=600, help="CPU time for each target; 0 runs only the seeds (default: 600)"
     )
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="targets at a time (default: one for each core)")
     options = parser.parse_args()
     if unknown := sorted(set(options.names) - set(targets)):
         parser.error(f"unknown target {', '.join(unknown)}; expected {', '.join(targets)}")
 
-    _say(f"{'target':16} {'inputs':>10} {'processor seconds':>18} {'edges':>6}  findings")
+    _say(f"{'target':16} {'inputs':>10} {'CPU seconds':>18} {'edges':>6}  findings")
     waiting, passed = list(options.names or targets), True
     running: dict[int, str] = {}
     while waiting or running:
@@ -118,14 +118,14 @@ def _fuzz(target: "Target", folder: Path, seconds: int) -> NoReturn:
     raise AssertionError("libFuzzer ends the process")
 
 
-def _report(name: str, status: int, processor_seconds: float) -> bool:
+def _report(name: str, status: int, cpu_seconds: float) -> bool:
     """Print the row of a target, and its findings. Return whether it ran without any."""
     folder = _OUTPUT / name
     log = (folder / "log").read_text(errors="replace")
     *_, inputs = "0", *re.findall(r"number_of_executed_units: (\d+)", log)
     *_, edges = "0", *re.findall(r" cov: (\d+)", log)
     findings = sorted(path for path in (folder / "findings").iterdir() if not path.suffix)
-    _say(f"{name:16} {inputs:>10} {processor_seconds:18.0f} {edges:>6}  {len(findings)}")
+    _say(f"{name:16} {inputs:>10} {cpu_seconds:18.0f} {edges:>6}  {len(findings)}")
     for path in findings:
         _say(f"  {path}")
     if status:

@@ -14,7 +14,7 @@ SECONDS_PER_INPUT: Final = 2.0
 
 
 class TooSlow(BaseException):
-    """An input took more than its processor time. It is no `Exception`, so that no parser catches it."""
+    """An input took more than its CPU time. It is no `Exception`, so that no parser catches it."""
 
 
 class Findings:

@@ -21,6 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from pysequoia.packet import PacketPile, Tag
 
 from controller.base.errors import Refused
+from controller.base.model import media_types
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Reference
 from controller.base.parsing import der, strict_json
@@ -28,9 +29,11 @@ from controller.policy.advisories import file_format, osv
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed
 from controller.policy.predicates.sbom import go_versions, packaged_versions, versions
+from controller.policy.predicates.sbom.misplaced import misplaced_sbom_reason
 from controller.policy.predicates.sbom.package_lists import PackageList
 from controller.policy.predicates.sbom.package_urls import parse_purl, short_names
 from controller.policy.predicates.sbom.version_ranges import VersionRange, is_empty
+from controller.registry import manifests
 from controller.tools.artifacts import authenticode, ber, cms, gitsign, openpgp, timestamps
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
 from controller.verify import certificates
@@ -324,6 +327,27 @@ def read_executable(data: bytes) -> None:
     authenticode.read(data, LIMITS)
 
 
+# Manifests
+
+
+def read_manifest(data: bytes) -> None:
+    with suppress(Refused):
+        manifests.read_listing(data, LIMITS)
+    manifests.read_manifest(data, LIMITS)
+
+
+def manifest_seeds() -> list[bytes]:
+    descriptor = {"mediaType": media_types.OCI_MANIFEST, "digest": str(IMAGE), "size": len(MANIFEST)}
+    platform = descriptor | {"platform": {"os": "linux", "architecture": "arm", "variant": "v7"}}
+    artifact = {"artifactType": SIGSTORE_BUNDLE, "annotations": {"name": "value"}}
+    referrer = {**descriptor, **artifact, manifests.LISTED_BY: ["mirror.example.com"]}
+    image = {"config": descriptor, "layers": [descriptor], "subject": descriptor, **artifact}
+    return _encoded(
+        {"schemaVersion": 2, "mediaType": media_types.OCI_MANIFEST, **image},
+        {"schemaVersion": 2, "mediaType": media_types.OCI_INDEX, "manifests": [platform, referrer]},
+    )
+
+
 # Names and versions
 
 
@@ -371,6 +395,40 @@ def read_version_range(data: bytes) -> None:
         assert all(versions.is_version(kind, limit) for _, limit in bounds)
         is_empty(kind, bounds)
     go_versions.reaches_major(go_versions.split_path("example.com/name/v2"), found, 3)
+
+
+# SBOMs under another predicate type
+
+_SBOM_DOCUMENTS: Final = (
+    {"bomFormat": "CycloneDX", "components": []},
+    {"spdxVersion": "SPDX-2.3", "packages": []},
+    {"@context": "https://spdx.org/rdf/3.0.1/spdx-context.jsonld", "@graph": []},
+    {"artifacts": [], "artifactRelationships": []},
+)
+_SBOM_TEXTS: Final = (
+    *map(json.dumps, _SBOM_DOCUMENTS),
+    '\ufeff<?xml version="1.0"?>\n<bom xmlns="http://cyclonedx.org/schema/bom/1.6"/>',
+    "# A comment\nSPDXVersion: SPDX-2.3\n",
+)
+_MISPLACED_REASONS: Final = [misplaced_sbom_reason(text) for text in _SBOM_TEXTS]
+
+
+def read_misplaced_sbom(data: bytes) -> None:
+    """The search refuses no predicate, and its reason repeats nothing of the predicate."""
+    predicates: list[object] = [data.decode(errors="replace")]
+    with suppress(Refused):
+        predicates.append(strict_json.read_json(data, "input", limit=len(data)))
+    for predicate in predicates:
+        try:
+            reason = misplaced_sbom_reason(predicate)
+        except Refused as error:
+            raise AssertionError(error) from error
+        assert reason is None or reason in _MISPLACED_REASONS
+
+
+def misplaced_sbom_seeds() -> list[bytes]:
+    wrapped = ({"Data": content, "Timestamp": "2026-01-01T00:00:00Z"} for content in (*_SBOM_DOCUMENTS, *_SBOM_TEXTS))
+    return [*(text.encode() for text in _SBOM_TEXTS), *_encoded(*wrapped)]
 
 
 # Feeds of advisories
@@ -437,6 +495,7 @@ TARGETS: Final = {
     "cms": Target(lambda data: cms.detached(MANIFEST, data, LIMITS), cms_seeds),
     "pe": Target(read_executable, lambda: [executables.signed_program(_HOLDER, _timestamp_attribute)]),
     "msi": Target(read_executable, lambda: [executables.signed_installer(_HOLDER, _timestamp_attribute)]),
+    "manifest": Target(read_manifest, manifest_seeds),
     "image-name": Target(
         read_image_name,
         _texts(
@@ -450,6 +509,7 @@ TARGETS: Final = {
     "feed": Target(read_feed, feed_seeds),
     "feed-block": Target(read_feed_block, feed_block_seeds),
     "osv": Target(read_osv_record, lambda: _encoded(*_OSV_RECORDS)),
+    "misplaced-sbom": Target(read_misplaced_sbom, misplaced_sbom_seeds),
     "image-pattern": Target(
         read_image_pattern, _texts("*/**", "*.example.com/shop/**", "registry.example.com:5000/*/web-*")
     ),
