@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.client import Client
-from bench.cluster import Cluster, avoid_own_pauses, metric, processor_time, running_cluster
+from bench.cluster import Cluster, avoid_own_pauses, cpu_time, metric, running_cluster
 from bench.compare.sides import with_children
 from bench.processes import resident, run_measured
 from bench.table import HEAD, Row
@@ -85,7 +85,7 @@ async def rows() -> AsyncIterator[Row]:
         data = await asyncio.to_thread(output.read_bytes)
     assert Feed(data).counts.records == _RECORDS
     yield Row(f"a feed of {_RECORDS:,} records", f"{len(data) / 1e6:.1f} MB", "<= 10 MB", len(data) <= 10e6)
-    value = f"{run.seconds:.0f} s (processor {run.processor_seconds:.0f} s), {run.mebibytes:.0f} MiB"
+    value = f"{run.seconds:.0f} s (CPU {run.cpu_seconds:.0f} s), {run.mebibytes:.0f} MiB"
     yield Row("building it from a zip archive", value, "<= 120 s, 1 GiB", run.seconds <= 120 and run.mebibytes <= 1024)
     async for row in replica_rows(data):
         yield row
@@ -110,7 +110,7 @@ async def replica_rows(data: bytes) -> AsyncIterator[Row]:
             added.append(resident(client.server.pid) - before)
         value = f"{added[0]:.0f} / {max(added[1:]):.0f} MiB"
         yield Row(f"added memory of a replica, at first / in {_REFRESHES} refreshes", value, "<= 40 MiB", max(added) <= 40)
-        yield Row("longest pause in these loads, processor time", f"{max(pauses):.3f} s", "<= 0.1 s", max(pauses) <= 0.1)
+        yield Row("longest pause in these loads, CPU time", f"{max(pauses):.3f} s", "<= 0.1 s", max(pauses) <= 0.1)
 
         await _new_image(cluster, client, "with", is_affected=True)
         times: dict[str, list[float]] = {"with": [], "without": []}
@@ -119,7 +119,7 @@ async def replica_rows(data: bytes) -> AsyncIterator[Row]:
                 times[folder].append(await _new_image(cluster, client, folder))
         ratio = statistics.median(map(operator.truediv, times["with"], times["without"]))
         value = f"{ratio:.2f} x {1e3 * statistics.median(times['without']):.0f} ms"
-        yield Row(f"processor time for a new image with {_COMPONENTS:,} npm packages", value, "<= 1.3 x", ratio <= 1.3)
+        yield Row(f"CPU time for a new image with {_COMPONENTS:,} npm packages", value, "<= 1.3 x", ratio <= 1.3)
 
 
 def _require_sbom(cluster: Cluster, folder: str, fields: dict[str, Any]) -> None:
@@ -131,20 +131,20 @@ def _require_sbom(cluster: Cluster, folder: str, fields: dict[str, Any]) -> None
 async def _slowest_answer_until_loaded(client: Client, image: str, max_age: float) -> float:
     """Admit a known image again and again, until the replica has a feed of this age.
 
-    An answer counts with the processor time that the replica used meanwhile, because other programs lengthen the wait.
+    An answer counts with the CPU time that the replica used meanwhile, because other programs lengthen the wait.
     """
     slowest = 0.0
     async with asyncio.timeout(120):
         while not 0 < await metric(client.server, _AGE) < max_age:
             for _ in range(50):
-                started = processor_time(client.server)
+                started = cpu_time(client.server)
                 assert (await client.ask("/validate", [image])).allowed
-                slowest = max(slowest, processor_time(client.server) - started)
+                slowest = max(slowest, cpu_time(client.server) - started)
     return slowest
 
 
 async def _new_image(cluster: Cluster, client: Client, folder: str, *, is_affected: bool = False) -> float:
-    """Push an image with an SBOM as Syft writes it, and return the replica's processor time for its admission."""
+    """Push an image with an SBOM as Syft writes it, and return the replica's CPU time for its admission."""
     tag = f"v{time.monotonic_ns()}"
     image = ImageBuilder(cluster.registry).image(f"{folder}/app", tag, content=tag.encode())
     components = [each | {"purl": f"pkg:npm/{each['name']}@{each['version']}"} for each in syft_components(_COMPONENTS)]
@@ -154,15 +154,15 @@ async def _new_image(cluster: Cluster, client: Client, folder: str, *, is_affect
     signer = Signer(cluster.registry)
     signer.sign(image, cluster.key)
     signer.attest(image, cluster.key, predicate_type=CYCLONEDX, predicate=document)
-    before = _processor_time(client)
+    before = _cpu_time(client)
     answer = await client.ask("/validate", [f"{image.reference}@{image.digest}"])
     assert answer.allowed is not is_affected, answer
-    return _processor_time(client) - before
+    return _cpu_time(client) - before
 
 
-def _processor_time(client: Client) -> float:
-    """Return the processor seconds of the replica and of its worker process, which parses SBOMs."""
-    return sum(processor_time(replace(client.server, pid=pid)) for pid in with_children(client.server.pid))
+def _cpu_time(client: Client) -> float:
+    """Return the CPU seconds of the replica and of its worker process, which parses SBOMs."""
+    return sum(cpu_time(replace(client.server, pid=pid)) for pid in with_children(client.server.pid))
 
 
 async def _measure() -> bool:

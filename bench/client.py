@@ -1,4 +1,4 @@
-"""A client that sends different AdmissionReviews to a replica, and takes little processor time itself."""
+"""A client that sends different AdmissionReviews to a replica, and takes little CPU time itself."""
 
 import asyncio
 import base64

@@ -75,8 +75,8 @@ def avoid_own_pauses() -> None:
     gc.set_threshold(2000, 10, 2**31 - 1)
 
 
-def processor_time(server: Server) -> float:
-    """Return the processor seconds of all threads, from the clock that clock_getcpuclockid(3) names on Linux."""
+def cpu_time(server: Server) -> float:
+    """Return the CPU seconds of all threads, from the clock that clock_getcpuclockid(3) names on Linux."""
     return time.clock_gettime(~server.pid << 3 | 2)
 
 

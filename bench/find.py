@@ -33,10 +33,10 @@ async def rows() -> AsyncIterator[Row]:
             registry.inject(faults.slow(_LATENCY))
             for which, budget in _SECONDS.items():
                 registry.requests.clear()
-                seconds, processor_seconds, mebibytes = await _search(scene)
+                seconds, cpu_seconds, mebibytes = await _search(scene)
                 what = f"`find` in {_IMAGES} SBOMs of {_COMPONENTS:,} components, R = 20 ms, {which} search"
                 downloads = len(registry.requests.of(Kind.BLOB))
-                value = f"{seconds:.1f} s (processor {processor_seconds:.1f} s), {downloads} downloads"
+                value = f"{seconds:.1f} s (CPU {cpu_seconds:.1f} s), {downloads} downloads"
                 yield Row(what, value, f"<= {budget} s", seconds <= budget)
                 yield Row("its peak memory", f"{mebibytes:.0f} MiB", f"<= {_MEBIBYTES} MiB", mebibytes <= _MEBIBYTES)
 
@@ -52,13 +52,13 @@ def _push_images(scene: SearchScene) -> None:
 
 
 async def _search(scene: SearchScene) -> tuple[float, float, float]:
-    """Run the command in its own process. Return its seconds, its processor seconds, and its peak memory in MiB."""
+    """Run the command in its own process. Return its seconds, its CPU seconds, and its peak memory in MiB."""
     folder = str(scene.folder)
     arguments = (*OLD_LOG4J, *scene.flags(), "--offline", "-o", "json")
     run = await run_measured("find", *arguments, XDG_CACHE_HOME=folder, DOCKER_CONFIG=folder)
     summary = json.loads(run.output)["summary"]
     assert (summary["images"], summary["found"], summary["unknown"]) == (_IMAGES, _AFFECTED, 0), summary
-    return run.seconds, run.processor_seconds, run.mebibytes
+    return run.seconds, run.cpu_seconds, run.mebibytes
 
 
 async def _measure() -> bool:

@@ -29,7 +29,7 @@ _LATENCY = 0.05
 _ALLOWANCE = 0.025
 _RUNS = 15
 _BURST_LATENCY = 0.5
-"""Seconds. It is long, so that round trips and not the processor determine the time."""
+"""Seconds. It is long, so that round trips and not the CPU determine the time."""
 _BURST_TRIPS = 20
 
 

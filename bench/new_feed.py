@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any, Final
 
-from bench.cluster import Cluster, avoid_own_pauses, metric, processor_time, running_cluster, until_metric
+from bench.cluster import Cluster, avoid_own_pauses, cpu_time, metric, running_cluster, until_metric
 from bench.operator_size import ROUNDS, put_pods, running_operator
 from bench.processes import resident
 from bench.table import HEAD, Row
@@ -69,18 +69,16 @@ async def _measure(folder: Path) -> None:
             await until_metric(operator, ROUNDS, 1)
             await asyncio.sleep(_TTL)
             cluster.registry.requests.clear()
-            rounds, used, started = await metric(operator, ROUNDS), processor_time(operator), time.monotonic()
+            rounds, used, started = await metric(operator, ROUNDS), cpu_time(operator), time.monotonic()
             push_feed(cluster.registry, second)
             await until_metric(operator, ROUNDS, rounds + 1)
-            seconds, used = time.monotonic() - started, processor_time(operator) - used
+            seconds, used = time.monotonic() - started, cpu_time(operator) - used
             denied = await metric(operator, 'sigward_running_images{verdict="Deny"}')
             paths = [request.path for request in cluster.registry.requests]
             blobs = sum(f"/shop/app{number}/blobs/" in path for number in range(_AFFECTED, _IMAGES) for path in paths)
             print(HEAD)
             print(Row("from the push to the end of the round", f"{seconds:.0f} s", "<= 60 s", seconds <= 60))
-            print(
-                Row("the operator's processor time and memory", f"{used:.0f} s, {resident(operator.pid):.0f} MiB", "", None)
-            )
+            print(Row("the operator's CPU time and memory", f"{used:.0f} s, {resident(operator.pid):.0f} MiB", "", None))
             print(Row("images that fail", f"{denied:.0f}", str(_AFFECTED), denied == _AFFECTED))
             print(Row("SBOMs of unaffected images that are downloaded again", str(blobs), "0", blobs == 0))
 

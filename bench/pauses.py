@@ -1,6 +1,6 @@
 """Measure the longest pause of a replica that has admitted many images: `python -m bench.pauses [IMAGES]`.
 
-The gate of a replica runs in this process, with the default caches, and reads from a registry in memory. Times are processor
+The gate of a replica runs in this process, with the default caches, and reads from a registry in memory. Times are CPU
 time. The last garbage collection is forced, because a run may end before the collector starts one by itself.
 Only the last `cache.entries` images pass the whole gate. Of earlier ones a replica keeps just the result of the
 verification, so they are only verified.
@@ -84,7 +84,7 @@ async def _nothing_stored(_key: bytes) -> None:
 
 
 async def _verify(engine: Engine, count: int) -> float:
-    """Verify the signatures of new images. Return the longest processor time for one, with its garbage collections."""
+    """Verify the signatures of new images. Return the longest CPU time for one, with its garbage collections."""
     key, verification, longest = SigningKey.generate(), engine.gate._verification, 0.0  # noqa: SLF001 - its cache
     authorities = [evidence.keyed_verifier(key)]
     for number in range(count):
@@ -96,7 +96,7 @@ async def _verify(engine: Engine, count: int) -> float:
 
 
 async def admit(engine: Engine, settings: Settings, numbers: range) -> float:
-    """Pin and admit new images. Return the longest processor time for one, with its garbage collections."""
+    """Pin and admit new images. Return the longest CPU time for one, with its garbage collections."""
     key, registry, gate, longest = SigningKey.generate(), _OneImage(), engine.gate, 0.0
     source, policies = _StoreSource(registry, settings), snapshot(policy(authorities=[authority("release", key)]))
     gate.read = _nothing_stored  # as in a cluster, where a replica remembers the answers of registries

@@ -50,7 +50,7 @@ class Run:
 
     output: bytes
     seconds: float
-    processor_seconds: float
+    cpu_seconds: float
     mebibytes: float
 
 

@@ -24,7 +24,7 @@ async def measure(path: Path) -> None:
         await page.painted()
         print(f"open    {time.monotonic() - start:.2f} s (budget: 5 s)")
         metrics = {each["name"]: each["value"] for each in (await page.call("Performance.getMetrics"))["metrics"]}
-        print(f"        {metrics['TaskDuration']:.2f} s of processor time in the page's main thread")
+        print(f"        {metrics['TaskDuration']:.2f} s of CPU time in the page's main thread")
         for name, action in ACTIONS.items():
             start = time.monotonic()
             await page.value(action)

@@ -54,7 +54,7 @@ class _Replica:
         return answer.allowed
 
     async def cost(self, images: Sequence[str]) -> float:
-        """Admit images one after the other, and return the processor time for each."""
+        """Admit images one after the other, and return the CPU time for each."""
         before = self.running.cpu()
         for image in images:
             assert await self.ask(image)
@@ -116,7 +116,7 @@ def _saturated(replica: _Replica, millicores: int) -> Iterator[None]:
 
 
 async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str], cost: float) -> AsyncIterator[Row]:
-    """Send all images at once. `cost` is the processor time of an image alone."""
+    """Send all images at once. `cost` is the CPU time of an image alone."""
     count, what = len(images), f"saturated node, {len(images):,} new images"
     async with _replica(bed, options.source, count + 1) as replica:
         (known,) = (str(image.pinned) for image in bed.trusted(Workload.SIGNATURE, 1))
@@ -215,7 +215,7 @@ async def _rows(bed: Testbed, options: argparse.Namespace) -> AsyncIterator[Row]
     async with _replica(bed, options.source, 1) as replica:
         with _saturated(replica, options.millicores):
             cost = await replica.cost(images[:_MEASURED_ALONE])
-    yield Row("saturated node: processor time of a new image alone", f"{1000 * cost:.1f} ms", "", None)
+    yield Row("saturated node: CPU time of a new image alone", f"{1000 * cost:.1f} ms", "", None)
     for count in options.images:
         async for row in _burst(bed, options, images[:count], cost):
             yield row

@@ -8,6 +8,7 @@ import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from enum import Enum
 from typing import Any
 
 import jsonpatch
@@ -27,6 +28,14 @@ class ComparisonError(Exception):
     """A side gave a wrong verdict or none, so its figures are invalid."""
 
 
+class Outcome(Enum):
+    """The right answer for a Pod. The value names it in the table."""
+
+    ADMITTED = "admitted"
+    WARNED = "warned"
+    REFUSED = "refused"
+
+
 @dataclass(frozen=True)
 class Endpoint:
     """A webhook's name in messages, its address and its routes."""
@@ -41,8 +50,9 @@ class Endpoint:
 class Pod:
     """The prepared reviews of a Pod with one image, which is named by tag unless `pinned` is set."""
 
-    def __init__(self, image: Image, *, pinned: bool = False) -> None:
+    def __init__(self, image: Image, outcome: Outcome = Outcome.ADMITTED, *, pinned: bool = False) -> None:
         self.image = image
+        self.outcome = outcome
         self._name = str(image.pinned if pinned else image.reference)
         self.review = body(review(self._document()))
         self._patched: dict[str, bytes | None] = {}
@@ -77,9 +87,9 @@ class Connection:
             self._streams[1].transport.abort()
         self._streams = None
 
-    async def expect(self, workload: Pod, *, allowed: bool = True) -> None:
-        """Send a Pod through both routes. Raise `ComparisonError` unless the verdict is `allowed`."""
-        name = self._endpoint.name
+    async def expect(self, workload: Pod) -> None:
+        """Send a Pod through both routes. Raise `ComparisonError` unless it has its `outcome`."""
+        name, allowed = self._endpoint.name, workload.outcome is not Outcome.REFUSED
         answer = await self._ask(self._endpoint.mutate, workload.review)
         pinned = workload.patched(answer.get("patch") or "")
         if answer["allowed"]:
@@ -90,6 +100,8 @@ class Connection:
             raise ComparisonError(f"{name} denied {workload.image.reference}: {answer.get('status')}")
         if allowed and not pinned:
             raise ComparisonError(f"{name} did not pin {workload.image.reference} to its digest")
+        if workload.outcome is Outcome.WARNED and not answer.get("warnings"):
+            raise ComparisonError(f"{name} admitted {workload.image.reference} without a warning")
 
     async def _ask(self, path: str, content: bytes) -> dict[str, Any]:
         uid = f"{UID[:-12]}{next(_NUMBERS):012x}"

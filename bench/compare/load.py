@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import repeat
 from statistics import median
 
-from bench.compare.client import Connection, Pod, connected
+from bench.compare.client import Connection, Outcome, Pod, connected
 from bench.compare.sides import PATIENCE, Running
 from bench.compare.testbed import Registry
 from controller.tools.demo.images import Image
@@ -33,7 +33,7 @@ class Load:
 
 @dataclass(frozen=True)
 class Burst:
-    """The duration of a burst, its processor time per image, and the p99 of Pods that arrive meanwhile, in milliseconds."""
+    """The duration of a burst, its CPU time per image, and the p99 of Pods that arrive meanwhile, in milliseconds."""
 
     elapsed: float
     cpu: float
@@ -42,17 +42,25 @@ class Burst:
 
 
 async def admit_new(
-    registry: Registry, side: Running, images: Sequence[Image], *, connections: int = CONNECTIONS, distance: int = 0
+    registry: Registry,
+    side: Running,
+    images: Sequence[Image],
+    *,
+    connections: int = CONNECTIONS,
+    distance: int = 0,
+    outcome: Outcome = Outcome.ADMITTED,
 ) -> Load:
-    """Admit each image once. `distance` is the registry's delay in milliseconds."""
-    pods = [Pod(image) for image in images]
+    """Send each image once. `distance` is the registry's delay in milliseconds."""
+    pods = [Pod(image, outcome) for image in images]
     async with asyncio.timeout(PATIENCE), connected(side.endpoint, connections) as opened:
         return await _measure(registry, side, opened, iter(pods), distance)
 
 
-async def admit_known(registry: Registry, side: Running, images: Sequence[Image], *, seconds: float) -> Load:
-    """Admit the first image again and again."""
-    known = Pod(images[0])
+async def admit_known(
+    registry: Registry, side: Running, images: Sequence[Image], *, seconds: float, outcome: Outcome = Outcome.ADMITTED
+) -> Load:
+    """Send the first image again and again."""
+    known = Pod(images[0], outcome)
     async with asyncio.timeout(PATIENCE + seconds), connected(side.endpoint, CONNECTIONS) as opened:
         await opened[0].expect(known)
         return await _measure(registry, side, opened, _repeated(known, time.perf_counter() + seconds), 0)

@@ -7,6 +7,7 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import TypeVar
 
+from bench.compare.client import Outcome
 from bench.compare.load import CONNECTIONS, admit_known, admit_new, burst_with_bystanders
 from bench.compare.sides import Running, Webhook, memory, running, verify
 from bench.compare.table import Row, Table
@@ -14,7 +15,7 @@ from bench.compare.testbed import Testbed
 from bench.compare.workloads import KEYLESS, SBOMS, Workload
 from controller.tools.demo.images import Image
 
-GROUPS = ("cold", "burst", "warm", "cpu", "sbom", "index", "memory", "keyless", "start", "verify")
+GROUPS = ("cold", "burst", "warm", "cpu", "failing", "sbom", "index", "memory", "keyless", "start", "verify")
 _SECONDS_TO_SETTLE = 2
 """The pause before memory is read. Sigward returns free memory to the system a second after a burst."""
 _MORE_TIME = 1.3
@@ -69,6 +70,7 @@ class Comparison:
                 "burst": self._burst,
                 "warm": self._warm,
                 "cpu": self._cpu,
+                "failing": self._failing,
                 "sbom": self._sbom,
                 "index": self._index,
             }
@@ -101,12 +103,24 @@ class Comparison:
         rounds = await self._in_turns(sides, measure, self._signed(1))
         self._add(f"known image, {CONNECTIONS} connections, admissions/s", rounds, lambda load: load.rate)
         self._add("known image: registry requests", rounds, lambda load: load.requests)
-        self._add("known image: processor time, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
+        self._add("known image: CPU time, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
 
     async def _cpu(self, sides: Sequence[Running]) -> None:
         rounds = await self._in_turns(sides, partial(admit_new, self._bed.registry), self._signed(self._images))
-        self._add("signature: processor time for a new image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
+        self._add("signature: CPU time for a new image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
         self._add("signature: the same of load generator and registry, ms", rounds, lambda load: load.tool_cpu)
+
+    async def _failing(self, sides: Sequence[Running]) -> None:
+        """Measure the answers that need a message, without the peer."""
+        able, registry = [side for side in sides if side.webhook.is_sigward], self._bed.registry
+        for outcome in (Outcome.REFUSED, Outcome.WARNED):
+            new = partial(admit_new, registry, outcome=outcome)
+            rounds = await self._in_turns(able, new, partial(self._bed.failing, outcome, self._half))
+            self._add(f"{outcome.value}: CPU time for a new image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
+            self._add(f"{outcome.value}: registry requests for a new image", rounds, lambda load: load.requests, budget=1)
+            known = partial(admit_known, registry, seconds=self._seconds, outcome=outcome)
+            rounds = await self._in_turns(able, known, partial(self._bed.failing, outcome, 1))
+            self._add(f"{outcome.value}: CPU time for a known image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
 
     async def _sbom(self, sides: Sequence[Running]) -> None:
         count, registry = self._half, self._bed.registry
@@ -115,7 +129,7 @@ class Comparison:
             measure = partial(admit_new, registry, connections=1, distance=_DISTANCE)
             rounds = await self._in_turns(able, measure, partial(self._bed.trusted, workload, min(_ONE_BY_ONE, count)))
             self._add(f"{name}: new image, ms", rounds, lambda load: load.latency)
-            self._add(f"{name}: processor time for a new image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
+            self._add(f"{name}: CPU time for a new image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
             self._add(f"{name}: registry requests for a new image", rounds, lambda load: load.requests, budget=1)
 
             def with_bystanders(workload: Workload = workload) -> list[Image]:
@@ -125,7 +139,7 @@ class Comparison:
             # The peer would double the time of the command.
             bursts = await self._in_turns([side for side in able if side.webhook.is_sigward], burst, with_bystanders)
             self._add(f"{name}: burst of {count} new images, ms", bursts, lambda each: each.elapsed)
-            self._add(f"{name}: processor time for each of them, ms", bursts, lambda each: each.cpu, budget=_MORE_TIME)
+            self._add(f"{name}: CPU time for each of them, ms", bursts, lambda each: each.cpu, budget=_MORE_TIME)
             self._add(f"{name}: p99 of a known image in this burst, ms", bursts, lambda each: each.known_image)
             self._add(f"{name}: p99 of a new signature in this burst, ms", bursts, lambda each: each.new_signature)
 
@@ -153,7 +167,7 @@ class Comparison:
                 able = [webhook for webhook in self._webhooks if workload in webhook.workloads]
                 sides = [await stack.enter_async_context(running(self._bed, each, first, [workload])) for each in able]
                 rounds = await self._in_turns(sides, partial(admit_new, self._bed.registry), push)
-                self._add(f"{name}: processor time for a new image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
+                self._add(f"{name}: CPU time for a new image, ms", rounds, lambda load: load.cpu, budget=_MORE_TIME)
                 await self._burst_of(self._half, workload, sides)
                 trips = await self._round_trips(sides, self._bed.publisher.trusted(workload))
                 self._add(f"{name}: round trips for a new image", [trips], float, budget=1)

@@ -1,6 +1,6 @@
 """A minimal HTTP/1.1 server.
 
-It shares the processors with the measured programs. So it uses sockets directly, without asyncio's costly TLS layer.
+It shares the CPUs with the measured programs. So it uses sockets directly, without asyncio's costly TLS layer.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""The programs that are compared: their commands, start, processor time and end."""
+"""The programs that are compared: their commands, start, CPU time and end."""
 
 import asyncio
 import json
@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager, contextmanager, nullcontext, suppres
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from bench.compare.client import ComparisonError, Endpoint, Pod, connected
+from bench.compare.client import ComparisonError, Endpoint, Outcome, Pod, connected
 from bench.compare.testbed import Testbed
 from bench.compare.workloads import Workload, policies
 from bench.processes import resident
@@ -70,12 +70,12 @@ class Running:
         return self.webhook.name
 
     def cpu(self) -> float:
-        """Return the processor time of all its threads and child processes in seconds; NaN if it is unknown."""
+        """Return the CPU time of all its threads and child processes in seconds; NaN if it is unknown."""
         return cpu(self.pid) if self.pid else float("nan")
 
 
 def cpu(pid: int) -> float:
-    """Return the processor time of a process and its child processes in seconds."""
+    """Return the CPU time of a process and its child processes in seconds."""
     # The clock of clock_getcpuclockid(3) on Linux, which Python does not offer. /proc counts in steps of 10 ms.
     return sum(time.clock_gettime(~member << 3 | 2) for member in with_children(pid)) + _ended_children_cpu(pid)
 
@@ -100,7 +100,7 @@ def with_children(pid: int) -> list[int]:
 
 
 def _ended_children_cpu(pid: int) -> float:
-    """Return the processor time of the children that a process has waited for: `cutime` and `cstime` of proc(5)."""
+    """Return the CPU time of the children that a process has waited for: `cutime` and `cstime` of proc(5)."""
     user, system = _status_fields(Path(f"/proc/{pid}/stat"))[13:15]
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
@@ -195,7 +195,7 @@ async def _expect_denials(bed: Testbed, endpoint: Endpoint, workloads: Sequence[
     async with asyncio.timeout(PATIENCE), connected(endpoint) as (connection,):
         for image in untrusted:
             for pinned in (False, True):
-                await connection.expect(Pod(image, pinned=pinned), allowed=False)
+                await connection.expect(Pod(image, Outcome.REFUSED, pinned=pinned))
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from bench.compare.client import Outcome
 from bench.compare.responder import Responder, response
 from bench.compare.workloads import Publisher, Workload
 from controller.base.model.reference import Digest
@@ -84,6 +85,10 @@ class Testbed:
     def trusted(self, workload: Workload, count: int) -> list[Image]:
         """Push new images that all sides must admit."""
         return [self.publisher.trusted(workload) for _ in range(count)]
+
+    def failing(self, outcome: Outcome, count: int) -> list[Image]:
+        """Push new images that Sigward must refuse, or admit with a warning."""
+        return [self.publisher.failing(outcome) for _ in range(count)]
 
 
 @asynccontextmanager

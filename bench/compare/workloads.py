@@ -6,6 +6,7 @@ from enum import Enum
 from functools import cache
 from typing import Any
 
+from bench.compare.client import Outcome
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder, Platform
@@ -57,7 +58,12 @@ def policies(host: str, key: SigningKey, workloads: Collection[Workload]) -> lis
     """Return a policy for each first part of the images' paths. Only keyless workloads load a trusted root."""
     signature = {"name": "signed", "signature": {}}
     sbom = {"name": "sbom", "onMissing": "Deny", "onFailure": "Deny", "sbom": {"packages": {"deny": [DENIED_PACKAGE]}}}
-    requirements = {"signed": [signature], "sbom": [signature, sbom], "index": [signature, sbom | {"platforms": "Each"}]}
+    requirements = {
+        "signed": [signature],
+        "sbom": [signature, sbom],
+        "index": [signature, sbom | {"platforms": "Each"}],
+        "warned": [signature, sbom | {"onMissing": "Warn"}],
+    }
     documents = [
         policy(name, match={"images": [f"{host}/{name}/**"]}, authorities=[authority("release", key)], require=require)
         for name, require in requirements.items()
@@ -102,6 +108,12 @@ class Publisher:
         denied = {"type": "library", "name": "event-stream", "version": "3.3.6", "purl": DENIED_PACKAGE}
         self._attest(with_denied_package, workload, [*_components(), denied])
         return [unsigned, with_denied_package, self._signed("sbom/without-sbom", workload, self._key)]
+
+    def failing(self, outcome: Outcome) -> Image:
+        """Push an image that gets a warning because it has no SBOM, or a refusal because another key has signed it."""
+        if outcome is Outcome.WARNED:
+            return self._signed("warned/without-sbom", Workload.SIGNATURE, self._key)
+        return self._signed("signed/other-key", Workload.SIGNATURE, SigningKey.generate())
 
     def index(self, workload: Workload, platforms: int) -> Image:
         """Push a signed index with an SBOM for each of its platforms."""

@@ -1,4 +1,4 @@
-"""Print how a replica's processor time grows. The exit status is 1 if a cost grows faster than the work."""
+"""Print how a replica's CPU time grows. The exit status is 1 if a cost grows faster than the work."""
 
 import argparse
 import asyncio

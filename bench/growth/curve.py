@@ -6,7 +6,7 @@ from typing import Final
 from bench.table import Row
 
 TOLERANCE: Final = 2.0
-"""Processor times vary, and large tables leave the processor's caches. A needless scan grows tenfold per step."""
+"""CPU times vary, and large tables leave the CPU's caches. A needless scan grows tenfold per step."""
 
 
 @dataclass

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
 from bench.client import Client
-from bench.cluster import Cluster, percentile, processor_time, without_digest
+from bench.cluster import Cluster, cpu_time, percentile, without_digest
 from bench.table import Row
 from tests.support.servers import faults
 
@@ -24,17 +24,17 @@ async def drain(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Row]:
         await _create(client, cluster.push(cluster.key), 0.0)
         needed = len(requests.counted) * len(images)
         requests.clear()
-        start, before = time.monotonic() + 0.1, processor_time(client.server)
+        start, before = time.monotonic() + 0.1, cpu_time(client.server)
         latencies = await asyncio.gather(
             *(_create(client, images[number * len(images) // pods], start + number / _RATE) for number in range(pods))
         )
-        used = processor_time(client.server) - before
+        used = cpu_time(client.server) - before
     what = f"node drain, {pods:,} Pods of {len(images)} images in {pods / _RATE:g} s, registry 20 ms away"
     shown = " / ".join(f"{percentile(latencies, part) * 1000:.0f}" for part in (0.5, 0.99, 1))
     yield Row(f"{what}: p50 / p99 / slowest", f"{shown} ms", "<= 1 s", max(latencies) <= 1)
     count = len(requests.counted)
     yield Row("node drain, registry requests", str(count), f"<= {needed}, as for one Pod of each image", count <= needed)
-    yield Row("node drain, processor time", f"{used:.1f} s", "", None)
+    yield Row("node drain, CPU time", f"{used:.1f} s", "", None)
 
 
 async def _create(client: Client, image: str, due: float) -> float:

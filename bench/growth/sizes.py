@@ -1,4 +1,4 @@
-"""Measure the processor time of a replica while one quantity grows. The replica has the default limits and caches."""
+"""Measure the CPU time of a replica while one quantity grows. The replica has the default limits and caches."""
 
 import asyncio
 import itertools
@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from bench.client import Client
-from bench.cluster import Cluster, metric, processor_time, until_metric
+from bench.cluster import Cluster, cpu_time, metric, until_metric
 from bench.growth.curve import Curve
 from bench.processes import Server, resident
 from bench.table import Row
@@ -31,14 +31,14 @@ class _Pod(NamedTuple):
 
 
 class _Cost(NamedTuple):
-    """Processor seconds per Pod, and the longest time until an answer."""
+    """CPU seconds per Pod, and the longest time until an answer."""
 
     each: float
     longest: float
 
 
 async def images(cluster: Cluster, sizes: Sequence[int]) -> AsyncIterator[Row]:
-    """Admit more and more images. All processor time counts, including evictions and garbage collections."""
+    """Admit more and more images. All CPU time counts, including evictions and garbage collections."""
     cold, warm = Curve("new image; images so far:"), Curve("warm Pod with 5 of the last 10,000 images; images so far:")
     memory, longest, repeated = [], 0.0, 0
     async with cluster.replica() as client:
@@ -146,22 +146,22 @@ async def _admit(client: Client, pods: Iterable[_Pod]) -> _Cost:
             assert answer.allowed, answer.status.message
             latencies.append(time.monotonic() - sent)
 
-    before = processor_time(client.server)
+    before = cpu_time(client.server)
     await asyncio.gather(*(send() for _ in range(_AT_ONCE)))
-    return _Cost((processor_time(client.server) - before) / len(latencies), max(latencies))
+    return _Cost((cpu_time(client.server) - before) / len(latencies), max(latencies))
 
 
 async def _median(client: Client, pods: Iterator[_Pod], count: int) -> float:
-    """Return the processor seconds per Pod, as the median of rounds of `count` Pods."""
+    """Return the CPU seconds per Pod, as the median of rounds of `count` Pods."""
     return statistics.median([(await _admit(client, itertools.islice(pods, count))).each for _ in range(_ROUNDS)])
 
 
 async def _change(cluster: Cluster, server: Server) -> float:
-    """Return the processor seconds until a changed policy is in force, as the median of three changes."""
+    """Return the CPU seconds until a changed policy is in force, as the median of three changes."""
     name, costs = "sigward_policy_snapshot_number", []
     for _ in range(3):
-        number, before = await metric(server, name), processor_time(server)
+        number, before = await metric(server, name), cpu_time(server)
         cluster.trust(cluster.key, SigningKey.generate())
         await until_metric(server, name, number + 1)
-        costs.append(processor_time(server) - before)
+        costs.append(cpu_time(server) - before)
     return statistics.median(costs)

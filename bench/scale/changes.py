@@ -26,7 +26,7 @@ from tests.support.scenes.feeds import naming, push_feed
 from tests.support.signers.keyless import trusting
 
 CHANGES: Final = {
-    "job": "the processor time for one Job",
+    "job": "the CPU time for one Job",
     "tenant": "a tenant edits its policy",
     "feed": "a feed that affects 1 in 100 images",
     "regular": "requests of a regular round, and a new failing Pod during it",
@@ -83,8 +83,8 @@ class Changes:
         seconds, after = time.monotonic() - started, cpu(pid)
         await asyncio.sleep(seconds / 2)
         idle = 2 * (cpu(pid) - after)
-        yield Row("idle: processor time", f"{idle / seconds * _MINUTE:.2f} s a minute", "", None)
-        yield _at_most("one Job: further processor time", (after - before - idle) / _JOBS * 1000, 90, "ms")
+        yield Row("idle: CPU time", f"{idle / seconds * _MINUTE:.2f} s a minute", "", None)
+        yield _at_most("one Job: further CPU time", (after - before - idle) / _JOBS * 1000, 90, "ms")
 
     async def _tenant(self) -> AsyncIterator[Row]:
         (namespace, _), send = self.bed.cluster.deployments[0], self.sigward.api.send

@@ -87,7 +87,7 @@ class Cost:
     api_requests: int
     writes: Counter[str]
     seconds: float
-    processor_seconds: float
+    cpu_seconds: float
     mebibytes: float
     single_requests: int = 0
     """API requests for one object or one namespace."""
@@ -329,12 +329,12 @@ class Installation:
         started, used = time.monotonic(), cpu(pid)
         return lambda: self._cost(started, cpu(pid) - used, sum(map(peak_memory, with_children(pid))))
 
-    def _cost(self, started: float, processor_seconds: float, mebibytes: float) -> Cost:
+    def _cost(self, started: float, cpu_seconds: float, mebibytes: float) -> Cost:
         requests = [(path, is_write) for path, is_write in self._api.take_requests() if path != _LEASE]
         writes = Counter(path for path, is_write in requests if is_write and "/secrets/sigward-evidence" in path)
         seconds = time.monotonic() - started
         singles = sum(not re.fullmatch(r"/(api|apis/[^/]+)/[^/]+/[^/]+", path) for path, _ in requests)
-        return Cost(self._registry.take_traffic(), len(requests), writes, seconds, processor_seconds, mebibytes, singles)
+        return Cost(self._registry.take_traffic(), len(requests), writes, seconds, cpu_seconds, mebibytes, singles)
 
     @contextmanager
     def _process(

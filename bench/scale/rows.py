@@ -29,7 +29,7 @@ ROWS: Final = {
     "find": "find --package: requests, memory, first progress, a second search",
     "report": "report: requests, memory, first progress",
 }
-PROCESSOR_TIME: Final = "second round against the first: processor time"
+CPU_TIME: Final = "second round against the first: CPU time"
 
 _KNOWN_IMAGES: Final = 30
 _COMMANDS: Final = (
@@ -111,7 +111,7 @@ async def _second_find(sigward: Installation, first: Cost) -> list[Row]:
     status, _, cost = await sigward.command("find", "--package", RARE_PACKAGE)
     return [
         Row("second find, for another package", f"exit status {status}; {_shown(cost)}", "a match", status == 1),
-        _ratio("second find against the first: processor time", cost.processor_seconds / first.processor_seconds, 0.7),
+        _ratio("second find against the first: CPU time", cost.cpu_seconds / first.cpu_seconds, 0.7),
     ]
 
 
@@ -124,7 +124,7 @@ async def _with_secrets(bed: Testbed, folder: Path, chosen: set[str]) -> AsyncIt
             yield await _round("second round", operator, second)
             yield _ratio("second round against the first: bytes", second.traffic.size / first.traffic.size, 0.03)
             yield _ratio("second round against the first: requests", second.traffic.requests / first.traffic.requests, 1)
-            yield _ratio(PROCESSOR_TIME, second.processor_seconds / first.processor_seconds, 0.4)
+            yield _ratio(CPU_TIME, second.cpu_seconds / first.cpu_seconds, 0.4)
             writes = max(second.writes.values(), default=0)
             yield Row("second round: most writes of an evidence Secret", str(writes), "<= 1", writes <= 1)
         if "scans" in chosen:
@@ -184,7 +184,7 @@ def _ratio(what: str, ratio: float, budget: float) -> Row:
 
 def _shown(cost: Cost) -> str:
     return (
-        f"{cost.seconds:.0f} s, processor {cost.processor_seconds:.1f} s, peak {cost.mebibytes:.0f} MiB; "
+        f"{cost.seconds:.0f} s, CPU {cost.cpu_seconds:.1f} s, peak {cost.mebibytes:.0f} MiB; "
         f"registry: {cost.traffic.requests:,} requests, {cost.traffic.size / 1e6:,.1f} MB; "
         f"API: {cost.api_requests:,} requests"
     )

@@ -26,7 +26,7 @@ async def _soak(seconds: float, load: float) -> bool:
             await scene.run(rate)
         finally:  # an interrupted run has results, too
             cores = (time.process_time() - before) / seconds
-            rows.append(Row("processor use of the load generator and the registry", f"{cores:.2f} cores", "", None))
+            rows.append(Row("CPU use of the load generator and the registry", f"{cores:.2f} cores", "", None))
             rows += scene.traffic.results.rows()
             print(HEAD, *rows, sep="\n", flush=True)
     return any(row.met is False for row in rows)

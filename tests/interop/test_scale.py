@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bench.scale.installation import Options, generated
-from bench.scale.rows import PROCESSOR_TIME, measure
+from bench.scale.rows import CPU_TIME, measure
 from tests.interop.cache_server import program
 from tests.interop.conftest import missing
 from tests.interop.tools import ToolMissingError
@@ -27,7 +27,7 @@ async def measured(size: Size, shared_bytes: int, folder: Path, *chosen: str) ->
     )
     async with generated(size, options) as bed:
         rows = [row async for row in measure(bed, folder, chosen)]
-    assert not [row for row in rows if row.met is False and row.what != PROCESSOR_TIME], "\n".join(map(str, rows))
+    assert not [row for row in rows if row.met is False and row.what != CPU_TIME], "\n".join(map(str, rows))
     return {row.what: row.value for row in rows}
 
 

@@ -24,16 +24,19 @@ def compare(*arguments: str) -> "subprocess.CompletedProcess[str]":
 @pytest.mark.slow
 @pytest.mark.linux
 def test_sigward_is_compared_with_itself() -> None:
-    done = compare("--baseline", ".", "--rows", "cold", "burst", "warm", "cpu", "sbom", "memory", "keyless")
+    done = compare("--baseline", ".", "--rows", "cold", "burst", "warm", "cpu", "failing", "sbom", "memory", "keyless")
 
     assert done.returncode == 0, done.stderr
     rows = {what: cells for what, *cells in (line[2:].split(" | ") for line in done.stdout.splitlines()[2:])}
     with_budgets = [cells for cells in rows.values() if cells[4]]
     assert rows["signature: burst of 1 new images, ms"][4] == "<= 1.3"
     for workload, round_trips in (("keyless in a tag", "2"), ("keyless in a bundle", "4")):
-        assert rows[f"{workload}: processor time for a new image, ms"][4] == "<= 1.3"
+        assert rows[f"{workload}: CPU time for a new image, ms"][4] == "<= 1.3"
         assert rows[f"{workload}: burst of 1 new images, ms"][4] == "<= 1.3"
         assert rows[f"{workload}: round trips for a new image"][:2] == [round_trips, round_trips]
+    for outcome in ("refused", "warned"):
+        assert rows[f"{outcome}: CPU time for a new image, ms"][4] == "<= 1.3"
+        assert rows[f"{outcome}: CPU time for a known image, ms"][4] == "<= 1.3"
     assert all(value != "-" for cells in with_budgets for value in cells[:2])
     assert rows["signature: registry requests for a new image"][:2] == ["2", "2"]
     assert rows["known image: registry requests"][:2] == ["0", "0"]
