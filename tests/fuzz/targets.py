@@ -399,7 +399,7 @@ def read_version_range(data: bytes) -> None:
 
 # SBOMs under another predicate type
 
-_SBOM_DOCUMENTS: Final = (
+_SBOM_DOCUMENTS: Final[Sequence[object]] = (
     {"bomFormat": "CycloneDX", "components": []},
     {"spdxVersion": "SPDX-2.3", "packages": []},
     {"@context": "https://spdx.org/rdf/3.0.1/spdx-context.jsonld", "@graph": []},
