@@ -4,8 +4,10 @@ Only a test that triggers a check can notice its removal. So every test first ru
 for each triggered check that no test has needed yet. Checks in other processes have no switch.
 """
 
+import os
 import signal
 import sys
+import tempfile
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
@@ -20,6 +22,7 @@ import pytest
 from _pytest.runner import runtestprotocol
 
 from tests.mutation.checks import SWITCHES, Check, Switches
+from tests.support.guard import sitecustomize as guard
 
 _TIMEOUT = 30
 """Seconds that a test may take longer without a check. Some checks end a loop."""
@@ -124,7 +127,17 @@ class Trials:
         return all(report.passed for report in reports)
 
     def run(self, arguments: Sequence[str]) -> int:
-        """Run pytest with these arguments, and return its exit code."""
+        """Run pytest with these arguments, and return its exit code.
+
+        Without a check of addresses, the product tries to reach whatever a test names, such as a metadata service. So the
+        process is restricted to loopback, even for tests outside the reach of `tests/conftest.py`.
+        """
+        for name in list(os.environ):
+            if name.lower().endswith("_proxy"):  # a proxy on loopback would pass a request on
+                del os.environ[name]
         sys.meta_path.insert(0, self._copies)
         options = ["-q", "--tb=no", "--assert=plain", "-pno:cacheprovider"]
-        return pytest.main([*options, *arguments], plugins=[self])
+        with tempfile.NamedTemporaryFile(prefix="sigward-refusals-") as report:
+            os.environ[guard.REPORT] = report.name
+            guard.install()
+            return pytest.main([*options, *arguments], plugins=[self])
