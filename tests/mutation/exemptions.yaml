@@ -170,12 +170,6 @@ controller/gate/decision/reasons.py:
   - function: _most_helpful
     checks: ["reason.advice"]
     reason: It chooses among reasons with the same code.
-controller/gate/decision/statements.py:
-  - function: _missing_reason
-    checks:
-      - reason.code is not Code.NO_EVIDENCE
-      - isinstance(rule, CompiledSbom) and (unfit := next(filter(_is_other_content, attestations), None))
-    reason: They explain a missing statement. The caller has chosen the outcome.
 controller/gate/decision/unused_documents.py:
   - function: mention_unused_documents
     checks: ["documents"]
