@@ -170,6 +170,8 @@ def _as_failure(report: Report, cause: Cause) -> Cause:
     if kind is Kind.FURTHER_SIGNATURE:
         return replace(cause, kind=kind, signed_by=tuple(map(str, root.items)))
     rejected = [check for check in part.checks if check.reason == root]
+    if kind is Kind.UNUSABLE_EVIDENCE and cause.reason.cause and cause.reason.has(Clue.SAYS_NOT_MET) and not rejected:
+        return replace(cause, kind=Kind.UNCHECKED)  # an answer of the registry was rejected, and not the evidence
     if others := tuple(dict.fromkeys(name for check in rejected for name in _other_authorities(report, check))):
         return replace(cause, kind=Kind.FURTHER_SIGNATURE if part.kind == "signature" else Kind.MISSING, signed_by=others)
     return replace(cause, kind=kind, signed_by=tuple(check.authority for check in rejected[:1]))

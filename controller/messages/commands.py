@@ -66,7 +66,7 @@ def evidence_command(cause: Cause, signer: DemandedSigner, image: str, *, for_pl
     if demand.predicate_types:
         wanted = demand.predicate_types[0]
         tool = _tool(wanted)
-        content = ("--type", _SHORT_TYPES.get(wanted, wanted), "--predicate", _NEW_FILE if tool else "FILE")
+        content = ("--type", _SHORT_TYPES.get(wanted, wanted), "--predicate", _NEW_FILE if tool else "PREDICATE")
         flags = (*_key_flags(signer), *content, *_instance_flags(signer, demand, needs_time=needs_time))
         return Command(("cosign", "attest", *flags, each_image), (*tool, each_image) if tool else ())
     if signer.kind is SignerKind.OPENPGP:

@@ -2,7 +2,7 @@
 
     Sigward refused registry.example.com/shop/web:2@sha256:DIGEST (container web):
     - it has no signature by "ci" (policy corp, signed)                      a line for each cause
-    Next: use an image signed by "ci". If your pipeline signs as "ci", it needs this step:
+    Next: use an image signed by "ci". If your pipeline signs as "ci", it needs this step for what it builds:
       cosign sign --key KEY IMAGE                                            the steps for all causes
     New signatures can take 20 s to be noticed.
     Help: ask in #platform
@@ -194,7 +194,8 @@ def _causes(causes: Sequence[Cause], room: int) -> Iterator[str]:
 
 
 def _step_lines(step: Step, *, is_first: bool) -> list[str]:
-    heading = f"{'Next' if is_first else 'Also'}: {clean(step.heading, _STEP_LENGTH)}"
+    later = "Or" if step.action is Action.STATE_VEX else "Then"
+    heading = f"{'Next' if is_first else later}: {clean(step.heading, _STEP_LENGTH)}"
     return [heading, *(f"  {clean(str(each))}" for each in step.commands), *(f"  ({each})" for each in step.remarks)]
 
 

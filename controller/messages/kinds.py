@@ -18,6 +18,7 @@ class Kind(Enum):
     OTHER_REF = auto()
     OTHER_INSTANCE = auto()
     OTHER_IMAGE = auto()
+    SUSPECT_SIGNATURE = auto()
     OTHER_NAME = auto()
     OTHER_ANNOTATION = auto()
     NEW_SIGNER = auto()
@@ -94,7 +95,17 @@ _BY_CODE: Final[Mapping[Code, Kind]] = {
     Code.DIGEST_NOT_LISTED: Kind.NOT_LISTED,
     Code.FEED_STALE: Kind.UNCHECKED,
 }
+_DOES_NOT_VERIFY: Final = (
+    Code.SIGNATURE_INVALID,
+    Code.WRONG_DIGEST,
+    Code.LOG_PROOF_INVALID,
+    Code.LOG_ENTRY_MISMATCH,
+    Code.CHECKPOINT_INVALID,
+    Code.SET_INVALID,
+    Code.TIMESTAMP_INVALID,
+)
 _BY_FIELD: Final = {
+    **{("signature", code): Kind.SUSPECT_SIGNATURE for code in _DOES_NOT_VERIFY},
     ("signature", Code.VALIDATION_FAILED): Kind.SIGNATURE_RULE,
     ("provenance", Code.CONTENT_CONTRADICTS): Kind.BUILD,
 }

@@ -1,6 +1,6 @@
 """The steps that add evidence: one for each signer, with the commands of that signer's pipeline."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import Clue, Code
@@ -23,14 +23,28 @@ _NEEDED: Final[Mapping[Code, str]] = {
     Code.LOG_REQUIRED: "a logged {}",
     Code.TIME_NOT_PROVEN: "a timestamped {}",
     Code.SIGNATURE_EXPIRED: "an unexpired {}",
-    Code.WRONG_ALGORITHM: "an RSA or ECDSA {}",
     Code.WRONG_ANNOTATION: "a properly annotated {}",
     Code.NAME_NOT_SIGNED: "a {} of its name",
-    Code.UNKNOWN_CRITICAL: "a {} made without plugins",
-    Code.PLUGIN_REQUIRED: "a {} made without plugins",
-    Code.OPINION_UNSUPPORTED: "a bundled {} with a log entry of kind hashedrekord (Rekor 1 also: dsse)",
 }
 """How the new evidence must differ from the rejected one."""
+_WRONG_SETUP: Final = frozenset(
+    {
+        Code.OUTSIDE_VALIDITY,
+        Code.CERTIFICATE_INVALID,
+        Code.CERTIFICATE_UNTRUSTED,
+        Code.ROOT_IN_CHAIN,
+        Code.SCT_MISSING,
+        Code.SCT_INVALID,
+        Code.LOG_UNTRUSTED,
+        Code.LOG_PROOF_MISSING,
+        Code.TIMESTAMP_UNTRUSTED,
+        Code.OPINION_UNSUPPORTED,
+        Code.WRONG_ALGORITHM,
+        Code.UNKNOWN_CRITICAL,
+        Code.PLUGIN_REQUIRED,
+    }
+)
+"""The pipeline runs the right command already, so repeating it would give the same result."""
 _PLAIN: Final = {"sbom": "an {}", "attestation": "an {}", "provenance": "{}"}
 _BUILDX: Final = {"sbom": "--sbom=true", "provenance": "--provenance=builder-id=URL"}
 _STORED_AS: Final[Mapping[str, StoredAs]] = {
@@ -88,15 +102,28 @@ def _step(causes: Sequence[Cause], signers: Signers, name: str, target: Target, 
         elif kinds <= {Kind.MISSING, Kind.OTHER_KEY}:
             text = f"use an image signed by {name}"
         lead = f"If your pipeline signs as {pipelines}, it needs {these}"
+        lead += "" if kinds == {Kind.FURTHER_SIGNATURE} else " for what it builds"
     if _uses_github_action(signer):
         text += ", made with actions/attest and push-to-registry: true"
-    remarks = []
-    if commands and is_private_root(signer.trust_root):
-        remarks.append("keep the flags for your private Sigstore, or cosign uses the public one")
-    if any((platform := f"PLATFORM_OF_{target.value}") in command.arguments for command in commands):
-        remarks.append(f"{platform} is each platform by its digest, from crane digest --platform")
+    elif any(map(_has_wrong_setup, causes)):
+        text += ". If that is your pipeline, ask the platform team for the current key or signing setup"
+    remarks = _remarks(commands, signer, target)
     requirements = tuple(name for cause in causes for name in cause.requirements)
     return Step(Action.SIGN, target, text, requirements, signers, commands, lead, tuple(remarks))
+
+
+def _remarks(commands: Sequence[Command], signer: DemandedSigner, target: Target) -> Iterator[str]:
+    words = {word for command in commands for word in command.arguments}
+    if commands and is_private_root(signer.trust_root):
+        yield "keep all flags, or cosign uses the public Sigstore; the platform team has their values"
+    if "PREDICATE" in words:
+        yield "PREDICATE is the file that the builder or the review writes, never one written by hand"
+    if (platform := f"PLATFORM_OF_{target.value}") in words:
+        yield f"{platform} is each platform by its digest, from crane digest --platform"
+
+
+def _has_wrong_setup(cause: Cause) -> bool:
+    return cause.kind is Kind.UNUSABLE_EVIDENCE and cause.root.code in _WRONG_SETUP
 
 
 def _evidence(cause: Cause) -> str:
@@ -111,11 +138,11 @@ def _evidence(cause: Cause) -> str:
         )
     if _is_for_platforms(cause):
         is_index = cause.platforms or cause.result.coverage.platforms
-        text += " of each platform" if is_index else " (one per platform)"
+        text += " of each platform" if is_index else " (one per platform, if it has several)"
     if way is StoredAs.SIGNED_MANIFEST:
         wanted = cause.result.demand.predicate_types[0]
         media_type = next((name for name, each in media_types.DOCUMENTS.items() if each == wanted), media_types.IN_TOTO)
-        text += f" (oras attach --artifact-type {media_type}) whose own manifest is signed"
+        text += f" (oras attach --artifact-type {media_type}) whose digest, which oras prints, is signed"
     return text
 
 
@@ -133,5 +160,6 @@ def _commands(causes: Sequence[Cause], signer: DemandedSigner, target: Target) -
         evidence_command(cause, signer, target.value, for_platforms=_is_for_platforms(cause))
         for cause in causes
         if storage(cause) is StoredAs.ATTESTATION and not _uses_github_action(signer)
+        if not _has_wrong_setup(cause) and cause.kind is not Kind.NO_SUPPLIER  # Syft does not know every supplier
     )
     return tuple(dict.fromkeys(commands))

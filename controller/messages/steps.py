@@ -25,12 +25,13 @@ from controller.registry.absence import image_of
 _REMOVE: Final = "remove or update the affected packages, and run your pipeline again"
 _REPLACEMENTS: Final[Mapping[Kind, str]] = {
     **dict.fromkeys((Kind.PACKAGE, Kind.LICENCE, Kind.ADVISORY, Kind.VULNERABILITY, Kind.IN_GRACE, Kind.OUTVOTED), _REMOVE),
-    Kind.UNKNOWN_LICENCE: "replace the named packages or give their licences SPDX identifiers, and run your pipeline again",
+    Kind.UNKNOWN_LICENCE: "replace these packages, or have their licences reviewed, and run your pipeline again",
+    Kind.SUSPECT_SIGNATURE: "tell the platform team, and build a new image from its source. Do not sign this one",
     Kind.REVOKED_IMAGE: "deploy another build; the platform team knows why this one is revoked",
     Kind.BUILD: "deploy a build from the source and the builder that the policy expects",
     Kind.RULE: "deploy another build that meets this rule",
     Kind.SIGNATURE_RULE: "deploy a build that was signed for this repository and tag, as the rule requires",
-    Kind.OTHER_NAME: "deploy a build that was signed under the name that you use",
+    Kind.OTHER_NAME: "if you meant that image, deploy it under that name; otherwise find out who has renamed it",
     Kind.NEW_SIGNER: "deploy a build by a known signer, and tell the platform team about this one",
     Kind.NOT_LISTED: "deploy a digest that the policy lists",
 }
@@ -53,7 +54,8 @@ def steps_for(report: Report, given: Sequence[Cause] | None = None, *, for_comma
     fatal = [(cause, text) for cause in causes if (text := _replacement(cause, is_signed=signed))]
     target = Target.NEW_IMAGE if fatal else Target.IMAGE
     steps = [Step(Action.REPLACE, target, text, cause.requirements) for cause, text in fatal]
-    if fatal and len(signers := _signers_of(report)) > 1:
+    has_quorum = any(cause.kind is Kind.FURTHER_SIGNATURE for cause in causes)
+    if fatal and len(signers := _signers_of(report)) + has_quorum > 1:
         steps.append(Step(Action.REPLACE, target, f"have {quoted(signers, 'and')} sign or attest the new image, too"))
     # `in_full` joins the requirements that share a signer, but each of them needs its own command.
     lacking = _lacking((*given, *causes), target)
@@ -111,17 +113,20 @@ def _replacement(cause: Cause, *, is_signed: bool) -> str:
     result, root = cause.result, cause.root
     if cause.kind in REVOKED_SIGNER and not is_signed:
         return (
-            root.advice or "build a new image from its source, with a signer that is not revoked. Never sign this one again"
+            root.advice
+            or "build a new image from its source, with the key that replaces the revoked one. Do not sign this one"
         )
     if root.has(Clue.UNKNOWN_BUILD_TYPE):
         return "tell the platform team that Sigward cannot read the source in provenance of this build type"
     if cause.kind in _REPLACEMENTS:
         return root.advice or _REPLACEMENTS[cause.kind]
     if _has_wrong_signer(cause) and result.kind in {"signature", "provenance"}:
-        pipeline = f"by the pipeline of {quoted((each.authority for each in result.demand.signers), 'or')}, run as expected"
+        pipeline = (
+            f"by the pipeline that the policy names as {quoted((each.authority for each in result.demand.signers), 'or')}"
+        )
         return f"deploy a build {'of the accepted branch or tag' if cause.kind is Kind.OTHER_REF else pipeline}"
     if _lacks_evidence(cause, Target.IMAGE) and stays_failing(cause):
-        return "build a new image, because the policy keeps reading the failing attestation of this one"
+        return "build an image with a new digest, because the failing attestation keeps counting for this one"
     return ""
 
 
@@ -197,7 +202,7 @@ def _signers_of(report: Report) -> list[str]:
 def _vex_step(cause: Cause) -> Step:
     needed = cause.root.value_of(Clue.NEEDS_VEX)
     statement = f"a newer OpenVEX statement {needed}" if needed else "an OpenVEX statement"
-    text = f"only if this image is not affected, ask {quoted(cause.result.demand.vex, 'or')} for {statement} instead"
+    text = f"only if this image is not affected, ask {quoted(cause.result.demand.vex, 'or')} for {statement}"
     return Step(Action.STATE_VEX, Target.IMAGE, text, cause.requirements)
 
 

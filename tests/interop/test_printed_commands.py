@@ -92,7 +92,7 @@ async def test_the_command_for_provenance_loses_no_member(user: User) -> None:
     user.cosign.attest(image.by_digest, user.key, user.storage, "slsaprovenance1", BUILDKIT)
     assert not (await user.ask(image, require)).allowed, "with the short name, cosign drops fields"
     assert f"--type {ALIASES['slsaprovenance1']} " in refusal.message
-    user.paste(refusal, {"IMAGE": image.by_digest, "FILE": user.file(BUILDKIT)})
+    user.paste(refusal, {"IMAGE": image.by_digest, "PREDICATE": user.file(BUILDKIT)})
     assert (await user.ask(image, require)).allowed
 
 

@@ -371,7 +371,7 @@ def _revocation_error(fact: Verified, revoked: RevokedSigners) -> Refused:
     part_id = min(revoked.keys() & fact.depends_on)
     message = f"{revoking_policy(revoked, part_id)} revokes its timestamp authority, its log or a part of its chain"
     error = Refused(Code.REVOKED, message, found=part_id)
-    return error.advising("ask the platform team what replaces this entry of spec.revoked, and then build the image again")
+    return error.advising("ask the platform team for the current signing setup, and then build the image again")
 
 
 def explain_results(results: Iterable[AuthorityResult], is_required_kind: Callable[[Verified], bool]) -> list[Check]:

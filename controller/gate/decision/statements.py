@@ -194,7 +194,7 @@ def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], f
     reason = Reason(
         Code.OUTVOTED, message, found=found, items=problem.items or (problem.found,), item_count=problem.item_count
     )
-    return reason.noting(Clue.REMARK, remark)
+    return reason.noting(Clue.REMARK, f"a policy with {remark}")
 
 
 def _join_inventories(

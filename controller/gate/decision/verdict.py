@@ -224,7 +224,7 @@ def _unmatched_reason(reference: Reference, policies: MatchedPolicies, *, is_str
         return Reason(
             Code.UNMATCHED, "it is unknown whether a cluster policy matches this image", found=str(uncertain_reason)
         )
-    return Reason(Code.UNMATCHED, "no cluster policy requires anything of this image", found=str(reference.repository))
+    return Reason(Code.UNMATCHED, "no cluster policy covers this image", found=str(reference.repository))
 
 
 def deny_unpinned(report: Report) -> Report:

@@ -37,7 +37,7 @@ _CHANGES: Final = {
 _FIXED_TIMES_END: Final = 315_619_200
 """2 January 1980. Reproducible builds state a fixed time before it: 1970 by ko, Jib and Bazel, and 1980 by Buildpacks."""
 _FIXED_TIME: Final = (
-    "it states {time}, as reproducible builds do, so building alone does not change it: set the time in the build tool "
+    "it states {time}, as reproducible builds do, so building alone does not change it: set the real build time "
     "(often SOURCE_DATE_EPOCH)"
 )
 _MAX_USER_LENGTH: Final = 64

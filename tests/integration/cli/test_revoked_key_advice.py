@@ -13,6 +13,7 @@ from tests.support.builders import policies
 from tests.support.drivers.cluster import QUICK, operating, put_installation, running_pod
 from tests.support.drivers.commandline import on_terminal, sigward
 from tests.support.drivers.gates import local
+from tests.support.scenes.advice import next_build
 from tests.support.scenes.advice import scenario as scenario  # noqa: PLC0414 - a fixture
 from tests.support.scenes.failing_workloads import CTP, listed
 from tests.support.scenes.find import LOG4J, SearchScene, policy_trusting
@@ -58,7 +59,7 @@ async def test_nobody_is_advised_to_sign_the_image_of_a_removed_key(
     assert (explained.code, "WrongKey" in explained.out) == (1, True)
     assert NAMES_REVOKED in words(explained.out)
     assert BUILD_AGAIN in words(explained.out)
-    assert "cosign " not in explained.out
+    assert " IMAGE" not in explained.out
     assert "add its key" not in words(explained.out)
 
     exception = ("--print-exception", "--reason", "urgent", "--owner", "shop", "--duration", "1d")
@@ -75,7 +76,7 @@ async def test_every_output_advises_a_new_build(scenario: Scenario, replacement:
     scenario.signer.sign(scenario.image, signing_key("ci"), style=Style.BUNDLE)
     for output, text in (await outputs(scenario)).items():
         assert BUILD_AGAIN in text.lower(), output
-        assert not targets(text, scenario.image, scenario.image), output
+        assert scenario.image not in targets(text, scenario.image, next_build(scenario)), output
 
 
 @pytest.mark.parametrize(("key", "images"), [("other", "*/**"), ("ci", "registry.example.com/**")])
@@ -85,7 +86,7 @@ async def test_the_revocation_of_another_key_or_image_changes_no_advice(
     scene = forged_scene(faulty_registry, tmp_path, "signature")
     scene.policies.append(revocation(key, images))
     explained = words((await sigward("explain", *scene.flags())).out)
-    assert ("add its key" in explained, NAMES_REVOKED in explained) == (True, False)
+    assert ("use an image signed by" in explained, NAMES_REVOKED in explained) == (True, False)
 
 
 @pytest.mark.parametrize(("signer", "cause"), [("ci", "that policy leaked has revoked"), ("release", NAMES_REVOKED)])

@@ -28,7 +28,9 @@ Each entry has the answer of the webhook in mode `Enforce`, and then in mode `Wa
 def fixed(line: str) -> str:
     line = re.sub(r"127\.0\.0\.1:\d{4,5}", "harbor.acme.test", line)
     line = re.sub(r"(?<=Bytes \()\d+", "6000", line)
-    line = re.sub(r"(the connection broke: |harbor.acme.test failed \()[^)]+", r"\1connection reset by peer", line)
+    line = re.sub(
+        r"(the connection broke: |certificate: harbor.acme.test failed \()[^)]+", r"\1connection reset by peer", line
+    )
     return re.sub(
         r"(?<!revoked-)\b[0-9a-fA-F]{12,}\b",
         lambda digits: ("3f9a1c07be52d864" * 4)[: 64 if len(digits[0]) == 64 else 12],

@@ -81,12 +81,12 @@ async def test_a_revocation_is_noticed_when_the_answer_expires(scene: CloudScene
 
 async def test_an_untrusted_signature_causes_no_request(scene: CloudScene, images: ImageBuilder, signer: Signer) -> None:
     image = images.image("shop/web", "2")
-    aws_signer.sign_with_profile(signer, image, by=aws_signer.certificate("Untrusted"))
     ran = await scene.run("verify", image, POLICY)
     assert ran.code == 1
     assert "--plugin com.amazonaws.signer.notation.plugin" in ran.out
     assert f"--id {PROFILE}" in ran.out
     aws_signer.sign_with_profile(signer, image, OTHER_ACCOUNT)
+    aws_signer.sign_with_profile(signer, image, by=aws_signer.certificate("Untrusted"))
     assert (await scene.run("verify", image, POLICY)).code == 1
     await scene.run("verify", image, policy(authorities=[profile_authority(level="Audit")], mode="Audit"))
     assert not scene.services.requests

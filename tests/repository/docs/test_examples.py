@@ -36,7 +36,7 @@ WRITE = os.environ.get("SIGWARD_SNAPSHOTS") == "write"
 SHAPE = re.compile(
     r"Sigward refused \S+@sha256:[0-9a-f]{64} \(container web\):\n"
     r"(- .+\n)+"
-    r"((Next|Also)\b.+\n(  .+\n)*)+"
+    r"((Next|Then|Or)\b.+\n(  .+\n)*)+"
     r"(New signatures .+\n)?(Help: .+\n)?(For the platform team.+\n)?"
 )
 """The lines of a refusal: the image with its digest, the causes, the steps, and where to get help."""

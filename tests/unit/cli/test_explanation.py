@@ -30,7 +30,8 @@ REFUSED = """\
 │        └─ ✗ cosign signature at tag sha256-cd8c8063e1ec….sig, layer 1
 │             why    no trusted key made this signature (WrongKey)
 │             found  a signature by key SHA256:9c41aa00bb11…
-└─ → use an image signed by "release". If your pipeline signs as "release", it needs this step:
+└─ → use an image signed by "release". If your pipeline signs as "release", it needs this step for
+       what it builds:
      cosign sign --key KEY IMAGE"""
 
 WARNED = """\

@@ -47,7 +47,7 @@ def test_a_failed_requirement_comes_before_an_unknown_one() -> None:
     both = reports.image_report(Verdict.DENY, other, reports.policy_result(reports.WRONGLY_SIGNED))
     text = answer([both]).message
     assert text.index("(policy corp, signed)") < text.index("(policy base)")
-    assert text.index("Next: try again") < text.index("Also: use an image")
+    assert text.index("Next: try again") < text.index("Then: use an image")
 
 
 def test_every_image_is_named_with_its_container_and_two_are_described() -> None:
@@ -191,7 +191,9 @@ def test_a_denial_without_a_cause_is_reported_as_an_internal_fault() -> None:
 
 def test_digests_are_shortened_in_a_refusal() -> None:
     other = Reason(Code.WRONG_DIGEST, "the statement is about another image", str(reports.DIGEST), f"sha256:{'0' * 64}")
-    denied = reports.image_report(Verdict.DENY, reports.policy_result(replace(reports.WRONGLY_SIGNED, reason=other)))
+    denied = reports.image_report(
+        Verdict.DENY, reports.policy_result(replace(reports.WRONGLY_SIGNED, kind="sbom", reason=other))
+    )
     assert f"(sha256:{'0' * 12}…) (policy" in answer([denied]).message
 
 

@@ -26,7 +26,7 @@ _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _RUNNER_AS_BUILDER: Final = re.compile(r"https://github\.com/actions/runner/((?:github|self)-hosted)")
 """The builder in the provenance by npm."""
 _MAX_VALUE_LENGTH: Final = 200
-_ADVICE: Final = "find out why this workflow signed provenance of another run; then build the image again"
+_ADVICE: Final = "tell the platform team that a workflow has signed provenance of another run, and build a new image"
 
 
 def find_contradiction(build: Build, claims: Mapping[str, str]) -> Reason | None:

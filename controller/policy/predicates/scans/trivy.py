@@ -54,7 +54,7 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
         raise (
             Refused(Code.MALFORMED, f"{DOCUMENT_NAME} is not about packages", expected="os-pkgs or lang-pkgs", found=found)
             .noting(Clue.NEEDS_NEW_EVIDENCE)
-            .advising("scan with --scanners vuln; if the image has no packages, scan it with Grype")
+            .advising("scan with --scanners vuln; only if the image really has no packages, scan it with Grype")
         )
     return chain.from_iterable(map(_findings_of_result, results))
 

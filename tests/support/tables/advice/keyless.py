@@ -187,6 +187,7 @@ def wrong_proof(scenario: Scenario) -> Iterator[None]:
     log_entry(bundle)["inclusionProof"]["hashes"][0] = b64(bytes(32))
     ci.push(bundle)
     yield
+    scenario.rebuild()
     ci.sign()
 
 
@@ -197,6 +198,7 @@ def entry_of_another_signature(scenario: Scenario) -> Iterator[None]:
     log_entry(bundle).update(log_entry(ci.sigstore.sign_statement()))
     ci.push(bundle)
     yield
+    scenario.rebuild()
     ci.sign()
 
 
@@ -207,6 +209,7 @@ def later_checkpoint(scenario: Scenario) -> Iterator[None]:
     log_entry(bundle)["inclusionProof"]["checkpoint"] = log_entry(ci.bundle())["inclusionProof"]["checkpoint"]
     ci.push(bundle)
     yield
+    scenario.rebuild()
     ci.sign()
 
 
@@ -217,6 +220,7 @@ def changed_time(scenario: Scenario) -> Iterator[None]:
     log_entry(bundle)["integratedTime"] = str(T0 + 99)
     ci.push(bundle)
     yield
+    scenario.rebuild()
     ci.sign()
 
 
@@ -225,6 +229,7 @@ def timestamp_of_other_content(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(stamps=1, stamp_spec=TimestampSpec(hashed=bytes(32)))
     yield
+    scenario.rebuild()
     ci.sign()
 
 

@@ -73,6 +73,7 @@ def forged_hint(scenario: Scenario) -> Iterator[None]:
     envelope = payloads.envelope(statement(COSIGN_SIGN, None, scenario.image.digest), OTHER)
     scenario.signer.add_bundle(scenario.image, envelope, RELEASE, COSIGN_SIGN)
     yield
+    scenario.rebuild()
     scenario.sign()
 
 
@@ -83,6 +84,7 @@ def signature_of_the_last_build(scenario: Scenario) -> Iterator[None]:
     scenario.rebuild()
     scenario.signer.copy(signed, scenario.image)
     yield
+    scenario.rebuild()
     scenario.sign()
 
 
