@@ -5,7 +5,7 @@ reason. `causes` has one for each requirement that has an effect. `in_full` adds
 that people read.
 """
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -41,10 +41,19 @@ _UNDECIDED_CODES: Final = frozenset(
 _NO_REQUIREMENT: Final = RequirementResult("", "", Outcome.FAILED, Effect.IGNORE)
 WRONG_SIGNER: Final = frozenset({Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM})
 _FOREIGN: Final = frozenset({Code.WRONG_KEY, Code.WRONG_FORMAT, Code.NO_CERTIFICATE})
-_OF_OTHER_AUTHORITY: Final = _FOREIGN | WRONG_SIGNER | {Code.CERTIFICATE_UNTRUSTED, Code.LOG_UNTRUSTED}
+_OF_OTHER_AUTHORITY: Final = _FOREIGN | {
+    Code.WRONG_ISSUER,
+    Code.WRONG_SUBJECT,
+    Code.CERTIFICATE_UNTRUSTED,
+    Code.LOG_UNTRUSTED,
+}
 """The codes with which an authority rejects the valid evidence of another one."""
 _SHARED: Final = REVOKED_SIGNER | {Kind.OTHER_IDENTITY, Kind.OTHER_REF, Kind.OTHER_INSTANCE, Kind.EXCEPTED}
 """These causes are told once, however many requirements they affect."""
+
+_Part = PolicyResult | RequirementResult
+_Makers = dict[str, tuple[PolicyId, str]]
+"""The first policy and authority that accept a piece of evidence, by its location."""
 
 
 class Cause(Struct, frozen=True):
@@ -92,17 +101,9 @@ class Cause(Struct, frozen=True):
 def causes(report: Report, effect: Effect) -> tuple[Cause, ...]:
     """Return the causes with exactly this effect, definite ones first. Equal reasons of several policies are merged."""
     merged: dict[Hashable, Cause] = {}
-    for policy in report.policies:
-        for part in _parts(policy):
-            if part.effect is effect:
-                cause = cause_of(report, policy, part)
-                if part.exception:
-                    cause = replace(cause, kind=Kind.EXCEPTED, reason=_exception_reason(part.exception))
-                _merge(
-                    merged,
-                    (cause.reason, cause.requirements, cause.result.demand, bool(cause.platforms), cause.denies),
-                    cause,
-                )
+    for part, cause in _each_cause(report, lambda part: part.effect is effect):
+        told = replace(cause, kind=Kind.EXCEPTED, reason=_exception_reason(part.exception)) if part.exception else cause
+        _merge(merged, (told.reason, told.requirements, told.result.demand, bool(told.platforms), told.denies), told)
     return tuple(sorted(merged.values(), key=lambda cause: not cause.is_definite))
 
 
@@ -124,9 +125,9 @@ def deciding_causes(report: Report) -> tuple[Cause, ...]:
     return warning_causes(report) if report.verdict is Verdict.WARN else ()
 
 
-def lifted_causes(report: Report) -> list[Cause]:
-    """Return the causes for which an image would be refused without its exceptions."""
-    return [cause_of(report, policy, part) for policy in report.policies for part in _parts(policy) if part.exception]
+def causes_without_exceptions(report: Report, selects: Callable[[_Part], object]) -> list[Cause]:
+    """Return the causes of the selected policies and requirements, as if no exception applied."""
+    return [cause for _, cause in _each_cause(report, selects)]
 
 
 def has_definite_refusal(report: Report) -> bool:
@@ -140,7 +141,13 @@ def bare_cause(reason: Reason) -> Cause:
     return Cause(Kind.OTHER if is_definite else kind_of_unknown(reason.cause or reason), reason, is_definite=is_definite)
 
 
-def cause_of(report: Report, policy: PolicyResult, part: PolicyResult | RequirementResult) -> Cause:
+def _each_cause(report: Report, selects: Callable[[_Part], object]) -> list[tuple[_Part, Cause]]:
+    parts = [(policy, part) for policy in report.policies for part in _parts(policy) if selects(part)]
+    makers = _makers(report) if parts else {}
+    return [(part, _cause_of(report, policy, part, makers)) for policy, part in parts]
+
+
+def _cause_of(report: Report, policy: PolicyResult, part: _Part, makers: _Makers) -> Cause:
     """Return why a policy as a whole, or a requirement of it, does not simply pass. Exceptions are ignored."""
     reason, is_definite = part.reason or _NO_REASON, part.outcome is not Outcome.UNDECIDED
     root = reason.cause or reason
@@ -160,26 +167,32 @@ def cause_of(report: Report, policy: PolicyResult, part: PolicyResult | Requirem
     cause = replace(cause, requirements=(part.name,), platforms=(part.platform,) if part.platform else (), result=part)
     if part.outcome is Outcome.PASS:
         return replace(cause, kind=kind_of_pass(root))
-    return _as_failure(report, cause) if is_definite else cause
+    return _as_failure(cause, makers) if is_definite else cause
 
 
-def _as_failure(report: Report, cause: Cause) -> Cause:
+def _as_failure(cause: Cause, makers: _Makers) -> Cause:
     """Give a failed requirement its kind. Evidence that another authority has made is not wrong, but only not enough."""
     root, part = cause.root, cause.result
     kind = kind_of_failure(root, part.kind)
+    for check in part.checks if kind is Kind.OTHER_IDENTITY else ():  # compare with the authority that comes closest
+        if check.reason and kind_of_failure(check.reason, part.kind) is Kind.OTHER_REF:
+            return replace(cause, kind=Kind.OTHER_REF, reason=replace(cause.reason, cause=check.reason))
     if kind is Kind.FURTHER_SIGNATURE:
         return replace(cause, kind=kind, signed_by=tuple(map(str, root.items)))
     rejected = [check for check in part.checks if check.reason == root]
     if kind is Kind.UNUSABLE_EVIDENCE and cause.reason.cause and cause.reason.has(Clue.SAYS_NOT_MET) and not rejected:
         return replace(cause, kind=Kind.UNCHECKED)  # an answer of the registry was rejected, and not the evidence
-    if others := tuple(dict.fromkeys(name for check in rejected for name in _other_authorities(report, check))):
+    if others := tuple(dict.fromkeys(name for check in rejected if (name := _other_authority(check, makers)))):
         return replace(cause, kind=Kind.FURTHER_SIGNATURE if part.kind == "signature" else Kind.MISSING, signed_by=others)
     return replace(cause, kind=kind, signed_by=tuple(check.authority for check in rejected[:1]))
 
 
 def in_full(report: Report, given: Sequence[Cause]) -> list[Cause]:
     """Return the `given` causes with all that they conceal. Revocations come first, because people search for them."""
-    found = [each for cause in given for each in (cause, *_concealed(report, cause))]
+    if not given:
+        return []
+    makers = _makers(report)
+    found = [each for cause in given for each in (cause, *_concealed(cause, makers))]
     failing = [cause for cause in given if cause.kind is not Kind.EXCEPTED and cause.result.outcome is not Outcome.PASS]
     lacks_signer = any(cause.result.demand.signers for cause in failing)
     if lacks_signer and not is_signed(report, failing) and not any(cause.kind in REVOKED_SIGNER for cause in found):
@@ -220,7 +233,7 @@ def results_of(report: Report) -> Iterator[RequirementResult]:
     return (result for policy in report.policies for result in policy.requirements)
 
 
-def _parts(policy: PolicyResult) -> Sequence[PolicyResult | RequirementResult]:
+def _parts(policy: PolicyResult) -> Sequence[_Part]:
     return (policy, *policy.requirements) if policy.reason else policy.requirements
 
 
@@ -235,21 +248,30 @@ def _merge(merged: dict[Hashable, Cause], key: Hashable, cause: Cause) -> None:
         )
 
 
-def _other_authorities(report: Report, check: Check) -> list[str]:
-    """Return the authorities of any policy that have made the evidence which this check rejects as not its own."""
-    if check.reason is None or check.reason.code not in _OF_OTHER_AUTHORITY or check.names_revoked_key:
-        return []
-    return [
-        other.authority
-        for result in results_of(report)
-        for other in result.checks
-        if other.evidence == check.evidence
-        and other.authority != check.authority
-        and (other.signer or (other.reason and other.reason.code is Code.TOO_NEW))
-    ]
+def _makers(report: Report) -> _Makers:
+    makers: _Makers = {}
+    for policy in report.policies:
+        for check in (check for result in policy.requirements for check in result.checks):
+            if check.signer or (check.reason and check.reason.code is Code.TOO_NEW):
+                makers.setdefault(check.evidence, (policy.policy, check.authority))
+    return makers
 
 
-def _concealed(report: Report, cause: Cause) -> Iterator[Cause]:
+def _other_authority(check: Check, makers: _Makers) -> str:
+    """Return the authority that has made the evidence which this check rejects as not its own; empty if there is none.
+
+    The right workflow on a wrong branch is no other authority, even if a broader policy accepts it.
+    """
+    reason = check.reason
+    if check.evidence not in makers or reason is None or reason.code not in _OF_OTHER_AUTHORITY:
+        return ""
+    if kind_of_failure(reason, "") in {Kind.OTHER_REF, Kind.NAMES_REVOKED_KEY}:
+        return ""
+    policy, authority = makers[check.evidence]
+    return f"{policy}/{authority}" if authority == check.authority else authority
+
+
+def _concealed(cause: Cause, makers: _Makers) -> Iterator[Cause]:
     """Yield one cause of each further kind: in the same document, in other trusted statements, and in other signatures."""
     result, seen = cause.result, {cause.kind, Kind.TOO_NEW, Kind.MISSING}
     further = [(reason, "") for reason in cause.reason.also]
@@ -262,7 +284,7 @@ def _concealed(report: Report, cause: Cause) -> Iterator[Cause]:
                 reasons = (check.reason, *check.reason.also)
                 further += [(each, "") for each in reasons if kind_of_failure(each, result.kind) in DENIED_CONTENT]
             elif result.kind == "signature" and cause.is_definite and check.authority not in counted:
-                is_foreign = check.reason.code in _FOREIGN or _other_authorities(report, check)
+                is_foreign = check.reason.code in _FOREIGN or _other_authority(check, makers)
                 if not is_foreign and check.reason.code is not cause.root.code:
                     further.append((check.reason, check.authority))
     for reason, authority in further:

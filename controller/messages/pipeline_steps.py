@@ -1,5 +1,6 @@
 """The steps that add evidence: one for each signer, with the commands of that signer's pipeline."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
@@ -16,6 +17,8 @@ from controller.messages.signers import Signers, missing_signers
 from controller.messages.step import Action, Step, Target
 from controller.policy.compile.requirements import SignerKind
 
+_MAX_CAUSES: Final = 32
+"""More steps do not fit into a message, and tenants choose the number of their requirements."""
 _NEEDED: Final[Mapping[Code, str]] = {
     Code.TOO_OLD: "a new {}",
     Code.SBOM_INCOMPLETE: "a complete {}",
@@ -55,20 +58,21 @@ _STORED_AS: Final[Mapping[str, StoredAs]] = {
 
 def pipeline_steps(lacking: Sequence[Cause], target: Target, *, is_signed: bool) -> list[Step]:
     """Return the steps. Causes that one signer can end share a step. `is_signed` says that the image's origin is known."""
-    needs = [(signers, cause) for cause in lacking for signers in missing_signers(cause.result)]
+    needs = [(signers, cause) for cause in lacking[:_MAX_CAUSES] for signers in missing_signers(cause.result)]
+    narrowest_first = {each: {*each.among} for each in sorted(dict(needs), key=lambda each: len(each.among))}
+    chosen = {
+        signers: next(each for each, names in narrowest_first.items() if each.needed == signers.needed and names <= accepted)
+        for signers, accepted in narrowest_first.items()
+    }
     groups: dict[Signers, list[Cause]] = {}
-    for signers, _ in sorted(needs, key=lambda need: len(need[0].among)):
-        groups.setdefault(signers, [])
     for signers, cause in needs:
-        group = next(each for each in groups if each.needed == signers.needed and {*each.among} <= {*signers.among})
-        groups[group].append(cause)
-    names = [named(signers) for signers, causes in groups.items() if causes]
+        groups.setdefault(chosen[signers], []).append(cause)
+    names = Counter(map(named, groups))
     steps = []
     for signers, causes in groups.items():
-        if causes:
-            # Two policies may use one name for different keys.
-            name = named(signers) + (f" of policy {causes[0].policies[0]}" if names.count(named(signers)) > 1 else "")
-            steps.append(_step(causes, signers, name, target, is_signed=is_signed))
+        # Two policies may use one name for different keys.
+        name = named(signers) + (f" of policy {causes[0].policies[0]}" if names[named(signers)] > 1 else "")
+        steps.append(_step(causes, signers, name, target, is_signed=is_signed))
     return steps
 
 

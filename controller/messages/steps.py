@@ -16,7 +16,6 @@ from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import REVOKED_SIGNER, Kind
 from controller.messages.pipeline_steps import pipeline_steps, storage
 from controller.messages.sentences import duration, joined, quoted
-from controller.messages.states import all_causes
 from controller.messages.step import Action, Step, Target
 from controller.policy.api.field_types import Platforms, Select
 from controller.policy.compile.requirements import SignerKind
@@ -30,24 +29,27 @@ _REPLACEMENTS: Final[Mapping[Kind, str]] = {
     Kind.REVOKED_IMAGE: "deploy another build; the platform team knows why this one is revoked",
     Kind.BUILD: "deploy a build from the source and the builder that the policy expects",
     Kind.RULE: "deploy another build that meets this rule",
-    Kind.SIGNATURE_RULE: "deploy a build that was signed for this repository and tag, as the rule requires",
+    Kind.SIGNATURE_RULE: "deploy a build whose signature meets this rule, under the name for which it was signed",
     Kind.OTHER_NAME: "if you meant that image, deploy it under that name; otherwise find out who has renamed it",
     Kind.NEW_SIGNER: "deploy a build by a known signer, and tell the platform team about this one",
     Kind.NOT_LISTED: "deploy a digest that the policy lists",
 }
 """The causes that only another image ends."""
+_OF_POLICY: Final = frozenset({Code.KEY_UNAVAILABLE, Code.ROOT_UNAVAILABLE, Code.FEED_UNAVAILABLE, Code.FEED_STALE})
 
 
 def steps_for(report: Report, given: Sequence[Cause] | None = None, *, for_command: bool = False) -> list[Step]:
     """Return the steps that end the `given` causes; by default those of the denial, or else of the warnings.
 
     1. If the image cannot be repaired, every step is about a new one. Only OpenVEX may keep a vulnerable image.
-    2. Otherwise, correct what has kept Sigward from checking it.
+    2. Correct what keeps Sigward from checking it.
     3. Have the missing evidence made by its signers.
     4. Wait for `minAge`.
     """
     given = deciding_causes(report) if given is None else given
-    if given and (meant := _meant_image(report)):
+    if not given:
+        return []
+    if meant := _meant_image(report):
         return [Step(Action.REPLACE, Target.NEW_IMAGE, meant)]
     causes, signed = in_full(report, given), is_signed(report, given)
     # 1.
@@ -62,8 +64,10 @@ def steps_for(report: Report, given: Sequence[Cause] | None = None, *, for_comma
     # 2.
     for cause in lacking:
         steps += [Step(Action.CORRECT, target, text, cause.requirements) for text in _preparations(cause)]
-    for cause in causes if not fatal else ():
-        if cause.kind not in {Kind.TOO_NEW, Kind.EXCEPTION_EXPIRED} and not _lacks_evidence(cause, target):
+    for cause in causes:
+        blocks_any_image = cause.kind is Kind.INVALID_POLICY or cause.root.code in _OF_POLICY
+        is_open = cause.kind not in {Kind.TOO_NEW, Kind.EXCEPTION_EXPIRED} and not _lacks_evidence(cause, target)
+        if blocks_any_image or (is_open and not fatal):
             steps.append(Step(Action.CORRECT, target, _remedy(cause, for_command=for_command), cause.requirements))
     # 3. If the image has evidence from a private instance, signing as the policy asks would publish the signer.
     if not any(cause.kind is Kind.OTHER_INSTANCE for cause in causes):
@@ -74,19 +78,21 @@ def steps_for(report: Report, given: Sequence[Cause] | None = None, *, for_comma
         steps.append(Step(Action.WAIT, target, f"wait until the new signatures are {duration(age)} old"))
     if not fatal and (times := [cause.root.value_of(Clue.TIME) for cause in causes if cause.kind is Kind.TOO_NEW]):
         steps.append(Step(Action.WAIT, target, f"deploy it again at {max(times)}, and use an older release until then"))
-    if all(cause.kind in {Kind.VULNERABILITY, Kind.IN_GRACE} and cause.result.demand.vex for cause, _ in fatal):
-        steps += [_vex_step(cause) for cause, _ in fatal]
-    return _distinct(steps)
+    return _distinct(steps if lacking else steps + _vex_steps([cause for cause, _ in fatal]))
 
 
-def steps_of(report: Report, cause: Cause, *, for_command: bool = False) -> list[Step]:
-    """Return the image's steps that concern one cause, for outputs that list each cause with its advice."""
-    is_refusal = report.verdict is Verdict.DENY and cause in refusals(report)
-    steps = steps_for(report, None if is_refusal else list(all_causes(report)), for_command=for_command)
-    names = set(cause.requirements)
-    return [
-        step for step in steps if step.action is Action.REPLACE or not step.requirements or names & {*step.requirements}
-    ] or steps
+def steps_by_cause(report: Report, given: Sequence[Cause], *, for_command: bool = False) -> list[list[Step]]:
+    """Return the image's steps that concern each of its causes, for outputs that list each cause with its advice."""
+    denying = refusals(report) if report.verdict is Verdict.DENY else ()
+    of_denying, of_all = (steps_for(report, each, for_command=for_command) for each in (denying, given))
+    found = []
+    for cause in given:
+        steps, names = of_denying if cause in denying else of_all, set(cause.requirements)
+        own = [
+            each for each in steps if each.action is Action.REPLACE or not each.requirements or names & {*each.requirements}
+        ]
+        found.append(own or steps)
+    return found
 
 
 def in_words(steps: Iterable[Step]) -> str:
@@ -197,6 +203,12 @@ def _remedy(cause: Cause, *, for_command: bool) -> str:
 
 def _signers_of(report: Report) -> list[str]:
     return list(dict.fromkeys(check.authority for result in results_of(report) for check in result.checks if check.signer))
+
+
+def _vex_steps(fatal: Sequence[Cause]) -> list[Step]:
+    """Return the steps that keep the image, if OpenVEX statements can end all these causes."""
+    can_end_all = all(cause.kind in {Kind.VULNERABILITY, Kind.IN_GRACE} and cause.result.demand.vex for cause in fatal)
+    return [_vex_step(cause) for cause in fatal] if can_end_all else []
 
 
 def _vex_step(cause: Cause) -> Step:

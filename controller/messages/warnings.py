@@ -13,7 +13,14 @@ from typing import Final
 from controller.base.errors import Code
 from controller.gate.admission.review import MAX_WARNING, MAX_WARNINGS
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.causes import Cause, has_definite_refusal, in_full, lifted_causes, refusals, warning_causes
+from controller.messages.causes import (
+    Cause,
+    causes_without_exceptions,
+    has_definite_refusal,
+    in_full,
+    refusals,
+    warning_causes,
+)
 from controller.messages.denial import helps
 from controller.messages.kinds import Kind
 from controller.messages.sanitize import clean, clip_middle, clip_words, short_digests
@@ -37,7 +44,7 @@ def warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, .
     for report in failing:
         causes = warning_causes(report)
         lines += [_cause_line(report, cause, _consequence(cause)) for cause in in_full(report, causes)]
-        lifted = in_full(report, lifted_causes(report))
+        lifted = in_full(report, causes_without_exceptions(report, lambda part: part.exception))
         lines += [_cause_line(report, cause, "The exception lifts this refusal.") for cause in lifted]
         needs_help |= bool(causes)
         if report.verdict is Verdict.WARN:  # a refusal has its own steps
@@ -103,8 +110,10 @@ def _cause_line(report: Report, cause: Cause, consequence: str) -> str:
         for name in names:
             if len(line := f"Sigward: {name}: {text}. {consequence}") <= MAX_WARNING:
                 return line
-    ending = ". It will be refused." if cause.denies else ""
-    return clip_words(f"Sigward: {names[-1]}: {texts[-1]}{ending}", MAX_WARNING)
+    start = f"Sigward: {names[-1]}: {texts[-1]}"
+    if len(start) <= MAX_WARNING:  # what was found stays whole
+        return start
+    return f"{clip_words(start, MAX_WARNING - len(consequence) - 1)} {consequence}"
 
 
 def _with_help(lines: Sequence[str], wanted: Sequence[Help]) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""Causes at lines of files, in the formats that CI systems show in a pull request."""
+"""Findings at lines of files, in the formats that CI systems show in a pull request."""
 
 import hashlib
 import json
@@ -15,7 +15,7 @@ from controller.messages.causes import Cause, causes, in_full, refusals, warning
 from controller.messages.denial import help_texts
 from controller.messages.sanitize import clean
 from controller.messages.sentences import sentence
-from controller.messages.steps import steps_of
+from controller.messages.steps import steps_by_cause
 from controller.policy.compile.effect import Effect
 
 Level = Literal["error", "warning", "note"]
@@ -26,7 +26,7 @@ _GITLAB_LEVELS: Final = {"error": "blocker", "warning": "minor", "note": "info"}
 
 @dataclass(frozen=True, slots=True)
 class Annotation:
-    """A cause. `rule` is a reason code or a lint rule. `file` is empty for an image on the command line."""
+    """A finding. `rule` is a reason code or a lint rule. `file` is empty for an image on the command line."""
 
     level: Level
     rule: str
@@ -41,12 +41,14 @@ def of_report(report: Report, workload: str = "", file: str = "", line: int = 1)
     A message has the form "IMAGE (workload, container): policy, requirement: reason. Next: step. Help of the policy".
     """
     title = _image_title(report, workload)
-    for level, cause in _causes_with_levels(report):
+    leveled = list(_causes_with_levels(report))
+    advice = steps_by_cause(report, [cause for _, cause in leveled], for_command=True)
+    for (level, cause), steps in zip(leveled, advice, strict=True):
         # `denies` means that the cause denies in mode Enforce. In mode Warn or Audit, its level is only warning or note.
         mode_remark = "will be refused once the policy is enforced" if cause.denies and level != "error" else ""
         why = "; ".join(map(sentence, in_full(report, [cause])))
         problem = ": ".join(text for text in (title, cause.policy_and_requirement, mode_remark, why) if text)
-        sentences = [problem, *(f"Next: {step}" for step in steps_of(report, cause, for_command=True))]
+        sentences = [problem, *(f"Next: {step}" for step in steps)]
         if level == "error":
             sentences += help_texts([report])
         yield Annotation(level, cause.reason.code.value, ". ".join(sentences), file, line)

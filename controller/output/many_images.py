@@ -13,7 +13,7 @@ from controller.messages.kinds import Kind
 from controller.messages.sanitize import short_digests
 from controller.messages.sentences import sentence
 from controller.messages.step import Step
-from controller.messages.steps import steps_of
+from controller.messages.steps import steps_by_cause
 from controller.output import text
 from controller.output.tables import Table
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
@@ -57,8 +57,9 @@ def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> lis
     ranked = sorted(reports, key=_rank)
     for workload, report in ranked:
         image, numbers = report.container_image.image, set()
-        for mark, cause in _marked_causes(report):
-            steps = tuple(steps_of(report, cause, for_command=True))
+        marked = _marked_causes(report)
+        advice = steps_by_cause(report, [cause for _, cause in marked], for_command=True)
+        for (mark, cause), steps in zip(marked, map(tuple, advice), strict=True):
             key = (mark, cause.policy_and_requirement, cause.reason.code, steps)
             problem = problems.setdefault(key, _Problem(len(problems) + 1, mark, steps))
             problem.examples.setdefault(_facts(cause), (cause, report))

@@ -256,7 +256,7 @@ def _authority_branches(checks: Iterable[Check], repository_prefix: str, *, requ
 
     A check with a `reason` rejected its evidence. That is harmless, and only noted, if the authority or the requirement
     passed with different evidence. A `failing` check is a verified attestation that violates the requirement, such as a
-    scan with a critical cause. That check and its authority are always marked as bad.
+    scan with a critical finding. That check and its authority are always marked as bad.
 
     Evidence by a key other than an authority's own is listed once at most, and not at all if the requirement passed.
     Otherwise every signature would appear under every authority.

@@ -22,7 +22,7 @@ from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import PolicyResult, Report, RequirementResult, Verdict
-from controller.messages.causes import cause_of, in_full, refusals
+from controller.messages.causes import causes_without_exceptions, in_full, refusals
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.output.notes import note
 from controller.output.yaml import as_yaml
@@ -110,9 +110,8 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
 
 def _lifted(result: PolicyResult, report: Report) -> Iterator[str]:
     """Yield each reason for which the policy refuses the image without the exception."""
-    given = [cause_of(report, result, result)] if result.reason else []
-    given += [cause_of(report, result, each) for each in result.requirements if _denies(each, report)]
-    for cause in in_full(report, given):
+    given = causes_without_exceptions(report, lambda part: _denies(part, report))
+    for cause in in_full(report, [cause for cause in given if result.policy in cause.policies]):
         yield describe(cause) if not cause.policies else f"the exception lifts {describe(cause)}"
 
 

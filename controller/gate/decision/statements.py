@@ -25,7 +25,7 @@ from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.gate.decision import reasons
 from controller.gate.decision.document_checks import document_checks, registry_name, short_name
-from controller.gate.decision.findings import AuthorityResult, Findings, authority_results
+from controller.gate.decision.findings import AuthorityResult, Findings, authority_results, explain_results
 from controller.gate.decision.report import Check, DecidingEvidence, Evaluation, Outcome
 from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.statement_selection import (
@@ -108,6 +108,9 @@ def evaluate_attestation(
     own_checks = document_checks(attestation_results, partial(is_document, rule), facts, selection.failing)
     trusted_vex = {check.evidence for check in vex_checks if check.signer}  # it is no scan, but not of a wrong type either
     checks = (*(check for check in own_checks if check.signer or check.evidence not in trusted_vex), *vex_checks)
+    if revoked and not selection.passing:  # nobody must be advised to attest an image that a revoked key has signed
+        signatures = [result for result in results if reasons.stated_type(result) == COSIGN_SIGN_PREDICATE]
+        checks += tuple(each for each in explain_results(signatures, bool) if each.is_revoked or each.names_revoked_key)
 
     # 3. Find out whether evidence is unread, because a lookup has no answer or because of a limit.
     kind = _KINDS[type(rule)]

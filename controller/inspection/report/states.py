@@ -16,7 +16,7 @@ from controller.kube.running_images import ONLY_NEW_PODS
 from controller.messages.causes import Cause, in_full
 from controller.messages.sentences import sentence
 from controller.messages.states import WORST_FIRST, all_causes, image_state, state_of, worst
-from controller.messages.steps import in_words, steps_of
+from controller.messages.steps import in_words, steps_by_cause
 from controller.output.impact import EvaluatedWorkload
 
 
@@ -59,7 +59,11 @@ def _matching_policies(workload: EvaluatedWorkload) -> list[MatchingPolicy]:
 
 def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedImage:
     """Return an image with its problems, the worst first."""
-    problems = [_as_problem(report, cause) for cause in all_causes(report)]
+    causes = list(all_causes(report))
+    problems = [
+        _as_problem(report, cause, in_words(steps))
+        for cause, steps in zip(causes, steps_by_cause(report, causes), strict=True)
+    ]
     if only_new_pods:
         problems = [replace(problem, why=f"{problem.why} ({ONLY_NEW_PODS})") for problem in problems]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
@@ -74,11 +78,10 @@ def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedIm
     )
 
 
-def _as_problem(report: Report, cause: Cause) -> ImageProblem:
+def _as_problem(report: Report, cause: Cause, advice: str) -> ImageProblem:
     # The sentence of an unmatched image also guesses which policy was meant to match. The report omits the guess.
     is_unmatched = cause.reason.code is Code.UNMATCHED
     why = cause.reason.message if is_unmatched else "; ".join(map(sentence, in_full(report, [cause])))
-    advice = in_words(steps_of(report, cause))
     return ImageProblem(
         state_of(cause), cause.reason.code.value, cause.result.kind, cause.policy_and_requirement, why, advice
     )

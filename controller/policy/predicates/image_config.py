@@ -14,7 +14,7 @@ from typing import Any, Final, Self
 
 from msgspec import Struct, field
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Clue, Code, Reason, Refused
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.reference import Digest
 from controller.base.model.validity import format_time
@@ -199,6 +199,8 @@ def _check_config_rule(rule: CompiledValidation, values: Mapping[str, Any], budg
     # A rule can also end in an error, such as a missing label. If it reads no variable of the request, the image caused it.
     reads_request = not rule.expression.variables.isdisjoint(ADMISSION_CONTEXT)
     is_error_of_image = problem.code is Code.EXPRESSION_FAILED and not reads_request
+    if is_error_of_image:
+        problem = problem.noting(Clue.REMARK, f"the rule {problem.expected} fails with: {problem.found}")
     if is_false or is_error_of_image:
         return replace(problem, code=Code.WRONG_CONFIG)
     return problem

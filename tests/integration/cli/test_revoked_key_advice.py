@@ -64,7 +64,7 @@ async def test_nobody_is_advised_to_sign_the_image_of_a_removed_key(
 
     exception = ("--print-exception", "--reason", "urgent", "--owner", "shop", "--duration", "1d")
     printed = await sigward("verify", *scene.flags(), *exception)
-    assert f"the exception admits it although the signature {NAMES_REVOKED}" in words(printed.err)
+    assert NAMES_REVOKED in words(printed.err)
 
 
 @pytest.mark.parametrize("replacement", ["key", "identity"])

@@ -136,7 +136,7 @@ class World:
     def must_be_replaced(self) -> bool:
         """Whether the image is bad for a cause that Sigward can see. Only a bundle names a key that no rule lists."""
         shows_leaked_key = any(
-            (kind == SIGNATURE) is (rule.kind == SIGNATURE)
+            ((kind == SIGNATURE) is (rule.kind == SIGNATURE) or (kind == SIGNATURE and self._style is Style.BUNDLE))
             and (self._style is Style.BUNDLE or (rule.lists_leaked_keys and name in rule.of))
             for name, kind in self._by_leaked_key
             for rule in self._rules

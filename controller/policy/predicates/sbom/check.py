@@ -223,12 +223,16 @@ class SbomRule(Fingerprinted, frozen=True):
         if not self.denied:
             return None
         denied_packages = DeniedPackages(self.denied, knows_groups=generators.knows_groups(sbom))
-        hits = {hit: component for component in candidates for hit in denied_packages.hits(component)}
+        hits: dict[str, str] = {}  # with their names for people
+        for component in candidates:
+            if own_hits := list(denied_packages.hits(component)):
+                names = _plain_names(component)
+                hits |= {hit: names.get(hit, hit) for hit in own_hits}
         if not hits:
             return None
         expected = "none of " + first_few([denied.text for denied in self.denied])
         reason = Reason(Code.PACKAGE_DENIED, "a denied package is in the image", expected, first_few(list(hits)))
-        return reason.listing(_plain_name(component, hit) for hit, component in hits.items())
+        return reason.listing(hits.values())
 
     def _unreadable_purl_problem(self, candidates: Iterable[Component]) -> Reason | None:
         """Find invalid package URLs, if the policy denies packages: such a URL could hide a denied package."""
@@ -293,12 +297,10 @@ class SbomRule(Fingerprinted, frozen=True):
         ).listing(without_supplier)
 
 
-def _plain_name(component: Component, hit: str) -> str:
-    """Name a denied package as `event-stream 3.3.6 (npm)`. A `hit` that says more than its package URL stays as it is."""
-    for package in filter(None, map(package_urls.parse_purl, component.purls)):
-        if str(package) == hit:
-            return f"{f'{package.name} {package.version}'.strip()} ({package.kind})"[:_MAX_NAME_LENGTH]
-    return hit
+def _plain_names(component: Component) -> dict[str, str]:
+    """Return names such as `event-stream 3.3.6 (npm)`, by package URL."""
+    packages = filter(None, map(package_urls.parse_purl, component.purls))
+    return {str(each): f"{f'{each.name} {each.version}'.strip()} ({each.kind})"[:_MAX_NAME_LENGTH] for each in packages}
 
 
 @cache

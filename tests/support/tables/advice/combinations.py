@@ -263,6 +263,33 @@ def failed_validation_under_a_threshold(scenario: Scenario) -> Iterator[None]:
     sign("refs/tags/1")
 
 
+@TABLE.row(Code.WRONG_SUBJECT)
+def wrong_branch_that_a_broader_policy_accepts(scenario: Scenario) -> Iterator[None]:
+    ci = Pipeline(scenario)
+    any_branch = trusting(subject={"glob": SUBJECT.replace("main", "*")})
+    scenario.documents.append(policy("company", authorities=[{**any_branch, "name": "github"}]))
+    ci.sign(holder=ci.sigstore.holder(Identity(SUBJECT.replace("main", "experiment"))))
+    yield
+    scenario.rebuild()
+    ci.sign()
+
+
+@TABLE.row(Code.NO_EVIDENCE)
+def revoked_key_under_a_policy_for_sboms_alone(scenario: Scenario) -> Iterator[None]:
+    scenario.spec |= {"require": [SBOM], "authorities": [authority("release", RELEASE, OTHER)]}
+    revoke_other_key(scenario)
+    scenario.signer.sign(scenario.image, OTHER, style=Style.BUNDLE)
+    yield
+    run_pipeline(scenario)
+
+
+@TABLE.row(Code.WRONG_CONFIG)
+def image_without_a_label(scenario: Scenario) -> Iterator[None]:
+    scenario.require(config={"validations": [{"expression": "config.labels['team'] == 'shop'"}]})
+    yield
+    scenario.image = scenario.images.image("shop/web", "1", config={"Labels": {"team": "shop"}})
+
+
 def add_expired_exception(scenario: Scenario) -> None:
     document = dict(exception(match={"images": ["*/**"], "namespaces": ["shop"]}, expiresAt=written(NOW - 60)).value)
     document["metadata"]["creationTimestamp"] = written(NOW - DAY)

@@ -34,8 +34,8 @@ def _build(scenario: Scenario, provenance: dict[str, Any], *, has_subject: bool 
     documents = DocumentBuilder(scenario.registry)
     platform, _ = documents.platforms()
     manifest = documents.attestation_manifest(stored_statement(platform if has_subject else None, provenance, SLSA))
-    index = documents.index([platform], [manifest], "1")
-    scenario.signer.sign(index, RELEASE)
+    scenario.image = documents.index([platform], [manifest], "1")
+    scenario.signer.sign(scenario.image, RELEASE)
 
 
 @TABLE.row(Code.WRONG_DIGEST)

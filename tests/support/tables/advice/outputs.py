@@ -15,7 +15,7 @@ from tests.support.tables.advice.scenario import Scenario, has_its_feeds
 
 _COMMAND: Final = re.compile(r"(?:cosign (?:sign|attest)|notation sign|skopeo copy) .*?(\S*IMAGE|\S+@sha256:[0-9a-f]{64})")
 _ABOUT_THIS_IMAGE: Final = re.compile(
-    r"\b(?:attest|sign|scan|create|convert)\b[^;.]*\b(?:this digest|this image|pushed image)"
+    r"\b(?:attest|sign|scan|create|convert)\b[^;.:]*\b(?:this digest|this image|pushed image)"
     r"|\bhave \S+ attest\b|\buse an image\b"
 )
 DELETION: Final = re.compile(r"\bdelete\b")
