@@ -4,6 +4,7 @@
 """
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -25,14 +26,20 @@ def answer(reports: Sequence[Report], general_help: Help = NO_HELP, refusal_ttl:
 
     The object is allowed if no report denies an image, and therefore also if `reports` is empty.
     """
+    verdicts = {report.verdict for report in reports}
+    if Verdict.DENY in verdicts or Verdict.WARN in verdicts:
+        refusal, lines = _texts(tuple(reports), general_help, refusal_ttl)
+    else:
+        refusal, lines = "", warnings(reports)
+    audit = _audit_annotations(reports)
+    return ReviewAnswer(allowed=Verdict.DENY not in verdicts, message=refusal, has_lines=True, warnings=lines, audit=audit)
+
+
+# The Pods of a workload arrive together and get the same texts. The cache is small, because it keeps its reports in memory.
+@lru_cache(maxsize=8)
+def _texts(reports: tuple[Report, ...], general_help: Help, refusal_ttl: float) -> tuple[str, tuple[str, ...]]:
     denied = [report for report in reports if report.verdict is Verdict.DENY]
-    return ReviewAnswer(
-        allowed=not denied,
-        message=message(denied, general_help, refusal_ttl) if denied else "",
-        has_lines=True,
-        warnings=warnings(reports, general_help),
-        audit=_audit_annotations(reports),
-    )
+    return message(denied, general_help, refusal_ttl) if denied else "", warnings(reports, general_help)
 
 
 def _audit_annotations(reports: Sequence[Report]) -> dict[str, str]:
