@@ -28,11 +28,15 @@ from controller.base.parsing import der, strict_json
 from controller.policy.advisories import file_format, osv
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed
-from controller.policy.predicates.sbom import go_versions, packaged_versions, versions
+from controller.policy.predicates.sbom import check as sbom_check
+from controller.policy.predicates.sbom import generators, go_versions, packaged_versions, versions
+from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.misplaced import misplaced_sbom_reason
 from controller.policy.predicates.sbom.package_lists import PackageList
 from controller.policy.predicates.sbom.package_urls import parse_purl, short_names
 from controller.policy.predicates.sbom.version_ranges import VersionRange, is_empty
+from controller.policy.predicates.scans import openvex, reports
+from controller.policy.predicates.scans.model import NoScanError
 from controller.registry import manifests
 from controller.tools.artifacts import authenticode, ber, cms, gitsign, openpgp, timestamps
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
@@ -49,12 +53,14 @@ from controller.verify.keys.public import Message
 from controller.verify.pki import crl, crl_lookup, distribution_points, ocsp
 from controller.verify.transparency import log, timestamp_authority
 from tests.support.advisories import feed_bytes, osv_record
-from tests.support.builders import executables
+from tests.support.builders import executables, scans, spdx3
 from tests.support.builders.evidence import IMAGE, LIMITS, MANIFEST, attachment, statement
+from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.signers import notation as notary
 from tests.support.signers import openpgp as pgp
 from tests.support.signers import pki, sigstore
 from tests.support.signers.timestamps import TimestampSpec, attribute
+from tests.support.tables.document_members import packages
 
 
 @dataclass(frozen=True, slots=True)
@@ -397,6 +403,35 @@ def read_version_range(data: bytes) -> None:
     go_versions.reaches_major(go_versions.split_path("example.com/name/v2"), found, 3)
 
 
+# SBOMs, scans and OpenVEX documents
+
+
+def read_sbom(data: bytes) -> None:
+    sbom = sbom_check.read_sbom(strict_json.read_json(data, "input", limit=len(data)))
+    list(sbom_check.components(sbom, LIMITS.sbom_components, ComponentFilter.skipping_nothing()))
+    generators.is_by_ko(sbom)
+
+
+def sbom_seeds() -> list[bytes]:
+    spdx = packages.spdx(externalRefs=packages.located("pkg:npm/a@1.0.0"))
+    return _encoded(syft_cyclonedx("a@1.0.0"), spdx, spdx3.document(spdx3.package(), *spdx3.expression("MIT")))
+
+
+def read_scan(data: bytes) -> None:
+    document = strict_json.read_object(data, "input", limit=len(data))
+    if "statements" in document:
+        openvex.read(document, max_statements=100)
+        return
+    with suppress(NoScanError):
+        (reports.read_in_toto if "scanner" in document else reports.read_cyclonedx)(document)
+
+
+def scan_seeds() -> list[bytes]:
+    cyclonedx = scans.cyclonedx_scan(scans.report_vulnerability())
+    results = scans.trivy(scans.trivy_vulnerability()), scans.grype(scans.grype_match()), cyclonedx
+    return _encoded(*map(scans.predicate, results), cyclonedx, scans.cyclonedx_scan(), scans.openvex(scans.vex_statement()))
+
+
 # SBOMs under another predicate type
 
 _SBOM_DOCUMENTS: Final[Sequence[object]] = (
@@ -509,6 +544,8 @@ TARGETS: Final = {
     "feed": Target(read_feed, feed_seeds),
     "feed-block": Target(read_feed_block, feed_block_seeds),
     "osv": Target(read_osv_record, lambda: _encoded(*_OSV_RECORDS)),
+    "sbom": Target(read_sbom, sbom_seeds),
+    "scan": Target(read_scan, scan_seeds),
     "misplaced-sbom": Target(read_misplaced_sbom, misplaced_sbom_seeds),
     "image-pattern": Target(
         read_image_pattern, _texts("*/**", "*.example.com/shop/**", "registry.example.com:5000/*/web-*")
