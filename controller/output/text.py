@@ -104,9 +104,11 @@ def _image_fields(report: Report) -> Iterator[Field]:
     if report.stale:
         yield Field("stale", "evaluated with earlier evidence, because the registry is unavailable")
     yield from (Field("mirror", note) for note in mirror_notes.of_image(report.mirrors))
-    if report.reason:
+    causes = in_full(report, deciding_causes(report))
+    # An unmatched image may be allowed as such, and fail a TrustPolicy. Its reason then explains nothing.
+    if report.reason and (not causes or any(cause.reason is report.reason for cause in causes)):
         yield from _reason_fields(report.reason)
-    for cause in in_full(report, deciding_causes(report)):
+    for cause in causes:
         if cause.reason is not report.reason:
             yield Field("cause", sentence(cause))
 

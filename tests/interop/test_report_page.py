@@ -63,7 +63,7 @@ async def test_the_mouse_filters_sorts_and_opens_rows(demo_report: Path) -> None
         assert await names(page) == ["metrics", "log-shipper", "dashboards"]
         assert await explanation(page) == ""
         await page.click(f"{FIRST_ROW} td:nth-child(3)")
-        assert "no cluster policy requires anything" in await explanation(page)
+        assert "no cluster policy covers this image" in await explanation(page)
         await page.click(f"{FIRST_ROW} summary")
         assert await explanation(page) == ""
 

@@ -21,7 +21,7 @@ from controller.base.structs import replace
 from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
-from controller.gate.decision.report import PolicyResult, Report, RequirementResult, Verdict
+from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.messages.causes import causes_without_exceptions, in_full, refusals
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.output.notes import note
@@ -95,6 +95,12 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
         if not _denies(result, before):
             continue
         yield from _lifted(result, before)
+        for each in result.requirements:
+            if each.kind != "signature" and each.outcome is Outcome.MISSING and _denies(each, before):
+                yield (
+                    f"the rules of policy {result.policy}, {each.name} were not checked, because no trusted document "
+                    "exists. The exception admits the image even if it violates them"
+                )
         if result.is_undecided:
             yield (
                 f"the result of policy {result.policy} is unknown, so the exception lifts its requirements unread: "

@@ -69,6 +69,9 @@ async def test_the_advice_for_a_trust_policy_alone_lets_it_decide(scenario: Scen
     ran = await sigward(*command, "-o", "json")
     assert (ran.code, ran.document["images"][0]["next"].endswith("--unmatched allow")) == (1, True)
     assert (await sigward(*command, "--unmatched", "allow")).code == 0
+    scenario.rebuild()
+    refused = await sigward(*command, "--unmatched", "allow")
+    assert (refused.code, "(Unmatched)" in refused.out) == (1, False)
 
 
 async def test_too_many_images_are_not_blamed_on_evidence(scenario: Scenario) -> None:
