@@ -36,10 +36,12 @@ _DECISIONS: Final = frozenset({Code.EXCEPTED, Code.UNSIGNED_ALLOWED, Code.ANY_SU
 
 def warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, ...]:
     """Return the warnings: the causes of all images, then their steps, and the help unless a refusal has it."""
+    # These come first, so that a tenant cannot crowd them out.
+    first = [line for report in reports for line in _unchecked_revocation(report)]
     remarks = [line for report in reports for line in _remarks(report)]
     failing = [report for report in reports if report.verdict is Verdict.WARN or report.verdict is Verdict.DENY]
     if not failing:
-        return tuple(dict.fromkeys(remarks))
+        return tuple(dict.fromkeys(first + remarks))
     lines, steps, needs_help = [], [], False
     for report in failing:
         causes = warning_causes(report)
@@ -53,7 +55,7 @@ def warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, .
     denied = [report for report in failing if report.verdict is Verdict.DENY]
     shown = helps(denied, general) if denied else []
     wanted = helps(failing, general, Effect.WARN) if needs_help else []
-    return _with_help([*lines, *remarks, *steps], [each for each in wanted if each not in shown])
+    return _with_help([*first, *lines, *remarks, *steps], [each for each in wanted if each not in shown])
 
 
 def restart_warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, ...]:
@@ -74,16 +76,19 @@ def _consequence(cause: Cause) -> str:
     return "Until then, this is only a warning." if has_end else "This is only a warning."
 
 
+def _unchecked_revocation(report: Report) -> Iterator[str]:
+    """Warn even in mode Audit, because a tenant can prevent the comparison, for example by a wrong pull secret."""
+    if (error := report.revocation_check_error) and report.verdict is not Verdict.DENY:
+        problem = f"its tag or index could not be read ({error.code}); check the Pod's pull secret and the registry"
+        yield _line(report, f"may be a revoked image: {problem}")
+
+
 def _remarks(report: Report) -> Iterator[str]:
     """Yield the warnings about outages and unpinned tags, which any verdict may have."""
     if report.stale:
         yield _line(report, "evaluated with earlier evidence, because its registry is unavailable")
     if report.verdict is Verdict.DENY:
         return
-    # Warn even in mode Audit, because a tenant can prevent the comparison, for example by a wrong pull secret.
-    if error := report.revocation_check_error:
-        problem = f"its tag or index could not be read ({error.code}); check the Pod's pull secret and the registry"
-        yield _line(report, f"may be a revoked image: {problem}")
     if report.tag_kept_by and report.container_image.in_pod and "@" not in report.container_image.image:
         for policy, why in report.tag_kept_by:
             yield _line(report, f"not pinned (unsafeKeepTag of policy {policy}): {why}")

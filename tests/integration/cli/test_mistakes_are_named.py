@@ -105,12 +105,12 @@ def test_the_newest_needs_a_proof_of_time(tmp_path: Path, kind: str, fields: Doc
 
 
 @pytest.mark.parametrize(("kind", "fields"), KINDS)
-def test_the_advice_for_select_all_works_with_a_plain_key(tmp_path: Path, kind: str, fields: Document) -> None:
+def test_the_advice_for_select_newest_works_with_a_plain_key(tmp_path: Path, kind: str, fields: Document) -> None:
     def require(**more: str) -> list[Document]:
-        return [{"name": "all", "onMissing": "Deny", kind: {**fields, "select": "All", **more}}]
+        return [{"name": "newest", "onMissing": "Deny", kind: {**fields, "select": "Newest", **more}}]
 
-    result = run("lint", "--strict", corp(tmp_path, require=require()))
-    assert result.code == 0
+    assert "nothing to correct" in run("lint", corp(tmp_path, require=require(select="All"))).out
+    result = run("lint", corp(tmp_path, require=require()))
     assert "maxAge" in result.out
     assert "trustRoot" in result.out
     advised = corp(tmp_path, KEY | {"trustRoot": "public-good"}, require=require(maxAge="720h"))
