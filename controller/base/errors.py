@@ -256,7 +256,7 @@ class Clue(Enum):
     MISPLACED_SBOM = auto()
     """A statement of another predicate type holds an SBOM. The value is its format."""
     UNREAD_SBOM_FORMAT = auto()
-    """The value is the `--type` of cosign for the SBOM after its conversion to a supported format."""
+    """The SBOM can be converted to a supported format."""
 
 
 Clues = tuple[tuple[Clue, str], ...]

@@ -311,7 +311,7 @@ class RepositoryRequests(Struct, frozen=True):
                 raise
             message = f"{reason.message}; {self.note}"
             raise Undecided(reason.code, message, source=error.source, expected=reason.expected, found=reason.found).keeping(
-                reason.clues
+                reason.noting(Clue.REMARK, self.note).clues
             ) from None
 
     def check_status(self, answer: Answer, what: str) -> None:

@@ -44,7 +44,9 @@ def fields(schema: Mapping[str, Any], name: str = "") -> Items:
 def _walk(schema: Mapping[str, Any], definitions: Mapping[str, Any], path: str) -> Iterator[tuple[str, Item]]:
     if "$ref" in schema:
         own = {key: value for key, value in schema.items() if key != "$ref"}
-        schema = {**definitions[schema["$ref"].removeprefix("#/$defs/")], **own}
+        name = schema["$ref"].removeprefix("#/$defs/")
+        schema = {**definitions[name], **own}
+        definitions = {**definitions, name: {"type": "object"}}  # a definition may contain itself
     yield path, _item(schema)
     for key, value in schema.get("properties", {}).items():
         yield from _walk(value, definitions, f"{path}.{key}" if path else key)

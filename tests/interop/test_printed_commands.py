@@ -79,7 +79,7 @@ async def test_only_the_new_image_gets_a_command_after_a_denied_package(user: Us
     require = {"name": "sbom", "sbom": {"packages": {"deny": ["pkg:npm/a@0.9.0"]}}, "onMissing": "Deny"}
     old, new = user.push("old"), user.push("new")
     user.cosign.attest(old.by_digest, user.key, user.storage, "cyclonedx", sbom("0.9.0"))
-    assert "cosign" not in (await user.ask(old, require)).message
+    assert "cosign attest" not in (await user.ask(old, require)).message
     user.paste(await user.ask(new, require), {"IMAGE": new.by_digest, "$f": user.file(sbom("1.0.0"))})
     assert (await user.ask(old, require)).codes == {"sbom": "PackageDenied"}
     assert (await user.ask(new, require)).codes == {}

@@ -181,10 +181,10 @@ async def test_the_report_does_not_advise_to_enforce_a_revoked_key(tmp_path: Pat
     ("sboms", "named"),
     [
         ([], ["signed: ", "sbom: "]),
-        ([["denied 1.0.0"]], ["denied 1.0.0"]),
-        ([["denied 1.0.0", "worm@1.0.0"]], ["worm@1.0.0 (MAL-2026-1 in feed daily)"]),
-        ([["denied 1.0.0"], ["worm@1.0.0"]], ["denied 1.0.0", "MAL-2026-1"]),
-        ([["worm@1.0.0"], ["denied 1.0.0"]], ["denied 1.0.0", "MAL-2026-1"]),
+        ([["denied@1.0.0"]], ["denied 1.0.0"]),
+        ([["denied@1.0.0", "worm@1.0.0"]], ["worm@1.0.0 (MAL-2026-1 in feed daily)"]),
+        ([["denied@1.0.0"], ["worm@1.0.0"]], ["denied 1.0.0", "MAL-2026-1"]),
+        ([["worm@1.0.0"], ["denied@1.0.0"]], ["denied 1.0.0", "MAL-2026-1"]),
     ],
 )
 async def test_the_notes_say_what_an_exception_lifts(

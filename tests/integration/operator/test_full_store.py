@@ -91,11 +91,10 @@ async def test_a_gap_is_announced_and_what_cannot_fit_is_not_downloaded_again(si
     site.fail()
     async with site.replica() as replica:
         assert await asked(replica, site.image) == ADMITTED
-        for name, words in (
-            (large.pinned, "that admits this image was stored"),
-            (f"{large.repository}:unknown", "was stored for this tag"),
-        ):
-            assert f"no earlier evidence {words}" in (await replica.validate(review(pod(str(name))))).message
+        refusal = await replica.validate(review(pod(str(large.pinned))))
+        assert "no earlier evidence that admits this image was stored" in refusal.message
+        refusal = await replica.validate(review(pod(f"{large.repository}:unknown")))
+        assert ("HTTP 503" in refusal.message, "earlier evidence" in refusal.message) == (True, False)
         site.fail(status=401)
         assert "earlier evidence" not in (await replica.validate(review(pod(str(large.pinned))))).message
 

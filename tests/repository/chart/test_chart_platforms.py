@@ -224,9 +224,10 @@ def test_the_errors_of_platforms_have_their_cause(error: str, cause: str) -> Non
 
 @pytest.mark.slow
 @pytest.mark.parametrize("platform", ["eks", "gke", "aks", "openshift"])
-def test_the_page_of_a_platform_is_short_and_its_values_render(platform: str) -> None:
-    page = (chart.CHART.parents[1] / "docs/guides/operations/platforms" / f"{platform}.md").read_text(encoding="utf-8")
-    (values,) = map(yaml.safe_load, re.findall(r"(?s)```yaml\n(.*?)```", page))
-    assert len(page.splitlines()) <= 40
+def test_the_section_of_a_platform_is_short_and_its_values_render(platform: str) -> None:
+    page = (chart.CHART.parents[1] / "docs/guides/operations/platforms/README.md").read_text(encoding="utf-8")
+    (section,) = (each for each in page.split("\n## ") if each.partition("\n")[0].lower().endswith(platform))
+    (values,) = map(yaml.safe_load, re.findall(r"(?s)```yaml\n(.*?)```", section))
+    assert len(section.splitlines()) <= 40
     assert values["platform"] == platform
     assert chart.names_of("Deployment", values) == ["sigward", "sigward-operator"]

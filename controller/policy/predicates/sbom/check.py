@@ -320,7 +320,7 @@ def read_sbom(predicate: Any) -> Mapping[str, Any]:
         if content.lstrip("\ufeff \t\r\n").startswith("<"):
             raise _unsupported_format("XML")
         if _SPDX_TAG_VALUE.search(content):
-            raise _unsupported_format("SPDX tag-value", convert_to="spdxjson")
+            raise _unsupported_format("SPDX tag-value")
     sbom = read_document(predicate, _LABEL, members=("bomFormat", "spdxVersion", "@context"))
     if spdx3.is_spdx3(sbom):
         return spdx3.as_spdx2(sbom, _LABEL)
@@ -382,10 +382,10 @@ def _incompleteness(
     return None
 
 
-def _unsupported_format(name: str, convert_to: str = "cyclonedx") -> Refused:
+def _unsupported_format(name: str) -> Refused:
     message = f"{_LABEL} has a format that Sigward does not read"
     error = Refused(Code.MALFORMED, message, expected="CycloneDX or SPDX in JSON", found=name)
-    return error.noting(Clue.UNREAD_SBOM_FORMAT, convert_to)
+    return error.noting(Clue.UNREAD_SBOM_FORMAT)
 
 
 def _over_limit(max_components: int) -> Refused:
