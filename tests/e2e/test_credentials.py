@@ -112,7 +112,7 @@ def test_a_pull_secret_of_another_namespace_is_never_used(
         message = private.refuse("borrower", image, imagePullSecrets=of("lent"))
     finally:
         private.cluster.kubectl("-n", "default", "delete", "secret", "lent")
-    assert "without credentials" in message
+    assert "requires credentials" in message
 
     def read() -> set[tuple[str, str]]:
         asked = [each.get("objectRef", {}) for each in own.requests(private_installation.user)]
