@@ -92,7 +92,7 @@ def test_a_registry_cannot_redirect_to_an_internal_service(
     )
     met = shop.registry.inject(fault, path=f"/shop/{attack}/")
     message = shop.refuse("led", f"{image.reference}@{image.digest}")
-    assert "privateAddress: true" in message
+    assert f"does not call {internal_service.host}, because its address is not public" in message
     assert codes(replica, shop) == {"AddressNotAllowed"}
     assert met.hits > 0
     assert len(internal_service.requests) == 0
