@@ -112,7 +112,7 @@ def test_the_guide_protects_pods_behind_a_rewriting_webhook(
 
     # The mirror alone answers, so an unsigned image is refused for certain.
     follow_guide("A pull-through cache", "A cluster without internet access")
-    quickstart.wait_for_answer(cluster, original(unsigned), f"evidence is searched in {COPY}/shop/unsigned)")
+    quickstart.wait_for_answer(cluster, original(unsigned), 'no signature by "me"')
 
     # Pods escape the policy, and the operator prints the settings of the guide.
     with rewriting(lab, "a-rewriter", namespace):
