@@ -149,6 +149,8 @@ def _lines(branch: Branch, style: TerminalStyle, first_prefix: str, prefix: str,
         title_prefix = field_prefix + sign_indent  # deeper than the fields, to tell the two apart
     for line in further_title_lines:
         yield title_prefix + line
+    if any(field.no_wrap and not field.label for field in branch.fields):  # a bar would be copied with the command
+        field_prefix = " " * len(field_prefix)
     for line in _field_lines(branch.fields, style, style.width - len(field_prefix)):
         yield field_prefix + line
 

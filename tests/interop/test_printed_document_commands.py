@@ -22,16 +22,16 @@ _COMMAND: Final = re.compile(r"^ *((?:f=|cosign )(?:.*\\\n)*.*)$", re.MULTILINE)
 _TRIVY_OFFLINE: Final = "--skip-db-update --skip-java-db-update --offline-scan --skip-version-check --disable-telemetry"
 
 
-def advice(bench: Bench, image: str, platforms: str, rule: dict[str, Any]) -> str:
-    """Return the output of `verify`."""
+def advice(bench: Bench, image: str, platforms: str, rule: dict[str, Any], command: str = "verify") -> str:
+    """Return the output of the command."""
     authorities = [{"name": "release", "keys": [{"pem": bench.key.public_pem}]}]
     require = [{"name": "document", "platforms": platforms, "onMissing": "Deny", **rule}]
     file = bench.folder / "policy.yaml"
     file.write_text(yaml.safe_dump(policy(authorities=authorities, require=require)))
-    return run("verify", image, "--policy", file, "--insecure-registry", bench.host).out
+    return run(command, image, "--policy", file, "--insecure-registry", bench.host).out
 
 
-def paste(bench: Bench, output: str, new_image: str = "") -> None:
+def paste(bench: Bench, output: str, image: str) -> None:
     """Run the printed command, if any, beside documents of amd64. Shell functions keep the tools offline."""
     (bench.folder / "sbom.json").write_text(json.dumps(bench.document("syft", "cyclonedx-json", "index", "amd64")))
     (bench.folder / "scan.json").write_text(json.dumps(bench.document("trivy", "cosign-vuln", "index", "amd64")))
@@ -45,7 +45,7 @@ def paste(bench: Bench, output: str, new_image: str = "") -> None:
     variables = {"SYFT_CHECK_FOR_APP_UPDATE": "false", "SYFT_REGISTRY_INSECURE_USE_HTTP": "true"}
     environment = tools.environment(bench.folder, TMPDIR=str(bench.folder), **variables)
     for command in _COMMAND.findall(output):
-        filled = re.sub(r"NEW_\w*IMAGE", new_image, command).replace(" KEY ", f" {shlex.quote(key)} ")
+        filled = re.sub(r"\w*IMAGE", image, command).replace(" KEY ", f" {shlex.quote(key)} ")
         shell = ["/bin/sh", "-c", "\n".join((*functions, filled))]
         done = subprocess.run(shell, check=False, capture_output=True, cwd=bench.folder, env=environment, timeout=120)
         assert done.returncode == 0, done.stderr
@@ -55,27 +55,27 @@ def paste(bench: Bench, output: str, new_image: str = "") -> None:
     ("platforms", "rule", "code"),
     [("IndexOrEach", SBOM, "PackageDenied"), ("Each", SBOM, "PackageDenied"), ("IndexOrEach", SCAN, "Vulnerable")],
 )
-def test_the_successive_commands_describe_each_platform(bench: Bench, platforms: str, rule: Any, code: str) -> None:
-    index = bench.index()["index"]
-    for _ in (AMD, ARM):
-        paste(bench, advice(bench, index, platforms, rule))
-    assert bench.verify(index, platforms, rule) == ("Deny", {AMD: "Pass", ARM: code})
+def test_the_command_describes_each_platform(bench: Bench, platforms: str, rule: Any, code: str) -> None:
+    images = bench.index()
+    output = advice(bench, images["index"], platforms, rule)
+    assert "PLATFORM_OF_IMAGE" in output
+    for architecture in ("amd64", "arm64"):
+        paste(bench, output, images[architecture])
+    assert bench.verify(images["index"], platforms, rule) == ("Deny", {AMD: "Pass", ARM: code})
 
 
-def test_the_commands_for_a_single_image_and_its_next_build_describe_them(bench: Bench) -> None:
-    image, rebuilt = bench.index()["arm64"], bench.index()["arm64"]
-    paste(bench, advice(bench, image, "Index", SBOM))
+def test_the_command_describes_a_single_image_which_then_gets_no_other(bench: Bench) -> None:
+    image = bench.index()["arm64"]
+    paste(bench, advice(bench, image, "Index", SBOM), image)
     assert bench.verify(image, "Index", SBOM) == ("Deny", {"": "PackageDenied"})
-    paste(bench, advice(bench, image, "Index", SBOM), new_image=rebuilt)
-    assert bench.verify(rebuilt, "Index", SBOM) == ("Deny", {"": "PackageDenied"})
+    assert _COMMAND.findall(advice(bench, image, "Index", SBOM)) == []
 
 
 def test_the_advice_under_index_leads_to_the_documents_of_the_platforms(bench: Bench) -> None:
     images = bench.index()
-    for architecture in ("amd64", "arm64"):
-        bench.attest(images[architecture], "syft", "cyclonedx-json", architecture, architecture)
     output = advice(bench, images["index"], "Index", SBOM)
-    paste(bench, output)
+    for architecture in ("amd64", "arm64"):
+        paste(bench, output, images[architecture])
     assert bench.verify(images["index"], "Index", SBOM) == ("Deny", {"": "NoEvidence"})
     assert "set platforms: IndexOrEach" in " ".join(output.split())
     assert bench.verify(images["index"], "IndexOrEach", SBOM) == ("Deny", {AMD: "Pass", ARM: "PackageDenied"})
@@ -85,7 +85,7 @@ def test_the_attestation_to_delete_is_marked_and_named(bench: Bench) -> None:
     images, rule = bench.index(), {"sbom": {"select": "All"}}
     for target, described in (("amd64", "amd64"), ("arm64", "amd64"), ("arm64", "arm64")):
         bench.attest(images[target], "syft", "spdx-json", "index", described)
-    output = advice(bench, images["index"], "IndexOrEach", rule)
+    output = advice(bench, images["index"], "IndexOrEach", rule, "explain")
     (marked,) = re.findall(r"[✗x] sigstore bundle at referrer (sha256:\w+)", output)
     (reference,) = re.findall(rf"from the registry: (\S+@{marked}\w{{52}})", " ".join(output.split()))
     delete = [str(tools.find("crane")), "delete", "--insecure", reference]
