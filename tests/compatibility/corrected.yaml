@@ -204,7 +204,7 @@
 - reason: A key and the keyless identity of its user count once, also if the user name has a prefix.
   test: tests/attacks/test_one_person_twice.py::test_a_key_and_the_identity_of_its_user_count_once
 - reason: The printed command attested a left-over document of another platform or image.
-  test: tests/interop/test_printed_document_commands.py::test_the_successive_commands_describe_each_platform
+  test: tests/interop/test_printed_document_commands.py::test_the_command_describes_each_platform
 - reason: The check of a document about another image was shown as passed.
   test: tests/integration/messages/test_document_advice.py::test_only_explain_names_the_attestation_of_another_image
 - reason: Commands never fetched a TrustRoot with tuf.url, and ended with status 2. They fetch it, and a failure is unknown (3).
