@@ -5,7 +5,7 @@ an authority that has no other key yet.
 """
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from typing import TYPE_CHECKING, Final, cast
 
 from controller.base.errors import Code, Invalid
@@ -23,6 +23,7 @@ from controller.inspection.keys.places import find_places
 from controller.inspection.keys.revocation import revoking_policy
 from controller.json_models.key_models import DependentImage, KeyRemoval
 from controller.json_models.output_models import LeftOut, Object
+from controller.messages import mirror_notes
 from controller.output import exit_codes
 from controller.policy.api.files import ADVISORY_FEED, Document
 from controller.policy.compile.compiled import Snapshot
@@ -32,6 +33,8 @@ if TYPE_CHECKING:
     from controller.json_models.output_models import Cluster, ExitCode
 
 _NOT_SIGNED: Final = frozenset({Code.REVOKED, Code.WRONG_KEY, Code.NO_EVIDENCE})
+_ADD_IMAGES: Final = "to compare such an image, give it a Deployment with --replicas 0 in its namespace"
+"""Other commands advise -f, which the comparison does not accept."""
 
 
 def try_removal(fingerprint: str, inventory: Inventory, time_limit: float, parallel: int) -> KeyRemoval:
@@ -42,6 +45,7 @@ def try_removal(fingerprint: str, inventory: Inventory, time_limit: float, paral
     """
     documents, roots = inventory.documents, CommandRoots(inventory.settings)
     omissions = left_out.as_incomplete(inventory.left_out, "Policies", "Exceptions", "Settings")
+    omissions = [replace(each, next=_ADD_IMAGES) if each.what in {"Templates", "NamedImage"} else each for each in omissions]
     found = find_places(fingerprint, documents, ReferencedObjects(roots.kms_keys.add_to(documents)))
     if not found.places:
         omissions += found.left_out
@@ -61,6 +65,7 @@ def try_removal(fingerprint: str, inventory: Inventory, time_limit: float, paral
     asyncio.run(evaluate_under_each(snapshots, inventory, time_limit, parallel, comparison.add_workload))
 
     omissions += sorted(comparison.undecided, key=str)
+    omissions += (left_out.entry("Documents", note) for note in mirror_notes.of_images(comparison.with_mirrors.values()))
     if policy := revoked_by(before.policies).get(f"key:sha256:{fingerprint}"):
         message = f"policy {policy} already revokes this key, and the effects of that revocation are not listed"
         omissions.append(left_out.entry("Policies", message, "`sigward report` shows the refused and the warned workloads"))
@@ -102,6 +107,7 @@ class _Comparison:
         self._digests_not_passing: set[str] = set()
         self.discarded_feeds: list[str] = []
         self.undecided: set[LeftOut] = set()
+        self.with_mirrors: dict[Hashable, Report] = {}
 
     def add_feed(self, name: str) -> None:
         old, new = self._before.feeds[name], self._after.feeds[name]
@@ -117,6 +123,8 @@ class _Comparison:
         images: list[DependentImage] = []
         for before, after, without_exceptions in zip(*reports, strict=True):
             name, digest = before.container_image.image.partition("@")[0], str(before.digest or "")
+            if before.mirrors:
+                self.with_mirrors[before.container_image.image, before.mirrors] = before
             missing_feeds = [omission for result in before.policies for omission in self._missing_feeds[result.policy]]
             self.undecided.update(missing_feeds)
             is_known = not (missing_feeds or without_exceptions.undecided) and without_exceptions.digest == before.digest

@@ -152,6 +152,23 @@ async def test_a_namespace_that_only_the_operator_skips_is_compared(site: Site, 
     assert ran.code == code, ran.out + ran.err
 
 
+async def test_the_advice_for_custom_kinds_brings_their_images_into_the_comparison(site: Site) -> None:
+    site.require(SIGNED)
+    site.running("web", OLD, NEW)
+    config = site.folder / "settings.yaml"
+    config.write_text("imagePaths: [{group: example.com, kind: Task, template: /spec/template}]")
+    command = ("--running", "--without-key", OLD.fingerprint, "--config", config, "-o", "json")
+    (omission,) = (each for each in (await site.verify(*command)).document["leftOut"] if each["what"] == "Templates")
+    assert "Deployment with --replicas 0" in omission["next"]
+
+    image = ImageBuilder(site.registry).image("shop/task", "1")
+    Signer(site.registry).sign(image, OLD)
+    idle = workload("Deployment", pod_spec(str(image.reference))) | {"metadata": {"name": "task", "namespace": "shop"}}
+    idle["spec"]["replicas"] = 0
+    site.api.put("deployments", idle)
+    assert consequences(await site.verify(*command)) == {"task signed": "Refused"}
+
+
 async def test_the_summary_counts_workloads_that_only_get_a_warning(site: Site) -> None:
     site.require(SIGNED, SBOM)
     site.running("bare", NEW)

@@ -199,7 +199,8 @@ async def test_the_commands_name_what_is_wrong_behind_a_pass(site: Cached, tmp_p
     assert image["mirrorsAlone"] is (fault == "registry")
     assert image["rejectingMirrors"] == ([site.cache.host] if fault == "credentials" else [])
 
-    running = await sigward(command, "--running", "--kubeconfig", site.api.kubeconfig(tmp_path), *arguments[2:])
-    text = " ".join(running.out.split())
-    assert ("rests on the mirrors alone" in text) is (fault == "registry")
-    assert (f"{site.cache.host} has rejected the credentials" in text) is (fault == "credentials")
+    running = ("--running", "--kubeconfig", site.api.kubeconfig(tmp_path), "--config", tmp_path / "settings.yaml")
+    for words in ((command, "--policy", tmp_path / "policy.yaml"), ("verify", "--without-key", RELEASE.fingerprint)):
+        text = " ".join((await sigward(*words, *running)).out.split())
+        assert ("rests on the mirrors alone" in text) is (fault == "registry")
+        assert (f"{site.cache.host} has rejected the credentials" in text) is (fault == "credentials")
