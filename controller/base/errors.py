@@ -208,6 +208,10 @@ class Clue(Enum):
     SUBJECT = auto()
     TRUSTED_SUBJECT = auto()
     """The subject of a keyless signer, and the authority's pattern that it does not match."""
+    SAME_WORKFLOW = auto()
+    """That pattern may accept the signer's workflow for another branch, tag or commit."""
+    DENIES_UNMATCHED = auto()
+    """The setting `unmatchedImages` denies the image, whatever the results of its policies are."""
     REVOKED_BY = auto()
     """The value names the policy that revokes the signer."""
     NEEDS_VEX = auto()

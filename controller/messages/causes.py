@@ -175,8 +175,9 @@ def _as_failure(cause: Cause, makers: _Makers) -> Cause:
     root, part = cause.root, cause.result
     kind = kind_of_failure(root, part.kind)
     for check in part.checks if kind is Kind.OTHER_IDENTITY else ():  # compare with the authority that comes closest
-        if check.reason and kind_of_failure(check.reason, part.kind) is Kind.OTHER_REF:
-            return replace(cause, kind=Kind.OTHER_REF, reason=replace(cause.reason, cause=check.reason))
+        if check.reason and check.reason.has(Clue.SAME_WORKFLOW):
+            reason = replace(cause.reason, cause=check.reason)
+            return replace(cause, kind=kind_of_failure(check.reason, part.kind), reason=reason, signed_by=(check.authority,))
     if kind is Kind.FURTHER_SIGNATURE:
         return replace(cause, kind=kind, signed_by=tuple(map(str, root.items)))
     rejected = [check for check in part.checks if check.reason == root]
@@ -200,8 +201,11 @@ def in_full(report: Report, given: Sequence[Cause]) -> list[Cause]:
     policies = {policy for cause in failing if cause.denies for policy in cause.policies}
     if earlier := tuple(each for each in report.earlier_denials if each.policy in policies):
         found += _earlier_causes(replace(report, policies=earlier, earlier_denials=()))
-    for policy in report.policies:
-        if (expired := policy.expired_exception) and policy.policy in policies and policy.effect is Effect.DENY:
+    denying = [policy for policy in report.policies if policy.policy in policies and policy.effect is Effect.DENY]
+    if denying and report.reason and report.reason.has(Clue.DENIES_UNMATCHED):
+        found.append(replace(bare_cause(report.reason), denies=True))
+    for policy in denying:
+        if expired := policy.expired_exception:
             reason = Reason(Code.EXCEPTED, "", found=expired.name).noting(Clue.TIME, format_expiry(expired))
             found.append(Cause(Kind.EXCEPTION_EXPIRED, reason, denies=True))
     merged: dict[Hashable, Cause] = {}
@@ -265,7 +269,7 @@ def _other_authority(check: Check, makers: _Makers) -> str:
     reason = check.reason
     if check.evidence not in makers or reason is None or reason.code not in _OF_OTHER_AUTHORITY:
         return ""
-    if kind_of_failure(reason, "") in {Kind.OTHER_REF, Kind.NAMES_REVOKED_KEY}:
+    if reason.has(Clue.SAME_WORKFLOW) or reason.has(Clue.NAMES_REVOKED_KEY):
         return ""
     policy, authority = makers[check.evidence]
     return f"{policy}/{authority}" if authority == check.authority else authority

@@ -21,9 +21,10 @@ from controller.base.structs import replace
 from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
-from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.messages.causes import causes_without_exceptions, in_full, refusals
 from controller.messages.enforcement import describe, enforced_refusal
+from controller.messages.kinds import DENIED_CONTENT
 from controller.output.notes import note
 from controller.output.yaml import as_yaml
 from controller.policy.api.exception import EVERY
@@ -95,23 +96,28 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
         if not _denies(result, before):
             continue
         yield from _lifted(result, before)
-        for each in result.requirements:
-            if each.kind != "signature" and each.outcome is Outcome.MISSING and _denies(each, before):
-                yield (
-                    f"the rules of policy {result.policy}, {each.name} were not checked, because no trusted document "
-                    "exists. The exception admits the image even if it violates them"
-                )
         if result.is_undecided:
             yield (
                 f"the result of policy {result.policy} is unknown, so the exception lifts its requirements unread: "
                 f"{before.undecided_reason}"
             )
+    yield from _unchecked_rules(before)
     if before.reference and before.reference.digest is None and (before.tag_kept_by or not settings.mutate):
         yield f"its Pods must be pinned, or they are denied despite the exception: add @{before.digest} to the image's name"
     if before.verdict is not Verdict.DENY:
         yield "it is currently admitted, and needs the exception in mode Enforce"
     elif after.enforced is Verdict.DENY:
         yield "it would still be refused if every mode were Enforce; to prepare for that, apply this and repeat the command"
+
+
+def _unchecked_rules(report: Report) -> Iterator[str]:
+    """Name the rules that had no document to check, including those that tolerate this: the refusal stood in for them."""
+    for cause in causes_without_exceptions(report, lambda part: part.outcome in {Outcome.MISSING, Outcome.FAILED}):
+        if cause.result.kind in DOCUMENT_KINDS and cause.kind not in DENIED_CONTENT:
+            yield (
+                f"the rules of {cause.policy_and_requirement} were not checked with a trusted and usable document. "
+                "The exception admits the image even if it violates them"
+            )
 
 
 def _lifted(result: PolicyResult, report: Report) -> Iterator[str]:

@@ -212,6 +212,10 @@ class Demand(Struct, frozen=True, gc=False):
     vex: tuple[str, ...] = ()
 
 
+DOCUMENT_KINDS: Final = frozenset({"attestation", "sbom", "provenance", "vulnerabilities"})
+"""The values of `RequirementResult.kind` for requirements that check a document."""
+
+
 class RequirementResult(Struct, frozen=True, gc=False):
     """The result of a requirement.
 

@@ -12,7 +12,7 @@ A policy *fails without evaluation* (`policies.failed`) if it is invalid, or if 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
@@ -130,6 +130,8 @@ class Decision:
         if not policies.is_covered:  # no cluster policy with requirements is known to match this image
             unmatched_effect = _UNMATCHED_EFFECTS[self._unmatched]
             unmatched_reason = _unmatched_reason(self._reference, policies, is_stricter=unmatched_effect > effect)
+            if unmatched_reason and unmatched_effect is Effect.DENY:
+                unmatched_reason = unmatched_reason.noting(Clue.DENIES_UNMATCHED)
             effect = max(effect, unmatched_effect)
         # Without the manifest, not all digests of the image were compared with `revoked.digests`. An admission warns.
         is_revocation_unchecked = manifest_error is not None and any(result.revokes for result in ordered)

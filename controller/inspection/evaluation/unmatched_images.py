@@ -37,7 +37,7 @@ def explain_unmatched(report: Report, workload: Workload, snapshot: Snapshot) ->
         return report
     repository = reference.repository
     unmet = _first_unmet_condition(repository, workload, snapshot) or _Condition(_similar_pattern(repository, snapshot))
-    reason = replace(reason, expected=unmet.text, clues=unmet.clues)
+    reason = replace(reason, expected=unmet.text, clues=(*reason.clues, *unmet.clues))
     if report.policies and not any(policy.is_cluster for policy in snapshot.policies):
         reason = reason.noting(Clue.NEEDS_CLUSTER_POLICY)
     return replace(report, reason=reason)

@@ -5,16 +5,13 @@ A milder result can be the worse one: an SBOM with a denied package stops refusi
 
 from collections.abc import Collection, Iterator
 from itertools import product
-from typing import Final
 
 from controller.base.errors import Code, Reason
 from controller.base.structs import replace
-from controller.gate.decision.report import Outcome, Report, RequirementResult, Verdict
+from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, Report, RequirementResult, Verdict
 from controller.json_models.key_models import Consequence, WorseRequirement
 from controller.messages.causes import has_definite_refusal
 from controller.policy.compile.effect import Effect
-
-_DOCUMENT_KINDS: Final = frozenset({"attestation", "sbom", "provenance", "vulnerabilities"})
 
 
 def with_discarded_feeds(after: Report, feeds: Collection[str]) -> Report:
@@ -76,7 +73,7 @@ def _consequence(old: RequirementResult, new: RequirementResult) -> Consequence 
         return None
     if new.enforced is Effect.DENY and old.enforced is not Effect.DENY:
         return "Refused"
-    if old.kind in _DOCUMENT_KINDS:
+    if old.kind in DOCUMENT_KINDS:
         loses_documents = _has_trusted_document(old) and not _has_trusted_document(new)
         loses_finding = new.enforced < old.enforced or (old.outcome is Outcome.FAILED and new.outcome is Outcome.PASS)
         if loses_documents or loses_finding:

@@ -11,6 +11,7 @@ matches this workflow in every repository of `acme`, for tags without a slash.
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from types import MappingProxyType
 from typing import Final, Literal
@@ -77,6 +78,25 @@ class IdentityPattern:
         if not value:
             return False
         return _compile("regex", f"(?i){self._expression.pattern}").fullmatch(value) is not None
+
+    def may_name_workflow(self, subject: str) -> bool:
+        """Whether the pattern may match a subject `WORKFLOW@REF` with another ref. Use it only to choose advice."""
+        workflow, separator, _ = subject.partition("@")
+        start, *refs = self.text.split("@")
+        if separator and "/" in workflow and "/" in self.text:
+            with suppress(Invalid):
+                if len(refs) == 1 or self.kind != "regex":
+                    return IdentityPattern(self.kind, start).matches(workflow)
+            return self._may_begin_with(workflow.encode())
+        return False
+
+    def _may_begin_with(self, start: bytes) -> bool:
+        """Compare with the range of all matches in byte order. If RE2 cannot compute it, anything is possible."""
+        with suppress(re2.error):
+            if self._expression is not None:
+                lowest, highest = self._expression.possiblematchrange(len(start))
+                return bool(lowest <= start <= highest)
+        return True
 
     def advice(self, name: str, value: str) -> str:
         """Return advice for an error message if a regular expression matches only a part of `value`; else "".
@@ -166,6 +186,8 @@ class TrustedIdentity:
             error = Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=str(self.subject), found=found)
             error.noting(Clue.TRUSTED_SUBJECT, self.subject.text)
             error.noting(Clue.SUBJECT, certified.name.value[:_MAX_CHARACTERS_IN_MESSAGE])
+            if self.subject.may_name_workflow(certified.name.value):
+                error.noting(Clue.SAME_WORKFLOW)
             raise error.advising(self.subject.advice("subject", certified.name.value)).noting(Clue.EXTENDS_TRUST)
         for name, expected in self.claims.items():
             if claims.get(name) != expected:
@@ -237,10 +259,10 @@ def check(identities: Sequence[TrustedIdentity], certified: CertifiedIdentity, c
     raise max(errors, key=_closeness)
 
 
-def _closeness(error: Refused) -> tuple[int, bool]:
-    """Rank a mismatch: an identity that failed at a later check has matched more. In a tie, an error with advice wins."""
+def _closeness(error: Refused) -> tuple[int, bool, bool]:
+    """Rank a mismatch: a failure at a later check has matched more. In a tie, the same workflow wins, and then advice."""
     order_of_checks = (Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM)
-    return order_of_checks.index(error.reason.code), bool(error.reason.advice)
+    return order_of_checks.index(error.reason.code), error.reason.has(Clue.SAME_WORKFLOW), bool(error.reason.advice)
 
 
 def signer_id(certified: CertifiedIdentity) -> str:

@@ -1,25 +1,29 @@
 """Every output names all causes, or says how many it has left out."""
 
+import re
+
 import pytest
 
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_WARNING, MAX_WARNINGS, fit_warnings
 from controller.messages.enforcement import describe_refusal
 from controller.messages.kinds import Kind
-from controller.messages.step import Action
+from controller.messages.step import Action, Target
 from controller.messages.warnings import warnings
-from controller.policy.api.predicate_types import OPENVEX
+from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX
 from controller.policy.compile.compiled import Help
 from tests.support.builders import scans
+from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.reviews import pod_spec, workload
 from tests.support.drivers.commandline import sigward
-from tests.support.drivers.gates import policy
+from tests.support.drivers.gates import authority, policy
 from tests.support.scenes.advice import scenario as scenario  # noqa: PLC0414 - a fixture
 from tests.support.signers.authorities import SUBJECT, Identity
+from tests.support.signers.keyless import trusting
 from tests.support.tables.advice.attestations import attest_sbom, attest_scan
 from tests.support.tables.advice.combinations import AGPL, EVENT_STREAM, SBOM, SEVEN, SIGNED, add_expired_exception
 from tests.support.tables.advice.keyless import Pipeline
-from tests.support.tables.advice.scenario import Scenario
+from tests.support.tables.advice.scenario import RELEASE, Scenario
 
 
 async def test_explain_lists_everything_and_a_single_line_counts_what_it_leaves_out(scenario: Scenario) -> None:
@@ -94,3 +98,75 @@ async def test_warnings_keep_the_whole_signer_and_the_whole_help(scenario: Scena
     assert (max(map(len, lines)) <= MAX_WARNING, sum(map(len, lines)) <= MAX_WARNINGS) == (True, True)
     assert (signer in lines[0], lines[-2].endswith(text), lines[-1].endswith(url)) == (True, True, True), lines
     assert fit_warnings(lines) == list(lines)
+
+
+WORKFLOW = SUBJECT.partition("@")[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("beside", ["nothing", "identity", "authority", "issuer", "key"])
+@pytest.mark.parametrize(
+    ("subject", "awaits_approval"),
+    [
+        ({"exact": SUBJECT}, False),
+        ({"exact": f"{WORKFLOW}@{'a' * 40}"}, False),
+        ({"glob": "https://github.com/acme/*/.github/workflows/*@refs/heads/main"}, False),
+        ({"regex": re.escape(SUBJECT)}, False),
+        ({"regex": f"^({SUBJECT})$"}, False),
+        ({"regex": f"{WORKFLOW}2@refs/heads/main|{SUBJECT}"}, False),
+        ({"regex": "https://github.com/acme/.*/main"}, False),
+        ({"glob": "https://github.com/acme/*/.github/workflows/approve.yml@refs/heads/main"}, True),
+        ({"regex": "https://github.com/acme/approvals/.*@refs/heads/main"}, True),
+        ({"regex": "^https://github.com/acme/[^@]+@refs/heads/main$"}, False),
+        ({"regex": r"^https://github\.com/acme/approvals/[^@]+@refs/heads/main$"}, True),
+        ({"regex": r"https://github\.com/acme/approvals/.*"}, True),
+        ({"regex": "qa@example.com|security@example.com"}, True),
+    ],
+    ids=str,
+)
+async def test_a_broader_policy_gets_no_build_of_a_wrong_branch_signed(
+    scenario: Scenario, subject: dict[str, str], beside: str, *, awaits_approval: bool
+) -> None:
+    ci = Pipeline(scenario, subject=subject)
+    other = trusting(subject={"exact": "https://github.com/acme/tools/.github/workflows/a.yml@refs/heads/main"})
+    first = {"authority": other, "issuer": trusting(issuer={"exact": "https://example.com"}), "key": authority("", RELEASE)}
+    if beside in first:
+        scenario.require(signature={"of": ["another", "ci"], "threshold": 1})
+        scenario.spec["authorities"].insert(0, {**first[beside], "name": "another"})
+    elif beside == "identity":
+        scenario.spec["authorities"][0]["keyless"]["identities"][:0] = other["keyless"]["identities"]
+    any_branch = trusting(subject={"glob": f"{WORKFLOW}@refs/heads/*"})
+    scenario.documents.append(policy("company", authorities=[{**any_branch, "name": "github"}]))
+    ci.sign(holder=ci.sigstore.holder(Identity(f"{WORKFLOW}@refs/heads/experiment")))
+    await scenario.ask()
+    assert Kind.INVALID_POLICY not in scenario.kinds
+    assert {step.target for step in scenario.steps} == {Target.IMAGE if awaits_approval else Target.NEW_IMAGE}
+
+
+@pytest.mark.parametrize("unmatched", ["Allow", "Warn", "Deny"])
+async def test_a_failing_trust_policy_does_not_conceal_that_unmatched_images_are_denied(
+    scenario: Scenario, unmatched: str
+) -> None:
+    scenario.spec["match"] = {"images": ["registry.example.com/**"]}
+    scenario.settings["unmatchedImages"] = unmatched
+    scenario.documents.append(policy("own", kind="TrustPolicy", namespace="shop", authorities=[authority("ci", RELEASE)]))
+    refusal = " ".join((await scenario.ask()).lines)
+    explained = await sigward("explain", scenario.name, "-n", "shop", *scenario.flags())
+    scenario.sign()
+    stays_refused = not (await scenario.ask()).admitted
+    assert ["no cluster policy covers" in text for text in (refusal, explained.out)] == [stays_refused] * 2
+
+
+@pytest.mark.parametrize("on_missing", ["Deny", "Warn", "Ignore"])
+@pytest.mark.parametrize("document", ["absent", "xml", "empty", "usable"])
+async def test_a_printed_exception_names_the_rules_without_a_usable_document(
+    scenario: Scenario, document: str, on_missing: str
+) -> None:
+    sbom = {"name": "sbom", "onMissing": on_missing, "sbom": {"packages": {"deny": ["pkg:npm/worm"]}}}
+    scenario.documents.append(policy("contents", authorities=[authority("ci", RELEASE)], require=[sbom]))
+    usable = syft_cyclonedx("express@4.21.2")
+    if content := {"xml": "<bom/>", "empty": usable | {"components": []}, "usable": usable}.get(document):
+        scenario.attest(CYCLONEDX, content)
+    flags = ("--print-exception", "--reason", "urgent", "--owner", "shop", "--duration", "1d")
+    ran = await sigward("verify", scenario.name, "-n", "shop", *scenario.flags(), *flags)
+    assert (ran.code, "contents, sbom were not checked" in " ".join(ran.err.split())) == (0, document != "usable")
