@@ -113,7 +113,8 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         write_sbom(day, CLEAN)
         day.step(4, starting=[web])
         day.check("kubectl sigward status --failing shop > /dev/null; echo $?", "0")
-        day.step(5, starting=[legacy])
+        attest(day, legacy, "next", syft_cyclonedx(CLEAN))
+        assert "not checked" not in day.step(5, starting=[legacy])[0]
         assert_the_feed_stops_the_removal(day)
         day.must("oras tag $FEED@$DIGEST latest")
         day.step(6)
