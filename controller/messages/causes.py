@@ -232,6 +232,12 @@ def is_signed(report: Report, given: Iterable[Cause]) -> bool:
     return any(has_signers(result) for result in results_of(report) if result.kind == "signature")
 
 
+def is_accepted_elsewhere(report: Report, cause: Cause) -> bool:
+    """Whether some authority accepts the evidence that is rejected for this cause."""
+    makers = _makers(report)
+    return any(check.evidence in makers for check in cause.result.checks if check.reason == cause.root)
+
+
 def results_of(report: Report) -> Iterator[RequirementResult]:
     """Yield the results of all requirements."""
     return (result for policy in report.policies for result in policy.requirements)

@@ -7,7 +7,7 @@ from controller.base.errors import Clue, Code
 from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.gate.decision.report import Outcome, Report
-from controller.messages.causes import Cause, deciding_causes, in_full, results_of
+from controller.messages.causes import Cause, deciding_causes, in_full, is_accepted_elsewhere, results_of
 from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Kind
 from controller.messages.steps import stays_failing
@@ -28,7 +28,7 @@ def hints_for(report: Report, *, for_owner: bool) -> list[str]:
         return []
     hints = [hint for cause in causes for hint in (*_about_pipeline(cause), *_about_copies(report, cause))]
     if for_owner and not any(cause.kind is Kind.BUILD for cause in causes):
-        hints += [hint for cause in causes for hint in (*_about_trust(cause), *_about_policy(cause))]
+        hints += [hint for cause in causes for hint in (*_about_trust(report, cause), *_about_policy(cause))]
     return list(dict.fromkeys(hints))
 
 
@@ -69,11 +69,12 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
         yield f"for a mirrored image, {copy}ask for the setting remap"
 
 
-def _about_trust(cause: Cause) -> Iterator[str]:
-    # Evidence that another authority accepts has other kinds. Trusting its signer here would remove a second approval.
+def _about_trust(report: Report, cause: Cause) -> Iterator[str]:
     if cause.kind not in {Kind.OTHER_IDENTITY, Kind.OTHER_REF, Kind.UNUSABLE_EVIDENCE}:
         return
     result, root = cause.result, cause.root
+    if is_accepted_elsewhere(report, cause):  # trusting its signer here, too, would remove a second approval
+        return
     if root.has(Clue.EXTENDS_TRUST) and root.advice:
         yield f"{root.advice}; everything that it signs then counts for this authority"
     has_certificates = any(signer.kind is SignerKind.CERTIFICATE for signer in result.demand.signers)

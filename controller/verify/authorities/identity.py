@@ -10,6 +10,7 @@ matches this workflow in every repository of `acme`, for tags without a slash.
 
 import hashlib
 import json
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -32,6 +33,8 @@ _MAX_CHARACTERS_IN_MESSAGE: Final = 512  # of a certificate's issuer or subject
 # `^https://github.com/acme/`, and a mail domain such as `@acme.com$`.
 _PATH_PREFIX: Final = re2.compile(r"\^?\w+://([-\w]|\\?\.)+(/([-\w]|\\?\.)+)+[/@]")
 _MAIL_DOMAIN: Final = re2.compile(r"@([-\w]|\\?\.)+\$?")
+_AT_OUTSIDE_CLASS: Final = re.compile(r"@(?![^\[]*\])")  # not the one in `[^@]`
+_ANY_ENDING: Final = re2.compile(r"[^@*+{]*\.[*+]\$?")  # as `https://github.com/acme/.*`, which restricts no ref
 _IMPOSSIBLE_IDENTITIES: Final = (
     "https://sigward.invalid/a/b/.github/workflows/c.yml@refs/heads/main",
     "https://sigward.invalid",
@@ -82,12 +85,12 @@ class IdentityPattern:
     def may_name_workflow(self, subject: str) -> bool:
         """Whether the pattern may match a subject `WORKFLOW@REF` with another ref. Use it only to choose advice."""
         workflow, separator, _ = subject.partition("@")
-        start, *refs = self.text.split("@")
+        start, *refs = _AT_OUTSIDE_CLASS.split(self.text)
         if separator and "/" in workflow and "/" in self.text:
             with suppress(Invalid):
                 if len(refs) == 1 or self.kind != "regex":
                     return IdentityPattern(self.kind, start).matches(workflow)
-            return self._may_begin_with(workflow.encode())
+            return self.matches(subject) if _ANY_ENDING.fullmatch(self.text) else self._may_begin_with(workflow.encode())
         return False
 
     def _may_begin_with(self, start: bytes) -> bool:

@@ -7,6 +7,7 @@ import pytest
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_WARNING, MAX_WARNINGS, fit_warnings
 from controller.messages.enforcement import describe_refusal
+from controller.messages.hints import hints_for
 from controller.messages.kinds import Kind
 from controller.messages.step import Action, Target
 from controller.messages.warnings import warnings
@@ -120,6 +121,10 @@ WORKFLOW = SUBJECT.partition("@")[0]
         ({"regex": "^https://github.com/acme/[^@]+@refs/heads/main$"}, False),
         ({"regex": r"^https://github\.com/acme/approvals/[^@]+@refs/heads/main$"}, True),
         ({"regex": r"https://github\.com/acme/approvals/.*"}, True),
+        ({"regex": "^https://github.com/acme/"}, False),
+        ({"regex": "https://github.com/acme/.*/tags/.*"}, False),
+        ({"regex": "^https://github.com/acme/approvals/.*$"}, True),
+        ({"regex": "https://github.com/acme/[^@]+/approve.yml@refs/tags/.*"}, True),
         ({"regex": "qa@example.com|security@example.com"}, True),
     ],
     ids=str,
@@ -140,6 +145,7 @@ async def test_a_broader_policy_gets_no_build_of_a_wrong_branch_signed(
     ci.sign(holder=ci.sigstore.holder(Identity(f"{WORKFLOW}@refs/heads/experiment")))
     await scenario.ask()
     assert Kind.INVALID_POLICY not in scenario.kinds
+    assert hints_for(scenario.reports[0], for_owner=True) == [], "a signer of one authority must not join another"
     assert {step.target for step in scenario.steps} == {Target.IMAGE if awaits_approval else Target.NEW_IMAGE}
 
 
