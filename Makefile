@@ -143,7 +143,7 @@ bench: dev ## Measure the performance budgets
 	$(BIN)/python -m bench
 
 # `make compare` runs both commits with the image's version of Python. POLICY_CONTROLLER= leaves policy-controller out.
-BASELINE          ?= 02c5db72
+BASELINE          ?= 513699b1
 COMPARE_PYTHON    ?= .build/compare/python/bin/python
 POLICY_CONTROLLER ?= .build/tools/policy-controller
 

@@ -20,7 +20,8 @@ THIRD: Final = Release("0d3570a6ff37171e5e597c50d755daa4e4d710a3", Path(__file__
 FOURTH: Final = Release("7ac8446ee1b36cb4b3a755799e7095d6af42f853", Path(__file__).parent / "released-7ac8446e")
 FIFTH: Final = Release("f88b85185bc9cbb035913b8022f25c08af832108", Path(__file__).parent / "released-f88b8518")
 SIXTH: Final = Release("02c5db72babf870f1068cffb1903f037ac3ce2bd", Path(__file__).parent / "released-02c5db72")
-RELEASES: Final = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH)
+SEVENTH: Final = Release("513699b1c7dbf6c2434aa2d54f44fcaa23690e4d", Path(__file__).parent / "released-513699b1")
+RELEASES: Final = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH)
 STORING: Final = RELEASES[1:]
 """The releases that store evidence, histories and signing requests."""
 LISTING: Final = RELEASES[RELEASES.index(FIFTH) :]
