@@ -54,7 +54,7 @@ def _heading(fingerprint: str, cluster: Cluster, style: TerminalStyle) -> str:
 
 
 def _image_branch(image: DependentImage) -> Branch:
-    fields = [Field("image", image.image)]
+    fields = [Field("image", image.image), Field("digest", image.digest)]
     for each in image.requirements:
         platform = f" on {each.platform}" if each.platform else ""
         fields.append(Field("policy", f"{each.policy}, {each.name}{platform}: {_CONSEQUENCES[each.consequence]}"))
@@ -69,7 +69,7 @@ def _totals(result: KeyRemoval) -> str:
     otherwise_worse = {
         image.object for image in result.images if any(each.consequence != "StillRefused" for each in image.requirements)
     }
-    line = f"Without this key, {len(workloads)} of {counted(result.workloads, 'workload')} would get worse"
+    line = f"Without this key, {len(workloads)} of {counted(result.workloads, 'workload')} would be refused or lose a check"
     if only_refused := len(workloads - otherwise_worse):
         line += f" ({only_refused} already refused)"
     if result.discarded_feeds:

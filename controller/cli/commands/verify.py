@@ -42,7 +42,7 @@ _EXAMPLES: Final = """\
   sigward verify --key leaked.pub --print-revocation > revocation.yaml
   sigward verify --running --policy my-policies/                   what Enforce would refuse in your cluster
   sigward verify --where-trusted cosign.pub                        the policies, feeds and Signers that list this key
-  sigward verify --running --without-key cosign.pub                what would get worse without this key
+  sigward verify --running --without-key cosign.pub                the workloads and feeds that depend on this key
   helm template shop charts/shop | sigward verify -f - --policy my-policies/ --namespace shop
   sigward verify -f manifests/ --policy my-policies/ --output json
   sigward verify -f images.txt --key cosign.pub --junit report.xml
@@ -52,7 +52,7 @@ exit status: 0 every image would be admitted, perhaps with a warning
              1 at least one image would be denied
              2 wrong usage or input
              3 no image would be denied, but at least one result is unknown, or a policy in a subfolder matches
-With --without-key, 1 means that something would get worse. With it and --where-trusted, 3 means an incomplete answer.
+With --without-key, 1 means that something depends on the key. With it and --where-trusted, 3 means an incomplete answer.
 """
 
 
@@ -67,7 +67,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help="list the cluster's policies, feeds and Signers with this key",
     )
     group.add_argument(
-        "--without-key", action="append", metavar="KEY", help="with --running: list what would get worse without this key"
+        "--without-key", action="append", metavar="KEY", help="with --running: list what the removal of this key would break"
     )
 
 

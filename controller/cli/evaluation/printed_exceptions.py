@@ -66,6 +66,8 @@ def run(arguments: argparse.Namespace) -> int:
     denied = [report for report in reports if report.enforced is Verdict.DENY]
     if any(not report.container_image.namespace for report in denied):
         raise Invalid(Code.INVALID_USAGE, "is missing", field="--namespace", expected="the namespace of the exception")
+    for report in denied:
+        _check_named_by_digest(report)
 
     documents = [_document(spec, arguments, now) for spec in _narrowest_specs(denied, request.policies)]
     if documents:
@@ -88,6 +90,19 @@ def run(arguments: argparse.Namespace) -> int:
         note(text)
     evaluation.print_notes()
     return evaluation.document().exit_code
+
+
+def _check_named_by_digest(report: Report) -> None:
+    """Reject a tag if a revoked key has signed its image. The error omits the digest, which may be the thief's."""
+    checks = (check for policy in report.policies for requirement in policy.requirements for check in requirement.checks)
+    is_tag = report.reference is not None and report.reference.digest is None
+    if is_tag and any(check.is_revoked or check.names_revoked_key for check in checks):
+        raise Invalid(
+            Code.INVALID_USAGE,
+            f"a revoked key has signed {report.container_image.image}, and a thief may have moved this tag to another image",
+            field="--print-exception",
+            expected="IMAGE@sha256:DIGEST, with the digest from the records of your build system, not from the registry",
+        )
 
 
 def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str]:

@@ -7,6 +7,7 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from typing import TYPE_CHECKING
 
 from controller.base import on_demand
@@ -91,5 +92,6 @@ def _fetched_feed_documents(
             return await fetch_feeds(snapshot, source, settings, documents=documents, more_feeds=more_feeds)
 
     # `asyncio.run` fails in a thread that already runs an event loop, as some callers do. So use another thread.
+    # It gets the caller's context, for `mirrors.collecting_unread`.
     with ThreadPoolExecutor(1) as thread:
-        return feed_documents(thread.submit(lambda: asyncio.run(fetch_all())).result())
+        return feed_documents(thread.submit(copy_context().run, lambda: asyncio.run(fetch_all())).result())

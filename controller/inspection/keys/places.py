@@ -4,7 +4,9 @@ The resources are read as they are written, so an invalid policy is searched too
 in hexadecimal.
 """
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from typing import Any, Final
 
 from msgspec import Struct
@@ -112,6 +114,26 @@ def find_places(fingerprint: str, documents: Sequence[Document], stores: Referen
                 elif listed == fingerprint:
                     found.places.append(place)
     return found
+
+
+def with_another_key(documents: Sequence[Document], places: Sequence[KeyPlace], pem: str) -> list[Document]:
+    """Return the documents with the key `pem` in place of these entries."""
+    fields: dict[tuple[str, str, str], set[str]] = defaultdict(set)
+    for place in places:
+        fields[place.kind, place.namespace, place.name].add(place.field)
+
+    def changed(document: Document) -> Document:
+        to_replace = fields.get((document.kind, document.namespace, document.name))
+        if not to_replace:
+            return document
+        copy = Document(deepcopy(document.value))
+        for field, authority in _authorities(copy):
+            for index in range(len(authority.get("keys") or ())):
+                if f"{field}.keys[{index}]" in to_replace:
+                    authority["keys"][index] = {"pem": pem}
+        return copy
+
+    return [changed(document) for document in documents]
 
 
 def _authorities(document: Document) -> Iterator[tuple[str, Mapping[str, Any]]]:

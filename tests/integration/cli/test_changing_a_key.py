@@ -1,5 +1,6 @@
-"""`verify --where-trusted` and `verify --running --without-key`."""
+"""`verify --where-trusted`, `verify --running --without-key`, and `--print-exception` after a revocation."""
 
+import json
 from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
@@ -9,7 +10,7 @@ import pytest
 
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import Image, ImageBuilder
-from controller.tools.demo.signer import Signer
+from controller.tools.demo.signer import Signer, Style
 from controller.tools.demo.signing_keys import SigningKey
 from tests.support.builders import policies
 from tests.support.builders.node_sboms import syft_cyclonedx
@@ -18,6 +19,8 @@ from tests.support.drivers.cluster import CTP, running_pod
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.scenes.feeds import FEEDS, advisory_feed, naming, push_feed
+from tests.support.scenes.mirrors import mirror_settings
+from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
@@ -27,6 +30,7 @@ CLEAN, DENIED = "express@4.21.2", "event-stream@3.3.6"
 SIGNED = {"name": "signed", "signature": {}}
 RULES = {"packages": {"deny": [f"pkg:npm/{DENIED}"]}, "select": "All"}
 SBOM = {"name": "sbom", "sbom": RULES}
+PRINT_EXCEPTION = ("-n", "shop", "--print-exception", "--reason", "rebuild pending", "--owner", "shop", "--duration", "1d")
 IN_SECRET = {"secretKeyRef": {"namespace": "shop", "name": "keys", "key": "old"}}
 
 
@@ -158,8 +162,10 @@ async def test_the_advice_for_custom_kinds_brings_their_images_into_the_comparis
     config = site.folder / "settings.yaml"
     config.write_text("imagePaths: [{group: example.com, kind: Task, template: /spec/template}]")
     command = ("--running", "--without-key", OLD.fingerprint, "--config", config, "-o", "json")
-    (omission,) = (each for each in (await site.verify(*command)).document["leftOut"] if each["what"] == "Templates")
-    assert "Deployment with --replicas 0" in omission["next"]
+    ran = await site.verify(*command)
+    (omission,) = (each for each in ran.document["leftOut"] if each["incomplete"])
+    assert (ran.code, omission["what"], "Deployment with --replicas 0" in omission["next"]) == (3, "Templates", True)
+    assert (await site.verify("--running", "--without-key", "ab" * 32, "--config", config)).code == 2
 
     image = ImageBuilder(site.registry).image("shop/task", "1")
     Signer(site.registry).sign(image, OLD)
@@ -276,6 +282,81 @@ async def test_anything_undecided_gives_status_3(site: Site, fault: str) -> None
         site.api.faults[fault] = 403
     ran = await site.without_old("text")
     assert (ran.code, ran.lines[-1].endswith("incomplete")) == (3, True), ran.out + ran.err
+
+
+async def test_an_unread_key_gives_status_3_although_every_image_passes(site: Site) -> None:
+    keys = [{"pem": NEW.public_pem}, {"pem": OLD.public_pem}, IN_SECRET]
+    site.api.put(CTP, policy(authorities=[{"name": "ci", "keys": keys}]))
+    site.running("web", NEW)
+    assert (await site.without_old()).code == 0
+    site.api.faults["secrets"] = 403
+    ran = await site.without_old("text")
+    assert (ran.code, "authority ci of policy corp is incomplete" in " ".join(ran.out.split())) == (3, True), ran.out
+
+
+MIRROR_FAULTS = {"503": faults.status(503), "401": faults.status(401), "reset": faults.reset(), "hang": faults.hang()}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("style", [Style.BUNDLE, Style.TAG])
+@pytest.mark.parametrize("fault", ["none", "stopped", *MIRROR_FAULTS])
+async def test_a_mirror_that_could_not_be_read_gives_status_3(site: Site, fault: str, style: Style) -> None:
+    site.require(SIGNED)
+    image = site.running("vendor")
+    async with FaultyRegistry() as mirror:
+        Signer(mirror).sign(image, OLD, style=style)
+        settings = mirror_settings(site.registry, [mirror])
+        if fault == "hang":
+            settings["limits"]["connectTimeout"] = "1s"
+        (site.folder / "settings.yaml").write_text(json.dumps(settings))
+        host = mirror.host
+        if fault == "stopped":
+            await mirror.stop()
+        elif fault != "none":
+            mirror.inject(MIRROR_FAULTS[fault])
+        ran = await site.verify("--running", "--without-key", OLD.fingerprint, "--config", site.folder / "settings.yaml")
+    is_named = f"mirror {host} could not be read" in " ".join(ran.out.split())
+    assert (ran.code, is_named) == ((1, False) if fault == "none" else (3, True)), ran.out
+
+
+async def test_the_mirror_of_a_feed_must_be_read_too(site: Site) -> None:
+    site.require(SIGNED)
+    site.running("web", NEW)
+    async with FaultyRegistry() as feeds, FaultyRegistry() as mirror:
+        site.api.put(FEEDS, advisory_feed(feeds, OLD, NEW))
+        push_feed(feeds, naming("event-stream"), NEW)
+        (site.folder / "settings.yaml").write_text(json.dumps(mirror_settings(feeds, [mirror])))
+        command = ("--running", "--without-key", OLD.fingerprint, "--config", site.folder / "settings.yaml")
+        assert (await site.verify(*command)).code == 0
+        mirror.inject(faults.status(503))
+        assert (await site.verify(*command)).code == 3
+
+
+async def test_the_digests_show_that_a_tag_has_moved(site: Site) -> None:
+    site.require(SIGNED)
+    running = site.running("web", OLD)
+    moved = ImageBuilder(site.registry).image("shop/web", "1", content=b"moved")
+    Signer(site.registry).sign(moved, OLD)
+    template = workload("Deployment", pod_spec(str(moved.reference))) | {"metadata": {"name": "web", "namespace": "shop"}}
+    site.api.put("deployments", template)
+    shown = [line.split()[-1] for line in (await site.without_old("text")).lines if line.startswith("  digest")]
+    assert shown == [str(moved.digest), str(running.digest)] != shown[::-1]
+
+
+@pytest.mark.parametrize("keys", [(NEW, OLD), (NEW,)], ids=["listed", "removed"])
+async def test_an_exception_for_a_revoked_signer_needs_a_digest(site: Site, keys: tuple[SigningKey, ...]) -> None:
+    site.require(SIGNED, keys=keys, revoked={"keys": [OLD.fingerprint]})
+    own, forged = (ImageBuilder(site.registry).image("shop/backup", "1", content=each) for each in (b"own", b"forged"))
+    for image in (own, forged):
+        Signer(site.registry).sign(image, OLD, style=Style.BUNDLE)
+    by_tag = await site.verify(own.reference, *PRINT_EXCEPTION)
+    assert (by_tag.code, by_tag.out, "records of your build system" in " ".join(by_tag.err.split())) == (2, "", True)
+    assert forged.digest.hex[:12] not in by_tag.err
+
+    by_digest = await site.verify(own.pinned, *PRINT_EXCEPTION)
+    assert (by_digest.code, str(own.digest) in by_digest.out, str(forged.digest) in by_digest.out) == (0, True, False)
+    unsigned = ImageBuilder(site.registry).image("shop/tool", "1")
+    assert (await site.verify(unsigned.reference, *PRINT_EXCEPTION)).code == 0
 
 
 @pytest.mark.parametrize(

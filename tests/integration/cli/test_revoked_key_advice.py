@@ -63,6 +63,8 @@ async def test_nobody_is_advised_to_sign_the_image_of_a_removed_key(
     assert "add its key" not in words(explained.out)
 
     exception = ("--print-exception", "--reason", "urgent", "--owner", "shop", "--duration", "1d")
+    assert (await sigward("verify", *scene.flags(), *exception)).code == 2, "the manifest names a tag"
+    scene.deployments["forged"] = str(scene.image("forged").pinned)
     printed = await sigward("verify", *scene.flags(), *exception)
     assert NAMES_REVOKED in words(printed.err)
     assert ("needed were not checked" in words(printed.err)) is (kind == "sbom")

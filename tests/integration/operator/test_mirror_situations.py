@@ -200,7 +200,12 @@ async def test_the_commands_name_what_is_wrong_behind_a_pass(site: Cached, tmp_p
     assert image["rejectingMirrors"] == ([site.cache.host] if fault == "credentials" else [])
 
     running = ("--running", "--kubeconfig", site.api.kubeconfig(tmp_path), "--config", tmp_path / "settings.yaml")
-    for words in ((command, "--policy", tmp_path / "policy.yaml"), ("verify", "--without-key", RELEASE.fingerprint)):
-        text = " ".join((await sigward(*words, *running)).out.split())
-        assert ("rests on the mirrors alone" in text) is (fault == "registry")
-        assert (f"{site.cache.host} has rejected the credentials" in text) is (fault == "credentials")
+    text = " ".join((await sigward(command, "--policy", tmp_path / "policy.yaml", *running)).out.split())
+    assert ("rests on the mirrors alone" in text) is (fault == "registry")
+    assert (f"{site.cache.host} has rejected the credentials" in text) is (fault == "credentials")
+
+    compared = await sigward("verify", "--without-key", RELEASE.fingerprint, *running)
+    text = " ".join(compared.out.split())
+    assert compared.code == (3 if fault in {"registry", "credentials"} else 1), text
+    assert ("rests on the mirrors alone" in text) is (fault == "registry")
+    assert (f"mirror {site.cache.host} could not be read" in text) is (fault == "credentials")
