@@ -248,11 +248,15 @@ class TrustedKey(Struct, frozen=True):
         sha256: The SHA-256 (hex) of the key's SubjectPublicKeyInfo, or of the certificate's DER.
         until: When it expires (POSIX seconds); None if it has no expiry.
         revocable_as: The IDs by which a policy can revoke it, such as `key:sha256:…`.
+        since: When it becomes valid (POSIX seconds); None if it has no start.
+        signs: False if it is not for signatures of images, such as an anchor for timestamps or an encryption subkey.
     """
 
     sha256: str
     until: float | None
     revocable_as: frozenset[str]
+    since: float | None = None
+    signs: bool = True
 
 
 @runtime_checkable

@@ -27,6 +27,7 @@ from controller.policy.compile.effect import Effect
 from controller.policy.compile.readiness import first_fault
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.lint.conflicts import has_effect
+from controller.policy.lint.revoked_keys import RevokedKeys
 from controller.verify.roots import TrustedRoot
 
 NOT_CHECKED: Final = "NotChecked"
@@ -118,6 +119,7 @@ class State:
         unreachable: The likely cause if the API server gets no answer from the webhook; otherwise empty.
         feeds: The results of refreshing the valid AdvisoryFeeds, by name.
         compiled: `snapshot.policies` by ID, so that the status of each of up to ten thousand policies needs no search.
+        revoked_keys: The keys that these policies revoke.
     """
 
     snapshot: Snapshot
@@ -131,10 +133,12 @@ class State:
     unreachable: str = ""
     feeds: Mapping[str, FeedState] = field(default_factory=dict)
     compiled: Mapping[PolicyId, CompiledPolicy] = field(init=False)
+    revoked_keys: RevokedKeys = field(init=False)
 
     def __post_init__(self) -> None:
         """Index the policies."""
         object.__setattr__(self, "compiled", {policy.id: policy for policy in self.snapshot.policies})
+        object.__setattr__(self, "revoked_keys", RevokedKeys(self.snapshot.policies))
 
 
 def status_of(document: Document, state: State) -> dict[str, Any] | None:
@@ -209,13 +213,13 @@ def _ready_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
 
 
 def _expiring_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
-    """Return the condition `Expiring`, which lists the keys that have expired or will within `warn_before`."""
+    """Return the condition `Expiring`, which lists the unretired keys that have expired or will within `warn_before`."""
     expiring = []
     for authority in policy.authorities:
         name = authority.verifier.name
         expiring += [
             (key.until, name, key.sha256)
-            for key in keys_of(authority)
+            for key in state.revoked_keys.unretired_keys(policy, authority, state.now)
             if key.until is not None and key.until - state.warn_before <= state.now
         ]
     if not expiring:

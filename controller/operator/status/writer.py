@@ -21,7 +21,6 @@ from controller.operator.status.calculate import (
     NOT_CHECKED,
     State,
     active_exceptions,
-    keys_of,
     next_expiry,
     status_of,
     with_times,
@@ -31,6 +30,7 @@ from controller.policy.api.files import Document
 from controller.policy.api.status import LINT_PASSED
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 from controller.policy.compile.policy import policy_id
+from controller.policy.lint.revoked_keys import RevokedKeys
 
 _SETTLE: Final = 0.2
 """Seconds to wait for more changes before writing."""
@@ -182,8 +182,9 @@ class StatusWriter:
         """Set the metrics of active exceptions and of key expiry. Remove the series of authorities that are gone."""
         self._telemetry.exceptions_open.set(len(active_exceptions(snapshot, now)))
         exported: set[tuple[str, str]] = set()
+        revoked_keys = RevokedKeys(snapshot.policies)
         for policy in snapshot.policies:
-            for name, expiry in next_key_expiries(policy, now):
+            for name, expiry in next_key_expiries(policy, revoked_keys, now):
                 exported.add((str(policy.id), name))
                 self._telemetry.key_expiry.labels(str(policy.id), name).set(expiry)
         for labels in self._exported_labels - exported:
@@ -196,15 +197,16 @@ def _generation(document: Document) -> int | None:
     return generation if isinstance(generation, int) else None
 
 
-def next_key_expiries(policy: CompiledPolicy, now: float) -> list[tuple[str, float]]:
+def next_key_expiries(policy: CompiledPolicy, revoked_keys: RevokedKeys, now: float) -> list[tuple[str, float]]:
     """Return the name and the next expiry (POSIX seconds) of every authority with keys that expire.
 
-    A time in the past means that all keys have expired. An expired key is ignored while a valid key exists: that is the
-    normal state after a key rotation.
+    A time in the past means that all keys have expired. An expired or revoked key is ignored while a valid key exists:
+    that is the normal state after a key rotation.
     """
     next_expiries = []
     for authority in policy.authorities:
-        expiries = [key.until if key.until is not None else math.inf for key in keys_of(authority)]
+        keys = revoked_keys.unretired_keys(policy, authority, now)
+        expiries = [key.until if key.until is not None else math.inf for key in keys]
         if not expiries:
             continue
         upcoming = [expiry for expiry in expiries if expiry > now]

@@ -99,7 +99,7 @@ def _check_documents(
         yield from matching.check(policy, related_policies)
         yield from modes.check(policy, related_policies)
         yield from copies.check(policy, policies, remap)
-        yield from authorities.check(policy, now, soon)
+        yield from authorities.check(policy, revoked_keys, now, soon)
         yield from revoked_keys.check(policy)
         yield from fingerprints.check(policy, policies, roots.data)
         yield from requirements.check(policy, now)

@@ -5,18 +5,19 @@ name. `field` is always the path of the checked part, such as `spec.authorities[
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from controller.base.errors import Code
 from controller.base.model.kms import KmsKeyName
 from controller.base.model.validity import format_time
-from controller.base.model.verified import HasTrustedKeys, Incomplete
+from controller.base.model.verified import Incomplete, TrustedKey
 from controller.policy.api.authorities import Authority, ClaimPattern, Identity, ValuePattern
 from controller.policy.api.field_types import TransparencyLog
 from controller.policy.compile.warnings import DISABLED_KEY
 from controller.policy.lint import identities, reusable_workflows
 from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintSeverity
+from controller.policy.lint.revoked_keys import RevokedKeys
 from controller.verify.authorities.identity import IdentityPattern, Kind
 from controller.verify.authorities.x509_options import Level, Revocation
 
@@ -26,14 +27,16 @@ _FOREIGN_ISSUERS: Final = ("https://zq-stranger.example.org", "https://zq.exampl
 """Issuers that another person could run. No policy names them, so only a wide pattern matches."""
 
 
-def check(policy: LintedPolicy, now: float, soon: float) -> Iterator[LintFinding]:
+def check(policy: LintedPolicy, revoked_keys: RevokedKeys, now: float, soon: float) -> Iterator[LintFinding]:
     """Check the authorities of a policy. Report keys that expire within `soon` seconds after `now`."""
     for index, authority in enumerate(policy.spec.authorities):
         field = f"spec.authorities[{index}]"
         yield from _check_keyless(policy, authority, field)
         yield from _check_x509(policy, authority, field)
         yield from _check_kms_keys(policy, authority, field)
-        yield from _check_expiry(policy, index, field, now, soon)
+        keys = revoked_keys.unretired_keys(policy.compiled, policy.compiled.authorities[index], now)
+        yield from _check_own_revocations(policy, keys, field)
+        yield from _check_expiry(policy, keys, field, now, soon)
     # Pass on the warnings from compiling the policy: unused authorities, and signers that two authorities share.
     for warning in policy.compiled.warnings:
         # A key that is disabled in its KMS is no mistake in the policy. The policy's status condition `Ready` shows it.
@@ -123,10 +126,19 @@ def _check_kms_keys(policy: LintedPolicy, authority: Authority, field: str) -> I
             yield policy.finding("kms-key-may-change", f"{field}.keys[{number}].kms", key.kms)
 
 
-def _check_expiry(policy: LintedPolicy, index: int, field: str, now: float, soon: float) -> Iterator[LintFinding]:
+def _check_own_revocations(policy: LintedPolicy, keys: Sequence[TrustedKey], field: str) -> Iterator[LintFinding]:
+    """Report keys and certificates that the policy both trusts and revokes."""
+    revoked = policy.spec.revoked
+    revoked_hashes = {fingerprint.rpartition(":")[2] for fingerprint in (*revoked.keys, *revoked.certificates)}
+    for key in keys:
+        if key.sha256 in revoked_hashes:
+            yield policy.finding("key-revoked", field, f"SHA256:{key.sha256[:12]}…")
+
+
+def _check_expiry(
+    policy: LintedPolicy, keys: Sequence[TrustedKey], field: str, now: float, soon: float
+) -> Iterator[LintFinding]:
     """Report expired keys and trust anchors. They matter less if the authority also has a key that is valid for longer."""
-    verifier = policy.compiled.authorities[index].verifier
-    keys = verifier.trusted if isinstance(verifier, HasTrustedKeys) else ()
     report_until = now + soon
     has_lasting_key = any(key.until is None or key.until > report_until for key in keys)
     for key in keys:

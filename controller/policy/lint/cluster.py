@@ -163,7 +163,7 @@ class ClusterLint:
         yield from feeds.unknown_names(policy, self._snapshot.feeds)
         yield from matching.check(policy, [policy, *other_policies])
         yield from requirements.check(policy, now)
-        yield from authorities.check(policy, now, self._soon)
+        yield from authorities.check(policy, self._revoked_keys, now, self._soon)
         yield from expressions.check(policy, self._limits)
         yield from image_conditions.check(policy, self._limits)
         yield from copies.check(policy, [policy, *other_policies], self._remap)

@@ -34,7 +34,7 @@ def check(
     signer = check_feed(document, limits, roots)
     spec = AdvisoryFeedResource.model_validate(document.value).spec
     policy = LintedPolicy(document, signer_spec(spec), signer)
-    for each in (*revoked_keys.check(policy, has_workloads=False), *authorities.check(policy, now, soon)):
+    for each in (*revoked_keys.check(policy, has_workloads=False), *authorities.check(policy, revoked_keys, now, soon)):
         field = each.field.replace(_IN_POLICY, AUTHORITY_FIELD)
         yield replace(each, field=field, origin=document.line_of(field))
     problems = root_problems(policy.spec.authorities, roots)

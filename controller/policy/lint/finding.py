@@ -209,14 +209,13 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "trust-ended": LintRule(
             _WARNING,
-            "a key or certificate has expired, so only signatures with an earlier proven time count",
-            "add the next key or certificate, then remove this one",
+            "a key or certificate has expired, and no valid one replaces it, so new signatures are not accepted",
+            "add the next key or certificate, and keep this one listed",
         ),
         "trust-ends-soon": LintRule(
             _WARNING,
             "a key or certificate expires soon, and then only signatures with an earlier proven time count",
-            "sign the running images again with the next key, then try a policy without this key: sigward verify "
-            "--running --policy FILE",
+            "add the next key, and replace the images that depend on this one: sigward verify --running --without-key FILE",
         ),
         "any-subject": LintRule(
             _WARNING,
@@ -414,8 +413,8 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "key-revoked": LintRule(
             _WARNING,
-            "a key or certificate of this authority is revoked, so its signatures do not count",
-            "remove it from the authority",
+            "a key or certificate of this authority is revoked, and no valid one replaces it",
+            "add the next key or certificate, and keep this one listed",
         ),
         "revokes-nothing": LintRule(
             _WARNING,

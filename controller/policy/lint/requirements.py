@@ -60,7 +60,6 @@ def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
     yield from _check_thresholds(policy)
     yield from _check_duplicates(policy)
     yield from _check_digests(policy)
-    yield from _check_revoked_keys(policy)
     yield from revocations.check(policy)
 
 
@@ -282,20 +281,6 @@ def required_digests(policy: LintedPolicy) -> dict[int, frozenset[str]]:
     """Return the lists of `digests` of a policy, by the index of their requirement."""
     requirements = policy.spec.require or ()
     return {index: frozenset(requirement.digests) for index, requirement in enumerate(requirements) if requirement.digests}
-
-
-def _check_revoked_keys(policy: LintedPolicy) -> Iterator[LintFinding]:
-    """Report keys and certificates that the policy both trusts and revokes."""
-    revoked_hashes = {
-        fingerprint.rpartition(":")[2] for fingerprint in (*policy.spec.revoked.keys, *policy.spec.revoked.certificates)
-    }
-    for index, authority in enumerate(policy.compiled.authorities):
-        verifier = authority.verifier
-        if not isinstance(verifier, HasTrustedKeys):
-            continue
-        for key in verifier.trusted:
-            if key.sha256 in revoked_hashes:
-                yield policy.finding("key-revoked", f"spec.authorities[{index}]", f"SHA256:{key.sha256[:12]}…")
 
 
 def requires_evidence(requirement: CompiledRequirement, ceiling: Effect) -> bool:

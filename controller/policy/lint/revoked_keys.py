@@ -1,4 +1,4 @@
-"""Finds keys that a cluster policy revokes, but that still count for another resource.
+"""Finds keys that a cluster policy revokes, but that still count for another resource, and tells which keys are retired.
 
 A revocation applies only where its own policy matches. Only the keys and trust anchors that an authority lists are compared,
 because lint sees no certificate of a signer.
@@ -10,6 +10,7 @@ from typing import Final
 
 from controller.base.model.verified import HasTrustedKeys, TrustedKey
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Scope
+from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.lint.finding import LintedPolicy, LintFinding
 from controller.policy.lint.patterns import covers, overlap
 from controller.policy.lint.work import spend
@@ -24,10 +25,29 @@ class RevokedKeys:
     def __init__(self, policies: Iterable[CompiledPolicy]) -> None:
         # The index has only the digits of an ID, so that it also finds a hash in the wrong list of `revoked`.
         self._by_digits: dict[str, list[CompiledPolicy]] = defaultdict(list)
+        self._ids: set[str] = set()
         for policy in policies:
             if policy.is_cluster:
+                self._ids.update(policy.revoked.signers)
                 for signer in policy.revoked.signers:
                     self._by_digits[_digits(signer)].append(policy)
+
+    def unretired_keys(self, policy: CompiledPolicy, authority: CompiledAuthority, now: float) -> list[TrustedKey]:
+        """Return the keys of an authority, without those that are revoked or expired and have a valid successor.
+
+        Such a key stays listed on purpose, so that its documents can still refuse an image. Nothing warns about it.
+        """
+        keys = authority.verifier.trusted if isinstance(authority.verifier, HasTrustedKeys) else ()
+
+        def is_distrusted(key: TrustedKey) -> bool:
+            is_revoked = not key.revocable_as.isdisjoint(policy.revoked.signers) or not key.revocable_as.isdisjoint(
+                self._ids
+            )
+            return is_revoked or (key.until is not None and key.until <= now)
+
+        # An anchor for timestamps is not the successor of an anchor for signers, nor the other way around.
+        replaced = {key.signs for key in keys if not is_distrusted(key) and (key.since is None or key.since <= now)}
+        return [key for key in keys if not (is_distrusted(key) and key.signs in replaced)]
 
     def check(self, policy: LintedPolicy, *, has_workloads: bool = True) -> Iterator[LintFinding]:
         """Report the results of `still_trusted`."""

@@ -53,7 +53,7 @@ class OpenPgpAuthority:
                 expires = None if math.isinf(state.expires) else state.expires
                 hashes = (state.key.spki_sha256, certificate.primary.key.spki_sha256)
                 ids = frozenset({f"openpgp:{certificate.fingerprint}", *(f"key:sha256:{key}" for key in hashes if key)})
-                trusted.append(TrustedKey(state.key.spki_sha256, expires, ids))
+                trusted.append(TrustedKey(state.key.spki_sha256, expires, ids, signs=state.may_sign))
         return tuple(trusted)
 
     def recognizes_signer(self, fact: Verified) -> bool:

@@ -136,7 +136,9 @@ class KeyedAuthority:
     def trusted(self) -> tuple[TrustedKey, ...]:
         """Return the trusted keys and certificates."""
         return tuple(
-            TrustedKey(each.key.spki_sha256, each.window.end, frozenset({f"key:sha256:{each.key.spki_sha256}"}))
+            TrustedKey(
+                each.key.spki_sha256, each.window.end, frozenset({f"key:sha256:{each.key.spki_sha256}"}), each.window.start
+            )
             for each in self._keys
         )
 

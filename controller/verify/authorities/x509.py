@@ -125,7 +125,11 @@ class X509Authority:
         """Return the trusted keys and certificates: the trust anchors for signers and for timestamps."""
         stores = self._trust.stores
         anchors = dict.fromkeys((*stores.ca, *stores.signing_authority, *stores.tsa))
-        return tuple(TrustedKey(anchor.sha256, anchor.window.end, revocable_ids([anchor])) for anchor in anchors)
+        for_signers = self.signer_anchors
+        return tuple(
+            TrustedKey(each.sha256, each.window.end, revocable_ids([each]), each.window.start, each.sha256 in for_signers)
+            for each in anchors
+        )
 
     @property
     def signer_anchors(self) -> frozenset[str]:

@@ -235,7 +235,7 @@ def test_an_expired_key_is_an_error_unless_another_key_is_valid() -> None:
     ended = key_policy(notAfter="2026-11-27T00:00:00Z")
     assert [one.severity for one in found(ended) if one.rule == "trust-ended"] == [LintSeverity.ERROR]
     ended["spec"]["authorities"][0]["keys"].append({"pem": signing_key("second").public_pem})
-    assert [one.severity for one in found(ended) if one.rule == "trust-ended"] == [LintSeverity.WARNING]
+    assert [one.severity for one in found(ended) if one.rule == "trust-ended"] == []
 
 
 def test_an_exception_with_a_misspelt_policy_has_one_finding_with_the_correct_name() -> None:

@@ -6,6 +6,7 @@ import pytest
 
 from controller.operator.status.writer import next_key_expiries
 from controller.policy.compile import compile_policies
+from controller.policy.lint.revoked_keys import RevokedKeys
 from tests.support.builders.policies import LIMITS, key, policy_document, spec
 
 
@@ -33,4 +34,4 @@ def test_the_next_expiry_is_in_the_future_unless_every_key_has_expired(ends: lis
     names = ("release", "other", "third")
     keys = [key(name, **({"notAfter": end} if end else {})) for name, end in zip(names, ends, strict=False)]
     (compiled,) = compile_policies([policy_document(spec({"name": "release", "keys": keys}))], 1, LIMITS).policies
-    assert next_key_expiries(compiled, NOW) == ([("release", instant(expected))] if expected else [])
+    assert next_key_expiries(compiled, RevokedKeys(()), NOW) == ([("release", instant(expected))] if expected else [])
