@@ -13,7 +13,7 @@ from controller.tools.demo.media_types import SIGSTORE_BUNDLE
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Style
 from tests.support.builders import scans
-from tests.support.builders.evidence import bill
+from tests.support.builders.evidence import OTHER, bill
 from tests.support.builders.nightly import ADMITTED, FAILED, TYPE, Nightly, Result, nightly, review_requirement
 from tests.support.builders.policies import trust_root
 from tests.support.drivers.gates import authority, codes, policy, snapshot
@@ -68,7 +68,8 @@ async def test_the_second_newest_statement_decides(night: Nightly, before: Resul
     assert await result() == after
 
 
-async def test_the_withdrawal_before_a_deleted_suppression_counts(night: Nightly) -> None:
+@pytest.mark.parametrize("has_clean_scan", [False, True])
+async def test_the_withdrawal_before_a_deleted_suppression_counts(night: Nightly, *, has_clean_scan: bool) -> None:
     require, referrers = [{"name": "cves", "vulnerabilities": {"vex": {"of": ["release"]}}}], []
     products = [{"@id": scans.product(night.image.digest)}]
     for day in range(27, 17, -1):
@@ -77,12 +78,15 @@ async def test_the_withdrawal_before_a_deleted_suppression_counts(night: Nightly
         )
         referrers.append(_attest(night, OPENVEX, scans.openvex(stated, **{"@id": f"https://example.com/{day}"})))
     _attest(night, VULN, scans.predicate(scans.trivy(scans.trivy_vulnerability(), Metadata={})))
+    if has_clean_scan:  # it is about another image, so the suppression still decides
+        _attest(night, VULN, scans.predicate(scans.trivy(Metadata={"RepoDigests": [f"{night.image.repository}@{OTHER}"]})))
     for _ in range(2):
         night.running_gate.clock.pass_(EXPIRED)
         assert await night.result(require=require) == ADMITTED
     assert night.blobs <= 6, "the first round, and the newest statement of each status"
     _delete(night, referrers[0])
-    assert await night.result(require=require) == (Verdict.DENY, ["Vulnerable"])
+    code = "ContentContradicts" if has_clean_scan else "Vulnerable"
+    assert await night.result(require=require) == (Verdict.DENY, [code])
 
 
 async def test_an_empty_sbom_does_not_replace_a_deleted_one(night: Nightly) -> None:

@@ -43,7 +43,7 @@ RELEASE = signing_key("release")
 AMD, ARM = "linux/amd64", "linux/arm64/v8"
 BOTH_PASS = [(AMD, "Pass"), (ARM, "Pass")]
 ARM_DENIED = [(AMD, "Pass"), (ARM, "PackageDenied")]
-SCAN = {"vulnerabilities": {"vex": {"of": ["release"]}}}
+SCAN: dict[str, Any] = {"vulnerabilities": {"vex": {"of": ["release"]}}}
 
 
 @dataclass
@@ -307,6 +307,15 @@ class TestVex:
         assert (await site.evaluate(platforms, SCAN)).verdict is Verdict.ALLOW
         self.vex(site, site.index if on_index else site.arm, site.arm, "affected", timestamp="2026-12-24T00:00:00Z")
         assert lines(await site.evaluate(platforms, SCAN)) == [(AMD, "Pass"), (ARM, "Vulnerable")]
+
+    async def test_a_clean_scan_beside_a_suppressed_one_does_not_hide_the_withdrawal(self, site: Site) -> None:
+        rule = {"vulnerabilities": SCAN["vulnerabilities"] | {"select": "All"}}
+        for found in ((), ("CVE-2026-1",)):
+            site.attest(site.index, trivy_scan(site.index.digest, site.index.digest, *found), VULN)
+        self.vex(site, site.index, site.index)
+        assert (await site.evaluate("Index", rule)).verdict is Verdict.ALLOW
+        self.vex(site, site.index, site.arm, "affected", timestamp="2026-12-24T00:00:00Z")
+        assert lines(await site.evaluate("Index", rule)) == [(AMD, "Pass"), (ARM, "Vulnerable")]
 
 
 class TestRequests:
