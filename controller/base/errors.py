@@ -154,9 +154,11 @@ class Trait(Enum):
     """A property of a reason that other code must know, and that its code does not tell. No verdict depends on a text."""
 
     VIOLATION = auto()
-    """An SBOM or a scan shows something in the image that the policy forbids, such as a denied package."""
+    """A document shows something about the image that the policy forbids, such as a denied package or another builder."""
+    DISTRUSTED_VIOLATION = auto()
+    """A requirement fails because of a violation in a document whose key is revoked or has expired (rule 15)."""
     LACKS_DETAIL = auto()
-    """An SBOM does not say enough about a component. A better SBOM of the same image corrects that."""
+    """A document does not say enough, for example about a component. A better document for the same image corrects that."""
     NO_COMPONENTS = auto()
     """An SBOM is empty."""
     ONLY_IMAGES = auto()
@@ -214,6 +216,8 @@ class Clue(Enum):
     """The setting `unmatchedImages` denies the image, whatever the results of its policies are."""
     REVOKED_BY = auto()
     """The value names the policy that revokes the signer."""
+    DISTRUSTED_KEY = auto()
+    """The value says why the key of a document is not trusted: "has expired", or "is revoked by policy NAME"."""
     NEEDS_VEX = auto()
     """The value says what an OpenVEX statement lacks in order to apply."""
     # Settings of a registry. The value is the host.

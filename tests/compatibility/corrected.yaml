@@ -361,3 +361,5 @@
   test: tests/integration/cli/find/test_unknown.py::test_a_second_signature_does_not_hide_a_revoked_signer
 - reason: One tenant's wrong pull secret fired the critical alert SigwardUndecided.
   test: tests/interop/test_alerts.py::test_alerts_fire_exactly_when_expected
+- reason: After a key was revoked or had expired, an image that its document had refused was admitted, because the document counted as missing.
+  test: tests/attacks/test_distrusted_key_hides_violation.py::test_only_a_violation_counts

@@ -37,6 +37,7 @@ class Signer(Struct, frozen=True, gc=False):
         identity: The verified subject of the certificate; empty without a certificate.
         issuer: The OIDC issuer or the CA that confirmed the identity; empty without a certificate.
         claims: The Fulcio extensions of a keyless signer's certificate, by their documented names.
+        certificate: The SHA-256 (hex) of the signer's own certificate; empty without a certificate.
     """
 
     id: str
@@ -47,6 +48,13 @@ class Signer(Struct, frozen=True, gc=False):
     identity: str = ""
     issuer: str = ""
     claims: Mapping[str, str] = _NO_ANNOTATIONS
+    certificate: str = ""
+
+    @property
+    def own_ids(self) -> frozenset[str]:
+        """The IDs by which a policy revokes the signer itself, and not a CA, a log or a timestamp authority."""
+        keys = (f"key:sha256:{key}" for key in (self.key, *self.other_keys))
+        return frozenset((self.id, *keys, f"certificate:sha256:{self.certificate}"))
 
     def __eq__(self, other: object) -> bool:
         """Compare `id` and `name`. The other fields may differ between two signatures of the same signer."""
@@ -127,6 +135,7 @@ class Verified(Struct, frozen=True, gc=False):
             sigstore-python verifies with the same configuration. None if the authority is not keyless.
         second_opinion: The opinion of sigstore-python, if the setting `secondOpinion` asks for it.
         is_unconfirmed: Whether sigstore-python has to agree (`secondOpinion: Require`) and does not. Then `problem` is set.
+        false_validation: The first false validation that does not read `now`, even if `problem` is another one.
     """
 
     digest: Digest
@@ -158,6 +167,7 @@ class Verified(Struct, frozen=True, gc=False):
     is_unconfirmed: bool = False
     listed: bytes = b""
     in_grace: tuple[Any, ...] = ()
+    false_validation: Reason | None = None
 
     @property
     def revocable_ids(self) -> frozenset[str]:
@@ -220,7 +230,35 @@ class NeedsStatus(Exception):  # noqa: N818 - a request, not an error
 Facts = tuple[Verified, ...]
 
 
-def map_facts(verify: Callable[[], Facts], read: Callable[[Facts], Facts]) -> Facts:
+class DistrustedSigner(Refused):
+    """Evidence passes every check, except that its key has expired or the policy revokes a certificate of its chain.
+
+    It is an ordinary refusal for every caller, so it never admits an image. Only `gate/decision/distrusted_documents.py`
+    reads `content`, to find out whether a document shows a violation (rule 15).
+
+    Attributes:
+        content: What a trusted signer would have stated with this evidence.
+    """
+
+    def __init__(self, refusal: Refused, content: Facts) -> None:
+        """Repeat `refusal`. The evidence must also be verified again when the result of a content check may change."""
+        until = min([refusal.until, *(each.valid_until for each in content)])
+        super().__init__(refusal.reason.code, refusal.reason.message, until=until)
+        self.reason = refusal.reason
+        self.content = content
+
+
+def distrusted(refusal: Refused, verify_otherwise: Callable[[], Facts]) -> Refused:
+    """Return `refusal` as a `DistrustedSigner` if `verify_otherwise`, which omits the check that has failed, passes."""
+    try:
+        return DistrustedSigner(refusal, verify_otherwise())
+    except (Refused, Undecided):
+        return refusal
+
+
+def map_facts(
+    verify: Callable[[], Facts], read: Callable[[Facts], Facts], read_distrusted: Callable[[Facts], Facts] | None = None
+) -> Facts:
     """Return `read(verify())`.
 
     `verify` may stop with `NeedsStatus`, and deliver its facts only later, through `resume`. A plain `read(verify())` would
@@ -228,14 +266,18 @@ def map_facts(verify: Callable[[], Facts], read: Callable[[Facts], Facts]) -> Fa
 
     Raises:
         NeedsStatus: `verify` needs the status of a certificate. Its `resume` applies `read`, too.
+        DistrustedSigner: Its content has been through `read_distrusted`. Without that function, the content is dropped:
+            `read` may record what it gets, for example as an approval.
     """
     try:
         facts = verify()
+    except DistrustedSigner as refusal:
+        raise DistrustedSigner(refusal, read_distrusted(refusal.content) if read_distrusted else ()) from None
     except NeedsStatus as needs:
         resume = needs.resume
 
         def resume_and_read(responses: StatusResponses) -> Facts:
-            return map_facts(partial(resume, responses), read)
+            return map_facts(partial(resume, responses), read, read_distrusted)
 
         raise NeedsStatus(needs.requests, resume_and_read) from None
     return read(facts)

@@ -43,8 +43,8 @@ def next_change(rule: CompiledAttestation, findings: Findings) -> float:
 
 
 def _scan_findings(findings: Findings) -> Iterator[ScanFinding]:
-    for fact in findings.verified_facts():
-        yield from (item for item in fact.content if isinstance(item, ScanFinding))
+    for content, _ in findings.document_contents():
+        yield from (item for item in content if isinstance(item, ScanFinding))
     for platform in findings.platforms:
         if isinstance(platform.findings, Findings):
             yield from _scan_findings(platform.findings)

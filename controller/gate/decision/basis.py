@@ -27,5 +27,5 @@ def basis_of(cases: Iterable[tuple[CompiledPolicy, Findings]]) -> Basis:
             revocable.update((findings.digest, *findings.child_digests))
             for fact in findings.verified_facts():
                 revocable.update((fact.signer.id, *fact.depends_on))
-            packages.update(fact.listed for fact in findings.verified_facts(sbom_readers) if fact.listed)
+            packages.update(listed for _, listed in findings.document_contents(sbom_readers) if listed)
     return Basis(expires, tuple(revocable), tuple(packages))

@@ -16,7 +16,7 @@ from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Claim, Evidence
 from controller.base.model.locations import Location
 from controller.base.model.reference import Digest, Reference
-from controller.base.model.verified import Agreement, EvidenceVerifier, Opinion, Verified
+from controller.base.model.verified import Agreement, DistrustedSigner, EvidenceVerifier, Opinion, Verified
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Depth
 from controller.gate.decision.revoked_signers import RevokedSigners, revoking_policy
@@ -228,6 +228,13 @@ class Findings(Struct, frozen=True):
         for result in self._results(authorities):
             if isinstance(result, tuple):
                 yield from result
+
+    def document_contents(self, authorities: Container[str] | None = None) -> Iterator[tuple[tuple[object, ...], bytes]]:
+        """Yield `content` and `listed` of every document that can affect a result, also of distrusted signers."""
+        for result in self._results(authorities):
+            documents = result.content if isinstance(result, DistrustedSigner) else result
+            if isinstance(documents, tuple):
+                yield from ((each.content, each.listed) for each in documents)
 
     def _results(self, authorities: Container[str] | None = None) -> list[VerificationResult]:
         pieces = list(self.pieces)

@@ -148,7 +148,8 @@ def _note_uncovered_platforms(result: RequirementResult, platform_names: Sequenc
 def _evaluate_group(task: Task, documents: Documents, group: DocumentGroup) -> RequirementResult:
     """Evaluate a group for the index as a whole. The result applies to all platforms."""
     index_evidence = documents.findings_with_only(group.evidence_ids | documents.about_other_images)
-    return with_coverage(task.evaluate(index_evidence), is_shared=True)
+    result = task.evaluate(index_evidence)
+    return with_coverage(result, is_shared=True, has_document=group.is_shared and result.coverage.has_document)
 
 
 def _evaluate_shared_groups(
@@ -223,7 +224,7 @@ def evaluate_index_and_platform_documents(
         if not group.is_shared:
             result = task.evaluate(documents.findings_with_only(group.evidence_ids))
             if result.outcome is not Outcome.PASS:
-                results.append(with_coverage(result, is_shared=True))
+                results.append(with_coverage(result, is_shared=True, has_document=False))
                 break
     for platform in findings.platforms:
         result = _withhold_pass_if_unread(_evaluate_platform(task, rule, documents, platform), unread_result)

@@ -42,25 +42,28 @@ class Task(Struct, frozen=True):
 
     def evaluate(self, findings: Findings) -> RequirementResult:
         """Evaluate the requirement as for a single image, and record the digests that supplied the evidence."""
-        if self.revoked_by_namespace.keys() <= self.revoked.keys():  # the namespace revokes no further signer
-            result = evaluate_requirement(self.policy, self.requirement, findings, self.revoked)
-        else:
-            result = self._evaluate_with_namespace_revocations(findings)
+        result = self._evaluate_image(findings)
         sources = [findings.digest]
         if findings.index and findings.includes_index:  # the findings of a platform, with the evidence of its index
             sources.append(findings.index)
-        return replace(result, coverage=Coverage(tuple(sources)))
+        return replace(result, coverage=Coverage(tuple(sources), has_document=result.coverage.has_document))
 
-    def _evaluate_with_namespace_revocations(self, findings: Findings) -> RequirementResult:
+    @property
+    def revocations(self) -> tuple[RevokedSigners, ...]:
+        """The revoked signers with and without those of the namespace; only the latter if the namespace adds none."""
+        if self.revoked_by_namespace.keys() <= self.revoked.keys():
+            return (self.revoked,)
+        return {**self.revoked_by_namespace, **self.revoked}, self.revoked
+
+    def _evaluate_image(self, findings: Findings) -> RequirementResult:
         """Evaluate with and without the revocations of the namespace, and return the stricter result.
 
         A signed statement can fail an image: an SBOM with a denied package, or a VEX statement that replaces an earlier
         `not_affected`. A namespace must not be able to remove this statement by revoking its signer.
         """
-        results = [
-            evaluate_requirement(self.policy, self.requirement, findings, {**self.revoked_by_namespace, **self.revoked}),
-            evaluate_requirement(self.policy, self.requirement, findings, self.revoked),
-        ]
+        results = [evaluate_requirement(self.policy, self.requirement, findings, each) for each in self.revocations]
+        if len(results) == 1:
+            return results[0]
         # Choose the result whose outcome and reason the user sees. A denial comes first. An undecided result comes next,
         # because it might still become a denial. Otherwise the stricter effect wins.
         reported = max(
@@ -139,7 +142,7 @@ def _severity(result: RequirementResult) -> tuple[bool, int, Effect]:
 
 
 def _merge_into(reported: RequirementResult, results: Sequence[RequirementResult]) -> RequirementResult:
-    """Give `reported` the strictest effects of the `results`, and the evidence that has decided any of them."""
+    """Give `reported` the strictest effects of the `results`, and the evidence and documents of any of them."""
     deciding_evidence = DecidingEvidence()
     for result in results:
         deciding_evidence |= result.deciding_evidence
@@ -148,4 +151,5 @@ def _merge_into(reported: RequirementResult, results: Sequence[RequirementResult
         effect=max(result.effect for result in results),
         enforced=max(result.enforced for result in results),
         deciding_evidence=deciding_evidence,
+        coverage=replace(reported.coverage, has_document=any(result.coverage.has_document for result in results)),
     )

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.gate.decision.distrusted_documents import add_distrusted_violations
 from controller.gate.decision.effects import NO_EFFECTS, Effects, effects_of, outcome_effects, stricter, undecided_effects
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.platform_task import Task
@@ -43,7 +44,8 @@ def evaluate_policy(
     requirement_results: list[RequirementResult] = []
     for requirement in policy.requirements:
         task = Task(policy, requirement, revoked_signers, revoked_by_namespace)
-        requirement_results += evaluate_platforms(task, findings.for_requirement(policy, requirement.name))
+        own_findings = findings.for_requirement(policy, requirement.name)
+        requirement_results += add_distrusted_violations(task, own_findings, evaluate_platforms(task, own_findings))
     if findings.platforms:
         positions = {platform.name: position for position, platform in enumerate(findings.platforms)}
         requirement_results.sort(key=lambda result: positions.get(result.platform, _BEFORE_PLATFORMS))

@@ -69,6 +69,8 @@ class Coverage(Struct, frozen=True, gc=False):
         is_shared: Whether the result comes from documents (SBOMs, scans) that name no platform, and so cover all.
         uncovered: The platforms that no document describes. Set only with `platforms: Index`, which tolerates them.
         is_single: Whether the image is known not to be an index.
+        has_document: Whether a trusted document, other than an empty SBOM, describes the platform of the result. In a result
+            without a platform, it describes the whole image.
     """
 
     source_digests: tuple[Digest, ...] = ()
@@ -78,6 +80,7 @@ class Coverage(Struct, frozen=True, gc=False):
     is_shared: bool = False
     uncovered: tuple[str, ...] = ()
     is_single: bool = False
+    has_document: bool = False
 
 
 _VERIFIERS: Final = {
@@ -151,6 +154,7 @@ class Evaluation(Struct, frozen=True):
         deciding_evidence: The statements on which the outcome depends.
         note: A remark for people.
         vex_signers: For a pass, the signers of the OpenVEX documents on which it depends.
+        has_document: Whether a trusted document, other than an empty SBOM, describes the image.
     """
 
     kind: str
@@ -162,6 +166,7 @@ class Evaluation(Struct, frozen=True):
     deciding_evidence: DecidingEvidence = DecidingEvidence()
     note: str = ""
     vex_signers: tuple[Signer, ...] = ()
+    has_document: bool = False
 
 
 class SignedBy(Struct, frozen=True, gc=False):

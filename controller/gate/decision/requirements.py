@@ -22,7 +22,16 @@ from controller.gate.decision.configs import CONFIG, evaluate_config
 from controller.gate.decision.effects import Effects, effects_of, milder, outcome_effects, undecided_effects
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.known_signers import new_signer_reason, refuse_new_signers
-from controller.gate.decision.report import Check, Demand, DemandedSigner, Evaluation, Outcome, RequirementResult, SignedBy
+from controller.gate.decision.report import (
+    Check,
+    Coverage,
+    Demand,
+    DemandedSigner,
+    Evaluation,
+    Outcome,
+    RequirementResult,
+    SignedBy,
+)
 from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.signatures import evaluate_signature
 from controller.gate.decision.statements import evaluate_attestation, kind_of
@@ -41,6 +50,8 @@ from controller.policy.compile.requirements import (
 ALLOW_UNSIGNED: Final = "unsafeAllowUnsigned"
 """The kind of a requirement that requires nothing."""
 _MAX_CHECKS: Final = 64
+_WITH_DOCUMENT: Final = Coverage(has_document=True)
+_WITHOUT_DOCUMENT: Final = Coverage()
 
 
 def evaluate_requirement(
@@ -145,8 +156,9 @@ def _evaluate_rule(
         enforced=effects.enforced,
         signed=_passing_signers(evaluation),
         vex_signers=evaluation.vex_signers,
-        demand=_required_evidence(policy, requirement) if reason or has_min_age else Demand(),
+        demand=required_evidence(policy, requirement) if reason or has_min_age else Demand(),
         deciding_evidence=evaluation.deciding_evidence,
+        coverage=_WITH_DOCUMENT if evaluation.has_document else _WITHOUT_DOCUMENT,
     )
 
 
@@ -207,7 +219,7 @@ def _passing_signers(evaluation: Evaluation) -> tuple[SignedBy, ...]:
     return tuple(earliest.values())
 
 
-def _required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement) -> Demand:
+def required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement) -> Demand:
     """Return the evidence that a requirement asks for. The advice in a denial or a warning is built from it."""
     rule = requirement.rule
     if not isinstance(rule, CompiledSignature | CompiledAttestation):

@@ -108,7 +108,7 @@ def outvoted_statements(rule: CompiledAttestation, facts: Sequence[Verified]) ->
     if not violating or isinstance(rule, CompiledSbom):
         return violating
     newest_pass = _time_of_newest_pass(facts)
-    return [fact for fact in violating if not _is_provably_older(fact, newest_pass)]
+    return [fact for fact in violating if not is_provably_older(fact, newest_pass)]
 
 
 def _ordered_by_excused_findings(facts: Sequence[Verified]) -> Sequence[Verified]:
@@ -123,7 +123,7 @@ def _ordered_by_excused_findings(facts: Sequence[Verified]) -> Sequence[Verified
     def rank(fact: Verified) -> int:
         if not _warns_about_finding(fact):
             return 0
-        return 1 if _is_provably_older(fact, newest_pass) else -1
+        return 1 if is_provably_older(fact, newest_pass) else -1
 
     return sorted(facts, key=rank)
 
@@ -137,7 +137,8 @@ def _time_of_newest_pass(facts: Sequence[Verified]) -> float:
     return max((time for time in times if time is not None), default=-math.inf)
 
 
-def _is_provably_older(fact: Verified, time: float) -> bool:
+def is_provably_older(fact: Verified, time: float) -> bool:
+    """Whether a log or a timestamp proves that the statement was signed before `time` (POSIX seconds)."""
     return fact.signed_at is not None and fact.signed_at < time
 
 

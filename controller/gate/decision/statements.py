@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from controller.base import on_demand
-from controller.base.errors import Clue, Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Reason, Refused, Trait, Undecided
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim
 from controller.base.model.verified import Verified
@@ -45,6 +45,7 @@ from controller.policy.compile.requirements import (
     CompiledSbom,
     CompiledVulnerabilities,
 )
+from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 
 if TYPE_CHECKING:
     from controller.gate.decision import advisories
@@ -121,6 +122,7 @@ def evaluate_attestation(
     is_all_read = undecided_reason is None and limit_reason is None
 
     # 4. Determine the outcome.
+    has_document = any(describes_image(fact, findings) and not _is_empty_sbom(fact) for fact in facts)
     if selection.passing and (is_all_read or not selection.needs_all):
         warning = None
         outvoted = outvoted_statements(rule, facts) if rule.may_outvote else []
@@ -138,6 +140,7 @@ def evaluate_attestation(
             facts=selection.passing,
             vex_signers=tuple(dict.fromkeys(fact.signer for fact in vex_facts)),
             deciding_evidence=deciding_evidence,
+            has_document=has_document,
         )
     is_certain_failure = bool(selection.failing) and rule.select is Select.ALL  # no further statement could make up for it
     if undecided_reason and not is_certain_failure:
@@ -149,7 +152,15 @@ def evaluate_attestation(
         # A forgery must not get an image the effect `onFailure`, which may be milder than `onMissing`. So if all statements
         # are unconfirmed, the failure lists none of them, and the caller then applies the stricter of the two effects.
         failing_facts = () if all(fact.is_unconfirmed for fact in facts) else selection.failing
-        return Evaluation(kind.field, Outcome.FAILED, problem, checks, failing_facts, deciding_evidence=deciding_evidence)
+        return Evaluation(
+            kind.field,
+            Outcome.FAILED,
+            problem,
+            checks,
+            failing_facts,
+            deciding_evidence=deciding_evidence,
+            has_document=has_document,
+        )
     reason = limit_reason or _refused_statement_reason(rule, results) or reasons.rejected_lookup_reason(findings, expected)
     if reason:
         return Evaluation(kind.field, Outcome.FAILED, reason, checks)
@@ -177,6 +188,15 @@ def statement_results(
 def is_document(rule: CompiledAttestation, fact: Verified) -> bool:
     """Whether a fact is a document of the kind that the requirement asks for."""
     return fact.claim is Claim.ATTESTATION and _accepts(rule, fact.predicate_type) and not _is_other_content(fact)
+
+
+def describes_image(fact: Verified, findings: Findings) -> bool:
+    """Whether a document is confirmed, and is neither about another image nor about another platform of the index."""
+    return not fact.is_unconfirmed and findings.may_be_subject_of(fact) and not _sibling_platform_reason(fact, findings)
+
+
+def _is_empty_sbom(fact: Verified) -> bool:
+    return fact.content == EMPTY_SBOM_CONTENT or (fact.problem is not None and fact.problem.trait is Trait.NO_COMPONENTS)
 
 
 def kind_of(rule: CompiledAttestation) -> str:

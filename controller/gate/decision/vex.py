@@ -54,7 +54,7 @@ class VexStatements:
         self.results: list[AuthorityResult] = [
             result for authority in rule.vex_verifiers for result in authority_results(findings, authority, revoked)
         ]
-        self._facts = [fact for result in self.results for fact in result.facts if _is_vex(fact)]
+        self._facts = [fact for result in self.results for fact in result.facts if is_vex(fact)]
         self._unreadable_facts = [fact for fact in self._facts if fact.problem]
         self.is_incomplete = reasons.undecided_reason(findings, self.results, expected=_EVERY_STATEMENT) is not None
 
@@ -99,7 +99,7 @@ class VexStatements:
             stated_type = reasons.stated_type(result)
             if stated_type is None or matches_type(stated_type, OPENVEX):
                 vex_results.append(result)
-        return tuple(explain_results(vex_results, _is_vex))
+        return tuple(explain_results(vex_results, is_vex))
 
     def deciding_evidence(self, scans: Sequence[Verified]) -> DecidingEvidence:
         """Return the OpenVEX documents on which the result of these scans depends, for the caches.
@@ -184,5 +184,6 @@ def _last_editions(documents: Iterable[Verified]) -> Mapping[str, Verified]:
     return last_editions
 
 
-def _is_vex(fact: Verified) -> bool:
+def is_vex(fact: Verified) -> bool:
+    """Whether a fact is an OpenVEX document."""
     return fact.claim is Claim.ATTESTATION and matches_type(fact.predicate_type, OPENVEX)

@@ -123,7 +123,7 @@ class ContentAuthority:
         # `map_facts` returns `check(verify())`. After `NeedsStatus`, it applies `check` to the resumed verification.
         verify = partial(self.inner.verify, evidence, subject, now)
         check = partial(self.check, now=now)
-        return map_facts(verify, check)
+        return map_facts(verify, check, read_distrusted=check)
 
     def check(self, facts: tuple[Verified, ...], now: float) -> tuple[Verified, ...]:
         """Check the content of facts that `inner` has verified.

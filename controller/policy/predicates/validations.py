@@ -14,7 +14,7 @@ import copy
 import hashlib
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -34,6 +34,7 @@ from controller.policy.cel import CompiledExpression, StepBudget, Timestamp
 from controller.policy.cel.expression import Path
 from controller.policy.cel.variables import ADMISSION_CONTEXT, IMAGE
 from controller.policy.predicates.fields import is_wrapped
+from controller.policy.predicates.markers import is_about_age
 
 _VIOLATED: Final = "the statement violates a rule of the policy"
 _MAX_EXPRESSION_LENGTH: Final = 120
@@ -180,7 +181,8 @@ class ValidationAuthority:
         """
         # `map_facts` passes the result of `verify` to `check`, even if the result comes later, from `resume`.
         verify = partial(self._inner.verify, evidence, subject, now)
-        return map_facts(verify, partial(self.check, now=now))
+        check = partial(self.check, now=now)
+        return map_facts(verify, check, read_distrusted=check)
 
     def check(self, facts: tuple[Verified, ...], now: float) -> tuple[Verified, ...]:
         """Apply the rules to facts that the inner authority has verified."""
@@ -188,17 +190,24 @@ class ValidationAuthority:
 
     def _rules_apply_to(self, fact: Verified) -> bool:
         has_type = any(matches_type(fact.predicate_type, wanted) for wanted in self._types)
-        return fact.claim is Claim.ATTESTATION and has_type and fact.problem is None
+        return fact.claim is Claim.ATTESTATION and has_type and (fact.problem is None or is_about_age(fact.problem))
 
     def _evaluate(self, fact: Verified, now: float) -> Verified:
         """Return the fact with the first violation as its `problem`. If a rule reads `now`, the fact expires soon."""
         values = {**self._values, **_signer_values(fact, self.name), "now": Timestamp.of(now)}
-        problem = self._first_violation(fact, values)
-        if self._reads_variable("now"):
+        if fact.problem is None and self._reads_variable("now"):
             fact = replace(fact, valid_until=min(fact.valid_until, now + self._limits.expression_now))
-        return replace(fact, problem=problem) if problem else fact
+        return self._apply_rules(fact, values)
 
-    def _first_violation(self, fact: Verified, values: Mapping[str, Any]) -> Reason | None:
+    def _apply_rules(self, fact: Verified, values: Mapping[str, Any]) -> Verified:
+        """Set `problem` and `false_validation`. An old age or a rule with an error must not conceal a false rule."""
+        for rule, problem in self._violations(fact, values):
+            fact = replace(fact, problem=fact.problem or problem)
+            if problem.code is Code.VALIDATION_FAILED and "now" not in rule.expression.variables:
+                return replace(fact, false_validation=problem)
+        return fact
+
+    def _violations(self, fact: Verified, values: Mapping[str, Any]) -> Iterator[tuple[CompiledValidation, Reason]]:
         values = {**values, **_statement_values(fact, self._limits)}
         budget = StepBudget(self._limits.expression_steps, self._limits)
         has_wrapper = is_wrapped(values["predicate"])  # by cosign, as `{"Data": …, "Timestamp": …}`
@@ -206,8 +215,7 @@ class ValidationAuthority:
         for rule in self._validations:
             problem = _check_rule_in_wrapper(rule, values, data, budget) if has_wrapper else check_rule(rule, values, budget)
             if problem:
-                return problem
-        return None
+                yield rule, problem
 
 
 class SignatureValidations(ValidationAuthority):
@@ -232,12 +240,12 @@ class SignatureValidations(ValidationAuthority):
     def _rules_apply_to(self, fact: Verified) -> bool:
         return fact.claim is Claim.SIGNATURE and fact.problem is None
 
-    def _first_violation(self, fact: Verified, values: Mapping[str, Any]) -> Reason | None:  # noqa: ARG002 - it overrides
+    def _apply_rules(self, fact: Verified, values: Mapping[str, Any]) -> Verified:
         budget = StepBudget(self._limits.expression_steps, self._limits)
         for rule in self._validations:
             if problem := check_rule(rule, values, budget):
-                return _worded_for_signature(problem, rule, values)
-        return None
+                return replace(fact, problem=_worded_for_signature(problem, rule, values))
+        return fact
 
 
 def _worded_for_signature(problem: Reason, rule: CompiledValidation, values: Mapping[str, Any]) -> Reason:

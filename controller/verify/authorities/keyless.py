@@ -8,6 +8,7 @@ The `fingerprint` of an authority is a hash of everything that it trusts. Result
 """
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -18,7 +19,7 @@ from controller.base.model import validity
 from controller.base.model.evidence import Content, Envelope, Evidence, Format, MessageSignature, SimpleSigning
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
-from controller.base.model.verified import Signer, UnreadableStatement, Verified, fail_closed
+from controller.base.model.verified import Signer, UnreadableStatement, Verified, distrusted, fail_closed
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.base.wording import first_few
@@ -138,6 +139,14 @@ class KeylessAuthority:
             Refused: A check failed.
             Undecided: `TrustedRootUnavailable`.
         """
+        try:
+            return self._verify(evidence, digest, now, self._revoked)
+        except Refused as refusal:
+            if refusal.reason.code is not Code.REVOKED:
+                raise
+            raise distrusted(refusal, partial(self._verify, evidence, digest, now, revoked=frozenset())) from None
+
+    def _verify(self, evidence: Evidence, digest: Digest, now: float, revoked: frozenset[str]) -> tuple[Verified, ...]:
         root, limits = self._root, self._limits
         if root is None:
             raise Undecided(Code.ROOT_UNAVAILABLE, "the trusted root could not be loaded", source=f"authority {self.name}")
@@ -161,7 +170,7 @@ class KeylessAuthority:
             validity.check_future(verified_proofs.times, now, limits.clock_skew)
 
             # 4. Chain.
-            trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, now)
+            trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, now, revoked)
         except Refused as error:
             # These steps fail for a signature from another Sigstore instance. In that case, name that instance.
             _note_other_instance(error, leaf, root)
@@ -189,6 +198,7 @@ class KeylessAuthority:
             identity=certified.name.value,
             issuer=certified.issuer,
             claims=leaf.claims,
+            certificate=leaf.sha256,
         )
         trust = KeylessTrust(root, self._log_required)
         try:
@@ -210,7 +220,13 @@ class KeylessAuthority:
         return (replace(fact, keyless_trust=trust),)
 
     def _find_chain(
-        self, root: TrustedRoot, leaf: Certificate, supplied: Supplied, verified_proofs: Proofs, now: float
+        self,
+        root: TrustedRoot,
+        leaf: Certificate,
+        supplied: Supplied,
+        verified_proofs: Proofs,
+        now: float,
+        revoked: frozenset[str],
     ) -> _TrustedChain:
         """Return the first chain that passes all checks.
 
@@ -222,7 +238,7 @@ class KeylessAuthority:
             limit = self._limits.certificates_per_chain
             for chain in certificate_chain.find((leaf,), authority, supplied.certificates, limit=limit):
                 try:
-                    return self._check_chain(chain, authority, root, verified_proofs, now)
+                    return self._check_chain(chain, authority, root, verified_proofs, now, revoked)
                 except Refused as error:
                     refusal = merge_refusals(refusal, error)
         raise refusal or Refused(
@@ -234,11 +250,17 @@ class KeylessAuthority:
         )
 
     def _check_chain(
-        self, chain: Chain, authority: RootAuthority, root: TrustedRoot, verified_proofs: Proofs, now: float
+        self,
+        chain: Chain,
+        authority: RootAuthority,
+        root: TrustedRoot,
+        verified_proofs: Proofs,
+        now: float,
+        revoked: frozenset[str],
     ) -> _TrustedChain:
         """Check one candidate chain: revocation by the policy, key usages, validity, and certificate transparency."""
         for certificate in chain:
-            if certificate.sha256 in self._revoked or certificate.key.spki_sha256 in self._revoked:
+            if certificate.sha256 in revoked or certificate.key.spki_sha256 in revoked:
                 raise Refused(Code.REVOKED, "the policy revokes a certificate of the chain", found=certificate.sha256)
         certificate_chain.check(chain, CODE_SIGNING, "a signing certificate")
         periods = (

@@ -10,6 +10,7 @@ import base64
 import binascii
 import math
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
@@ -22,7 +23,7 @@ from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
-from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, fail_closed
+from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, distrusted, fail_closed
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.base.units import KIB
@@ -154,7 +155,7 @@ class KeyedAuthority:
             A fact for every key that signed, at least one.
 
         Raises:
-            Refused: A check failed.
+            Refused: A check failed. It is a `DistrustedSigner` if the only fault is that the key has expired.
         """
         content = evidence.content
         if evidence.format not in _FORMATS:
@@ -169,11 +170,29 @@ class KeyedAuthority:
         if not signatures:
             raise self._explain_refusal(evidence, signed_message)
 
+        # 2. Proofs, and 3. Content.
+        verify_signers = partial(self._verify_signers, evidence, digest, signed_message, now=now)
+        try:
+            return verify_signers(signatures)
+        except Refused as refusal:
+            without_end = {
+                replace(key, window=replace(key.window, end=None)): signature
+                for key, signature in signatures.items()
+                if key.window.end is not None
+            }
+            if refusal.reason.code is not Code.OUTSIDE_VALIDITY or not without_end:
+                raise
+            raise distrusted(refusal, partial(verify_signers, without_end)) from None
+
+    def _verify_signers(
+        self, evidence: Evidence, digest: Digest, signed_message: Message, signatures: Mapping[NamedKey, bytes], now: float
+    ) -> tuple[Verified, ...]:
+        """Run steps 2 and 3 for the keys that have signed."""
         # 2. Proofs. A key that fails this step is left out. At least one key must pass.
         passed_keys: dict[NamedKey, _KeyedSignatureValidity] = {}
         refusal: Refused | None = None
         for trusted_key, signature in signatures.items():
-            verified_signature = VerifiedSignature(content, signed_message, signature, trusted_key.key)
+            verified_signature = VerifiedSignature(evidence.content, signed_message, signature, trusted_key.key)
             try:
                 passed_keys[trusted_key] = self._check_proofs(evidence, trusted_key, verified_signature, now)
             except Refused as error:

@@ -30,12 +30,14 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim, Envelope, Evidence, Holder
 from controller.base.model.reference import Digest
 from controller.base.model.verified import (
+    DistrustedSigner,
     EvidenceVerifier,
     Facts,
     NeedsStatus,
     StatusResponses,
     UnreadableStatement,
     Verified,
+    distrusted,
 )
 from controller.base.parsing.strict_json import read_object
 from controller.base.settings import Limits
@@ -128,6 +130,11 @@ class DocumentAuthority:
                 return self._verify_document(evidence, holder, payload, partial(resume_holder, answers))
 
             raise NeedsStatus(paused.requests, resume) from None
+        except DistrustedSigner as refusal:
+            # Its content is the signature of the holder, and the caller needs the document in its place.
+            content = refusal.content
+            verify_otherwise = partial(self._verify_document, evidence, holder, payload, lambda: content)
+            raise distrusted(_without_type(refusal), verify_otherwise) from None
 
         # 3. Subject.
         try:
@@ -166,16 +173,21 @@ def _verify_holder_signatures(verify_holder: Callable[[], Facts]) -> list[Verifi
         facts = verify_holder()
     except UnreadableStatement:
         facts = ()  # only an attestation raises this error, so there is no signature
+    except DistrustedSigner:
+        raise
     except Refused as error:
-        # Raise a copy without `error.predicate_type`. That is the type of the holder's signature, and callers would report
-        # it as the type of the document.
-        refusal = Refused(error.reason.code, error.reason.message, until=error.until)
-        refusal.reason = error.reason  # keeps the details: expected, found and advice
-        raise refusal from None
+        raise _without_type(error) from None
     signatures = [fact for fact in facts if fact.claim is Claim.SIGNATURE]
     if not signatures:
         raise Refused(Code.WRONG_PREDICATE_TYPE, "its manifest or index has an attestation instead of a signature")
     return signatures
+
+
+def _without_type(error: Refused) -> Refused:
+    """Return a plain copy of a holder's refusal. Callers would report its `predicate_type` as the type of the document."""
+    refusal = Refused(error.reason.code, error.reason.message, until=error.until)
+    refusal.reason = error.reason  # keeps the details, such as `expected` and `found`
+    return refusal
 
 
 def _read_statement(payload: bytes, holder: Holder, limits: Limits) -> SignedContent:

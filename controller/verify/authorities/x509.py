@@ -10,6 +10,7 @@ The `fingerprint` of an authority is a hash of everything that it trusts. Result
 import hashlib
 import math
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -26,9 +27,11 @@ from controller.base.model.verified import (
     StatusResponses,
     TrustedKey,
     Verified,
+    distrusted,
     fail_closed,
 )
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.verify.authorities import aws_signer, cosign_x509, notation
 from controller.verify.authorities.x509_options import SIGNING_PROFILE, Level, Revocation, VerifyTimestamp
@@ -174,6 +177,16 @@ class X509Authority:
             Undecided: The status of a certificate is unknown, and the authority requires it.
             NeedsStatus: The status of certificates must be fetched. The chain is trusted.
         """
+        try:
+            return self._verify(evidence, digest, now, self._trust)
+        except Refused as refusal:
+            if refusal.reason.code is not Code.REVOKED or not self._trust.revoked:
+                raise
+            # The CA is not asked: an outage of its status server must not turn this refusal into an undecided result.
+            unrevoked = replace(self._trust, revoked=frozenset(), revocation=Revocation.SKIP)
+            raise distrusted(refusal, partial(self._verify, evidence, digest, now, unrevoked)) from None
+
+    def _verify(self, evidence: Evidence, digest: Digest, now: float, trust: X509Trust) -> tuple[Verified, ...]:
         if evidence.format not in _FORMATS:
             raise Refused(Code.WRONG_FORMAT, "not a format that is verified by a certificate", found=evidence.format)
 
@@ -181,24 +194,23 @@ class X509Authority:
         if isinstance(evidence.content, NotationEnvelope):
             if self._log_required:
                 raise Refused(Code.LOG_REQUIRED, "no log contains Notary Project signatures", expected="a log entry")
-            result = notation.verify(evidence.content, digest, now, self._trust)
-        elif self._trust.signing_profiles:
+            result = notation.verify(evidence.content, digest, now, trust)
+        elif trust.signing_profiles:
             raise Refused(Code.WRONG_FORMAT, "AWS Signer makes only Notary Project signatures", found=evidence.format)
         else:
-            result = cosign_x509.verify(evidence, digest, now, self._trust, log_required=self._log_required)
+            result = cosign_x509.verify(evidence, digest, now, trust, log_required=self._log_required)
 
         # 2. Revocation.
-        return self._check_revocation(evidence, digest, now, result, answers={})
+        return self._check_revocation(evidence, digest, now, trust, result, answers={})
 
     @fail_closed
     def _check_revocation(
-        self, evidence: Evidence, digest: Digest, now: float, result: TrustResult, answers: StatusResponses
+        self, evidence: Evidence, digest: Digest, now: float, trust: X509Trust, result: TrustResult, answers: StatusResponses
     ) -> tuple[Verified, ...]:
         """Check the revocation of all certificates (step 2), and return the fact.
 
         `answers` are the OCSP responses and CRLs that were fetched so far. If more are needed, this raises `NeedsStatus`.
         """
-        trust = self._trust
         signer, depends_on = _signer(result, trust.stores), revocable_ids(result.chain) | result.depends_on
         warnings = [refusal.reason for refusal in result.warnings]
         # `until` is when the fact must be verified again. `result.warnings` are failed checks that the level does not
@@ -223,7 +235,7 @@ class X509Authority:
             if outcome.requests:
 
                 def resume(new_answers: StatusResponses) -> tuple[Verified, ...]:
-                    return self._check_revocation(evidence, digest, now, result, {**answers, **new_answers})
+                    return self._check_revocation(evidence, digest, now, trust, result, {**answers, **new_answers})
 
                 raise NeedsStatus(outcome.requests, resume)
             warnings.extend(outcome.warnings)
@@ -311,7 +323,13 @@ def _signer(result: TrustResult, stores: TrustAnchors) -> Signer:
     if result.signing_job is not None:
         profile = result.signing_job.profile
         signer_id = f"x509:sha256:{hashlib.sha256(profile.encode()).hexdigest()}"
-        return Signer(signer_id, f"{SIGNING_PROFILE} {profile}", identity=profile, issuer=result.anchor.subject)
+        return Signer(
+            signer_id,
+            f"{SIGNING_PROFILE} {profile}",
+            identity=profile,
+            issuer=result.anchor.subject,
+            certificate=certificate.sha256,
+        )
     id_hash = hashlib.sha256(certificate.parsed.subject.public_bytes())
     id_hash.update(bytes.fromhex(result.anchor.sha256))
     return Signer(
@@ -321,6 +339,7 @@ def _signer(result: TrustResult, stores: TrustAnchors) -> Signer:
         other_ids=signer_ids(result.chain, (*stores.ca, *stores.signing_authority)),
         identity=certificate.subject,
         issuer=result.anchor.subject,
+        certificate=certificate.sha256,
     )
 
 

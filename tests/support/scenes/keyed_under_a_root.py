@@ -47,6 +47,13 @@ def keyed_bundle(*, logged: bool = True, stamp: float | None = None) -> dict[str
     }
 
 
+def stamped_bundle(content: bytes, key: SigningKey, time: float) -> bytes:
+    """A bundle of a statement with a timestamp."""
+    envelope = payloads.envelope(content, key)
+    stamps = {"rfc3161Timestamps": [{"signedTimestamp": b64(SIGSTORE.tsa.stamp(raw_signature(envelope), time))}]}
+    return payloads.bundle(payloads.bundle_envelope(envelope), key.hint, timestampVerificationData=stamps)
+
+
 def refusal_reason(verifier: KeyedAuthority, piece: Evidence, now: float = NOW) -> Reason:
     with pytest.raises(Refused) as caught:
         verifier.verify(piece, IMAGE, now)

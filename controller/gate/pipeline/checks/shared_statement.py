@@ -49,7 +49,9 @@ class SharedStatement:
         verify_signature = partial(_signature_verifier(self._leader, evidence).verify, evidence, subject, now)
         # This is `_check_contents(verify_signature())`. But the verification may raise `NeedsStatus` to ask for the
         # revocation status of a certificate, and be resumed later. `map_facts` runs the checks in that case, too.
-        return map_facts(verify_signature, partial(self._check_contents, now=now))
+        # The content of a distrusted signer must never become the facts of a follower, so only the leader checks it.
+        check_for_leader = partial(self._facts_for, self._leader, now=now)
+        return map_facts(verify_signature, partial(self._check_contents, now=now), read_distrusted=check_for_leader)
 
     def _check_contents(self, verified: Facts, now: float) -> Facts:
         """Run the content checks on the parsed statement: save the followers' facts, and return the leader's."""

@@ -23,7 +23,7 @@ from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
-from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusResponses
+from controller.base.model.verified import DistrustedSigner, EvidenceVerifier, Facts, NeedsStatus, StatusResponses
 from controller.base.settings import SecondOpinion, Settings
 from controller.gate.decision.findings import VerificationResult, expiry
 from controller.gate.pipeline.caller import Caller
@@ -378,12 +378,14 @@ class Verification:
 
     def _cache_result(self, key: CheckKey, evidence: Evidence, result: VerificationResult) -> VerificationResult:
         """Cache a final result, without long predicates. Internal errors are not the evidence's fault: never cache them."""
-        if isinstance(result, tuple) and evidence.size > self._payload_kept_bytes:
-            result = without_predicates(result)
+        facts: Facts = ()
+        if isinstance(result, DistrustedSigner):
+            facts = result.content = without_predicates(result.content)
+        elif isinstance(result, tuple):
+            facts = result = without_predicates(result) if evidence.size > self._payload_kept_bytes else result
         is_internal = isinstance(result, Refused) and result.reason.code is Code.INTERNAL
         if not isinstance(result, Undecided) and not is_internal:
-            weight = sum([len(fact.listed) for fact in result]) if isinstance(result, tuple) else 0
-            self._results.put(key, result, self._clock(), weight)
+            self._results.put(key, result, self._clock(), sum([len(fact.listed) for fact in facts]))
         return result
 
     async def close(self) -> None:

@@ -6,8 +6,9 @@ source.
 
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Clue, Code, Reason, Trait
 from controller.base.fingerprints import Fingerprinted
+from controller.base.structs import replace
 from controller.policy.predicates.patterns import UriPattern, any_matches, describe_patterns
 from controller.policy.predicates.provenance import buildkit, workflow_runs
 from controller.policy.predicates.provenance.build_types import has_known_type, source_of
@@ -49,6 +50,10 @@ class ProvenanceRule(Fingerprinted, frozen=True):
             Refused: `Malformed` if the provenance is not an object, or names no builder.
         """
         build = Build.parse(predicate)
+        problem = self._builder_problem(build) or self._level_problem(build) or self._source_problem(build)
+        return problem and replace(problem, trait=problem.trait or Trait.VIOLATION)
+
+    def _builder_problem(self, build: Build) -> Reason | None:
         if not any_matches(self.builders, build.builder):
             return Reason(
                 Code.WRONG_BUILDER, "built by another builder", describe_patterns(self.builders), build.builder[:200]
@@ -56,7 +61,7 @@ class ProvenanceRule(Fingerprinted, frozen=True):
         if self.build_types and not any_matches(self.build_types, build.build_type):
             found = build.build_type[:200] or "none"
             return Reason(Code.WRONG_BUILD_TYPE, "built with another build type", describe_patterns(self.build_types), found)
-        return self._level_problem(build) or self._source_problem(build)
+        return None
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Check the provenance against its context: the signer's certificate, and the way in which it is stored.
@@ -90,7 +95,13 @@ class ProvenanceRule(Fingerprinted, frozen=True):
             return None
         source = source_of(build)
         if isinstance(source, str):  # a text in place of the source says why none was found
-            reason = Reason(Code.WRONG_SOURCE, f"{DOCUMENT_NAME} names no source", self.repository, source[:200])
+            reason = Reason(
+                Code.WRONG_SOURCE,
+                f"{DOCUMENT_NAME} names no source",
+                self.repository,
+                source[:200],
+                trait=Trait.LACKS_DETAIL,
+            )
             return reason if has_known_type(build) else reason.noting(Clue.UNKNOWN_BUILD_TYPE)
         if source.repository != normalize_repository(self.repository):
             return Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])

@@ -101,20 +101,19 @@ class ScanRule(Fingerprinted, frozen=True):
         problem = None
         if len(blocking) > self.max_blocking_findings:
             problem = vulnerable_reason(blocking, self.expected)
+            blocking, minor = [], []  # the scan fails whatever OpenVEX says, so its findings are not passed on
         elif self.max_age is not None and scan.created is None:
             problem = Reason(Code.TOO_OLD, "the scan does not say when it was made", "a time of the scan", "none")
-        # With a problem, the scan fails whatever OpenVEX says, so its findings are not passed on.
-        content = () if problem else tuple(blocking)
         warnings, database_old_at = self._check_database(scan.database_built, context.now)
         return ReadResult(
             problem,
             until=min(until, database_old_at),
-            content=content,
+            content=tuple(blocking),
             created=scan.created,
             subject_digests=scan.subject_digests,
             warnings=warnings,
             database_built=scan.database_built,
-            listed=b"" if problem else pack_findings(minor),
+            listed=pack_findings(minor),
         )
 
     def _check_database(self, built: float | None, now: float) -> tuple[tuple[Reason, ...], float]:
