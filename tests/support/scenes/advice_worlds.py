@@ -132,6 +132,11 @@ class World:
     def _violated(self) -> list[_Rule]:
         return [rule for rule in self._rules if rule.kind in self._bad_documents and rule.denies_failure]
 
+    def _has_distrusted_violation(self, rule: _Rule) -> bool:
+        """Whether only a leaked key has attested the bad document (rule 15)."""
+        by_leaked_key = rule.is_met_by(name for name, kind in self._by_leaked_key if kind == rule.kind)
+        return rule.kind in self._bad_documents and rule.lists_leaked_keys and by_leaked_key and not self._has_signers(rule)
+
     @property
     def must_be_replaced(self) -> bool:
         """Whether the image is bad for a cause that Sigward can see. Only a bundle names a key that no rule lists."""
@@ -143,7 +148,10 @@ class World:
         )
         signatures = [self._has_signers(rule) for rule in self._rules if rule.kind == SIGNATURE]
         is_excused = all(signatures) if signatures else all(map(self._has_signers, self._rules))
-        return self._is_revoked or any(map(self._has_signers, self._violated)) or (shows_leaked_key and not is_excused)
+        shows_violation = any(map(self._has_signers, self._violated)) or any(
+            map(self._has_distrusted_violation, self._rules)
+        )
+        return self._is_revoked or shows_violation or (shows_leaked_key and not is_excused)
 
     async def report(self, image: Image) -> Report:
         self._gate.clock.pass_(601)  # nothing stays cached
