@@ -107,22 +107,41 @@ class WorkQueue:
         return bool(self._lanes[priority])
 
     def take(self, priority: Priority) -> Work | None:
-        """Return the next work that has room. The caller must call `done`."""
+        """Return the next work for which its lane and its namespace have capacity. The caller must call `done`."""
         self._fire_timers()
-        is_full = self._used[priority] >= self._room * _FULL_LANES
-        for name, lane in sorted(self._lanes[priority].items(), key=lambda entry: self._used[priority, entry[0]]):
-            if self._used[priority, name] >= (1 if is_full else self._room):
+        lanes = self._lanes[priority]
+        # If the priority as a whole is full, only an idle lane may start work, so that slow registries cannot block it.
+        is_priority_full = self._used[priority] >= self._room * _FULL_LANES
+        lane_limit = 1 if is_priority_full else self._room
+        for name in sorted(lanes, key=lambda each: self._used[priority, each]):
+            # The least busy lane comes first. So if this lane is at the limit, all remaining lanes are, too.
+            if self._used[priority, name] >= lane_limit:
                 break
-            for namespace, groups in lane.namespaces.items():
-                if self._used[priority, namespace] >= self._room or 2 * self._used[priority, name, namespace] >= self._room:
-                    continue
-                if group := next((each for each in groups if each not in self._running), None):
-                    lane.taken += 1
-                    if lane.taken % _TURN == 0:
-                        lane.namespaces.move_to_end(namespace)
-                    self._lanes[priority][name] = self._lanes[priority].pop(name)  # equal lanes take turns, too
-                    return self._start(Work(group, priority, name, self._requested.get(group, False)))
+            if group := self._next_group(priority, name):
+                self._pass_turn(priority, name, group.shape.namespace)
+                return self._start(Work(group, priority, name, self._requested.get(group, False)))
         return None
+
+    def _next_group(self, priority: Priority, lane: frozenset[str]) -> Group | None:
+        """Return the first waiting group of a lane whose namespace is within both of its shares."""
+        for namespace, groups in self._lanes[priority][lane].namespaces.items():
+            # A namespace gets half of a lane, so that another namespace can always start.
+            has_half_of_lane = 2 * self._used[priority, lane, namespace] >= self._room
+            # In all lanes together it gets as much as one lane, because a tenant can name any number of registries.
+            has_whole_share = self._used[priority, namespace] >= self._room
+            if has_half_of_lane or has_whole_share:
+                continue
+            # A group that is requested again during its evaluation waits, so that an older result cannot arrive last.
+            if group := next((each for each in groups if each not in self._running), None):
+                return group
+        return None
+
+    def _pass_turn(self, priority: Priority, name: frozenset[str], namespace: str) -> None:
+        """Move a lane behind the lanes that are equally busy, and after `_TURN` groups its namespace behind the others."""
+        lane = self._lanes[priority][name] = self._lanes[priority].pop(name)
+        lane.taken += 1
+        if lane.taken % _TURN == 0:
+            lane.namespaces.move_to_end(namespace)
 
     def done(self, work: Work) -> None:
         """Free the room of an evaluation."""
