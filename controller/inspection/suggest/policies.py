@@ -23,7 +23,7 @@ from controller.inspection.suggest.sources import ImageSource
 from controller.output.yaml import as_comment, as_yaml
 from controller.policy.api.field_types import API_VERSION, Mode, Platforms, Select, TransparencyLog
 from controller.policy.api.files import TRUST_ROOT, Document
-from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX, VULN
+from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX
 
 _VERSION_TAG: Final = re.compile(r"@refs/tags/v[0-9][^/@]*")
 _SHORT_NAMES: Final = {uri: name for name, uri in ALIASES.items()}
@@ -163,21 +163,12 @@ def _requirement(evidence_type: str, authority_names: list[str], source: ImageSo
     else:
         requirement["attestation"] = {"predicateType": evidence_type, "of": authority_names}
         facts = [fact for fact in _required_facts(source) if fact.has_type(evidence_type)]
-        if select := _select(evidence_type, facts):
-            requirement["attestation"]["select"] = select.value
+        if evidence_type in {CYCLONEDX, SPDX}:  # so that no SBOM outvotes another, once the user adds rules for them
+            requirement["attestation"]["select"] = Select.ALL.value
         storages = {fact.stored_as for fact in facts}
         if storages != {StoredAs.ATTESTATION}:
             requirement["attestation"]["storedAs"] = [storage.value for storage in StoredAs if storage in storages]
     return requirement
-
-
-def _select(predicate_type: str, facts: Iterable[Fact]) -> Select | None:
-    """Return the `select` under which no SBOM or scan outvotes another, once the user adds rules for their content."""
-    if predicate_type == VULN:
-        # Only an authority that requires a transparency log is certain to have a proven time.
-        has_times = all(not fact.signer.key and fact.signer.root and fact.signer.root.has_logs for fact in facts)
-        return Select.NEWEST if has_times else Select.ALL
-    return Select.ALL if predicate_type in {CYCLONEDX, SPDX} else None
 
 
 def _required_facts(source: ImageSource) -> set[Fact]:
