@@ -11,8 +11,9 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.model.validity import format_time
+from controller.base.wording import counted
 from controller.cli.inputs import options
-from controller.inspection.inputs.advisory_omissions import counted, ineffective_lines, omission_lines, partial_answers
+from controller.inspection.inputs.advisory_omissions import ineffective_lines, omission_lines, partial_answers
 from controller.inspection.inputs.advisory_sources import AdvisorySources
 from controller.inspection.inputs.files import file_errors
 from controller.messages.sanitize import clean

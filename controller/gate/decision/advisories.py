@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING
 from controller.base.errors import Code, Reason, Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.gate.decision.findings import Findings
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
-from controller.policy.predicates.fields import first_few
 from controller.policy.predicates.scans.check import ScanRule, vulnerable_reason, worst_first
 from controller.policy.predicates.scans.model import ScanFinding
 

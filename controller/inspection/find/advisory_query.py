@@ -10,6 +10,7 @@ from msgspec import Struct
 from controller.base.errors import Code, Invalid, Reason, Refused, Trait
 from controller.base.settings import Limits
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.inspection.find import listed
 from controller.inspection.find.queries import ONLY_GO_MODULES, Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.inspection.inputs.advisory_omissions import ineffective_lines, omission_lines, partial_answers
@@ -19,7 +20,7 @@ from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed, Match
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.compile.requirements import CompiledSbom
-from controller.policy.predicates.fields import first_few, text
+from controller.policy.predicates.fields import text
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import generators

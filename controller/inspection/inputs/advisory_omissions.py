@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from controller.base.wording import counted
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.advisory_sources import MAX_WARNINGS, AdvisorySources
 from controller.json_models import output_models
@@ -19,11 +20,6 @@ _REASONS: Final[Mapping[Omission, str]] = {
     Omission.NO_VERSIONS: "no versions or ranges",
     Omission.NO_PACKAGE: "no package",
 }
-
-
-def counted(count: int, noun: str, plural: str = "") -> str:
-    """Return `1 record` or `2,000 records`."""
-    return f"{count:,} {noun if count == 1 else plural or noun + 's'}"
 
 
 def ineffective_lines(builder: FeedBuilder) -> Iterator[str]:

@@ -112,10 +112,3 @@ def posix_time(value: Any) -> float | None:
         return datetime.fromisoformat(value.upper()).timestamp()
     except (ValueError, OverflowError):
         return None
-
-
-def first_few(words: Sequence[str], limit: int = 3) -> str:
-    """Return the first few distinct words as a text, with the number of further words."""
-    distinct = list(dict.fromkeys(words))
-    more = f" +{len(distinct) - limit} more" if len(distinct) > limit else ""
-    return ", ".join(distinct[:limit]) + more

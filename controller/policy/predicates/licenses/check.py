@@ -18,8 +18,8 @@ from msgspec import Struct
 
 from controller.base.errors import Clue, Code, Reason
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.policy.api.field_types import OnFinding
-from controller.policy.predicates.fields import first_few
 from controller.policy.predicates.licenses.enumerations import split_into_names
 from controller.policy.predicates.licenses.expression import MAX_EXPRESSION_LENGTH, NoExpressionError, is_satisfied
 from controller.policy.predicates.licenses.identifiers import is_known

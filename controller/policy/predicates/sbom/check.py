@@ -17,8 +17,9 @@ from msgspec.structs import FieldInfo, fields
 from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.policy.api.predicate_types import CYCLONEDX
-from controller.policy.predicates.fields import first_few, read_document, unwrapped
+from controller.policy.predicates.fields import read_document, unwrapped
 from controller.policy.predicates.licenses.check import ONLY_RECOGNIZED, LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.stated import License
 from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT

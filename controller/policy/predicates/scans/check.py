@@ -13,8 +13,8 @@ from typing import Any, Final
 from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.model.validity import format_time
+from controller.base.wording import first_few
 from controller.policy.api import predicate_types
-from controller.policy.predicates.fields import first_few
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.scans import openvex
 from controller.policy.predicates.scans import reports as scan_reports

@@ -355,7 +355,7 @@ def test_the_reason_shows_the_worst_first_and_counts_the_rest() -> None:
         "it has vulnerabilities that the policy denies: expected no vulnerability of severity High or above; "
         "found CVE-2026-9 (Critical) in "
         "openssl 1.1.1n-0+deb11u3, CVE-2026-2 (High) in openssl 1.1.1n-0+deb11u3, fixed in 1.1.1n-0+deb11u4, "
-        "CVE-2026-3 (High) in openssl 1.1.1n-0+deb11u3, fixed in 1.1.1n-0+deb11u4 +2 more"
+        "CVE-2026-3 (High) in openssl 1.1.1n-0+deb11u3, fixed in 1.1.1n-0+deb11u4 and 2 more"
     )
 
 
@@ -372,4 +372,4 @@ def test_counts_have_limits() -> None:
         scan(*many),
     )
     assert code(found) is Code.VULNERABLE
-    assert "+998 more" in why(found)
+    assert "and 998 more" in why(found)
