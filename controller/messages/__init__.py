@@ -1,7 +1,8 @@
 """What people read about a verdict. Facts come first, and text comes last (ADR 0028).
 
-    causes.py      flattens a report into causes, each of a kind (`kinds.py`)
-    sentences.py   gives each kind its sentence
+    kinds.py       defines each kind of cause: its reasons, its sentence, its step, and whether the image can be repaired
+    causes.py      flattens a report into causes, each of a kind
+    sentences.py   fills in the facts of a cause
     steps.py       chooses the steps for an image from all its causes; `hints.py` adds what only commands print
     denial.py, warnings.py, enforcement.py   lay these out as a refusal, as warnings, and as a single line
 

@@ -5,7 +5,7 @@ reason. `causes` has one for each requirement that has an effect. `in_full` adds
 that people read.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -14,7 +14,15 @@ from controller.base.errors import Clue, Code, Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Kind, kind_of_failure, kind_of_pass, kind_of_unknown
+from controller.messages.kinds import (
+    DENIED_CONTENT,
+    REVOKED_SIGNER,
+    Fix,
+    Kind,
+    kind_of_failure,
+    kind_of_pass,
+    kind_of_unknown,
+)
 from controller.policy.compile.compiled import PolicyId, TrustException
 from controller.policy.compile.effect import Effect
 
@@ -39,7 +47,6 @@ _UNDECIDED_CODES: Final = frozenset(
 )
 """Reasons for an unknown result. The next attempt may have another result."""
 _NO_REQUIREMENT: Final = RequirementResult("", "", Outcome.FAILED, Effect.IGNORE)
-WRONG_SIGNER: Final = frozenset({Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM})
 _FOREIGN: Final = frozenset({Code.WRONG_KEY, Code.WRONG_FORMAT, Code.NO_CERTIFICATE})
 _OF_OTHER_AUTHORITY: Final = _FOREIGN | {
     Code.WRONG_ISSUER,
@@ -48,8 +55,6 @@ _OF_OTHER_AUTHORITY: Final = _FOREIGN | {
     Code.LOG_UNTRUSTED,
 }
 """The codes with which an authority rejects the valid evidence of another one."""
-_SHARED: Final = REVOKED_SIGNER | {Kind.OTHER_IDENTITY, Kind.OTHER_REF, Kind.OTHER_INSTANCE, Kind.EXCEPTED}
-"""These causes are told once, however many requirements they affect."""
 
 _Part = PolicyResult | RequirementResult
 _Makers = dict[str, tuple[PolicyId, str]]
@@ -87,6 +92,11 @@ class Cause(Struct, frozen=True):
     def root(self) -> Reason:
         """The underlying reason."""
         return self.reason.cause or self.reason
+
+    @property
+    def fix(self) -> Fix:
+        """What ends this cause."""
+        return self.kind.definition.fix
 
     @property
     def policy_and_requirement(self) -> str:
@@ -181,8 +191,10 @@ def _as_failure(cause: Cause, makers: _Makers) -> Cause:
     if kind is Kind.FURTHER_SIGNATURE:
         return replace(cause, kind=kind, signed_by=tuple(map(str, root.items)))
     rejected = [check for check in part.checks if check.reason == root]
-    if kind is Kind.UNUSABLE_EVIDENCE and cause.reason.cause and cause.reason.has(Clue.SAYS_NOT_MET) and not rejected:
-        return replace(cause, kind=Kind.UNCHECKED)  # an answer of the registry was rejected, and not the evidence
+    # If no check has the underlying reason, a response of the registry was rejected, and not the evidence.
+    is_about_response = cause.reason.cause is not None and cause.reason.has(Clue.SAYS_NOT_MET) and not rejected
+    if kind is Kind.UNUSABLE_EVIDENCE and is_about_response:
+        return replace(cause, kind=Kind.UNCHECKED)
     if others := tuple(dict.fromkeys(name for check in rejected if (name := _other_authority(check, makers)))):
         return replace(cause, kind=Kind.FURTHER_SIGNATURE if part.kind == "signature" else Kind.MISSING, signed_by=others)
     return replace(cause, kind=kind, signed_by=tuple(check.authority for check in rejected[:1]))
@@ -195,30 +207,36 @@ def in_full(report: Report, given: Sequence[Cause]) -> list[Cause]:
     makers = _makers(report)
     found = [each for cause in given for each in (cause, *_concealed(cause, makers))]
     failing = [cause for cause in given if cause.kind is not Kind.EXCEPTED and cause.result.outcome is not Outcome.PASS]
-    lacks_signer = any(cause.result.demand.signers for cause in failing)
-    if lacks_signer and not is_signed(report, failing) and not any(cause.kind in REVOKED_SIGNER for cause in found):
-        found += list(_revoked_signatures(report, failing[0]))[:1]  # only another policy may know the key
-    policies = {policy for cause in failing if cause.denies for policy in cause.policies}
-    if earlier := tuple(each for each in report.earlier_denials if each.policy in policies):
-        found += _earlier_causes(replace(report, policies=earlier, earlier_denials=()))
+    if not any(cause.kind in REVOKED_SIGNER for cause in found):
+        found += _revocation_in_other_policy(report, failing)
+    denying = {policy for cause in failing if cause.denies for policy in cause.policies}
+    found += _earlier_causes(report, denying)
+    found += _circumstances(report, denying)
+    revocations = REVOKED_SIGNER | {Kind.REVOKED_IMAGE}
+    return sorted(_told_once(found), key=lambda cause: (cause.kind not in revocations, cause.kind not in DENIED_CONTENT))
+
+
+def _told_once(found: Iterable[Cause]) -> Iterable[Cause]:
+    """Merge the causes that have the same sentence."""
+    merged: dict[Hashable, Cause] = {}
+    for cause in found:
+        root = cause.root
+        facts = (root.value_of(Clue.HOST) or root.message, root.expected, root.found)
+        is_shared = cause.kind.definition.is_shared or not cause.is_definite
+        requirement = None if is_shared else (cause.requirements, cause.result.demand)
+        _merge(merged, (cause.kind, facts, cause.denies, requirement), cause)
+    return merged.values()
+
+
+def _circumstances(report: Report, policies: Collection[PolicyId]) -> Iterator[Cause]:
+    """Yield what else explains a denial by these policies: the setting `unmatchedImages`, and expired exceptions."""
     denying = [policy for policy in report.policies if policy.policy in policies and policy.effect is Effect.DENY]
     if denying and report.reason and report.reason.has(Clue.DENIES_UNMATCHED):
-        found.append(replace(bare_cause(report.reason), denies=True))
+        yield replace(bare_cause(report.reason), denies=True)
     for policy in denying:
         if expired := policy.expired_exception:
             reason = Reason(Code.EXCEPTED, "", found=expired.name).noting(Clue.TIME, format_expiry(expired))
-            found.append(Cause(Kind.EXCEPTION_EXPIRED, reason, denies=True))
-    merged: dict[Hashable, Cause] = {}
-    for cause in found:
-        root, is_shared = cause.root, cause.kind in _SHARED or not cause.is_definite
-        facts = (root.value_of(Clue.HOST) or root.message, root.expected, root.found)
-        _merge(
-            merged,
-            (cause.kind, facts, cause.denies, None if is_shared else (cause.requirements, cause.result.demand)),
-            cause,
-        )
-    first = REVOKED_SIGNER | {Kind.REVOKED_IMAGE}
-    return sorted(merged.values(), key=lambda cause: (cause.kind not in first, cause.kind not in DENIED_CONTENT))
+            yield Cause(Kind.EXCEPTION_EXPIRED, reason, denies=True)
 
 
 def is_signed(report: Report, given: Iterable[Cause]) -> bool:
@@ -250,8 +268,10 @@ def _parts(policy: PolicyResult) -> Sequence[_Part]:
 def _merge(merged: dict[Hashable, Cause], key: Hashable, cause: Cause) -> None:
     first = merged.setdefault(key, cause)
     if first is not cause:
+        # "It was signed by" says more than "its SBOM was signed by", so the sentence is about the signature.
+        is_first_signature = cause.result.kind == "signature" and first.result.kind != "signature"
         merged[key] = replace(
-            cause if cause.result.kind == "signature" != first.result.kind else first,
+            cause if is_first_signature else first,
             policies=tuple(dict.fromkeys(first.policies + cause.policies)),
             requirements=tuple(dict.fromkeys(first.requirements + cause.requirements)),
             platforms=tuple(dict.fromkeys(first.platforms + cause.platforms)),
@@ -282,37 +302,56 @@ def _other_authority(check: Check, makers: _Makers) -> str:
 
 
 def _concealed(cause: Cause, makers: _Makers) -> Iterator[Cause]:
-    """Yield one cause of each further kind: in the same document, in other trusted statements, and in other signatures."""
-    result, seen = cause.result, {cause.kind, Kind.TOO_NEW, Kind.MISSING}
-    further = [(reason, "") for reason in cause.reason.also]
+    """Yield one cause of each additional kind: in the same document, and in the requirement's other evidence."""
+    result = cause.result
+    additional = [(reason, "") for reason in cause.reason.also]
+    # Other evidence does not matter if the image is admitted anyway, or only has to wait.
     if result.outcome is not Outcome.PASS and cause.kind not in {Kind.EXCEPTED, Kind.TOO_NEW}:
-        counted = {check.authority for check in result.checks if check.reason is None}
-        for check in result.checks:
-            if check.reason is None:
-                continue
-            if check.signer:
-                reasons = (check.reason, *check.reason.also)
-                further += [(each, "") for each in reasons if kind_of_failure(each, result.kind) in DENIED_CONTENT]
-            elif result.kind == "signature" and cause.is_definite and check.authority not in counted:
-                is_foreign = check.reason.code in _FOREIGN or _other_authority(check, makers)
-                if not is_foreign and check.reason.code is not cause.root.code:
-                    further.append((check.reason, check.authority))
-    for reason, authority in further:
+        additional += _faults_of_other_evidence(cause, makers)
+    seen = {cause.kind, Kind.TOO_NEW, Kind.MISSING}
+    for reason, authority in additional:
         if (kind := kind_of_failure(reason, result.kind)) not in seen:
             seen.add(kind)
             yield replace(cause, kind=kind, reason=reason, is_definite=True, signed_by=(authority,))
 
 
-def _revoked_signatures(report: Report, beside: Cause) -> Iterator[Cause]:
+def _faults_of_other_evidence(cause: Cause, makers: _Makers) -> Iterator[tuple[Reason, str]]:
+    """Yield what trusted statements say against the image, and why an authority rejects a signature, with its name."""
+    result = cause.result
+    satisfied = {check.authority for check in result.checks if check.reason is None}
+    lacks_signature = result.kind == "signature" and cause.is_definite
+    for check in result.checks:
+        if check.reason is None:
+            continue
+        if check.signer:  # of a verified statement, only denied content matters, because new evidence does not end it
+            reasons = (check.reason, *check.reason.also)
+            yield from ((each, "") for each in reasons if kind_of_failure(each, result.kind) in DENIED_CONTENT)
+        elif lacks_signature and check.authority not in satisfied:
+            is_of_another_signer = check.reason.code in _FOREIGN or _other_authority(check, makers)
+            is_told_already = check.reason.code is cause.root.code
+            if not is_of_another_signer and not is_told_already:
+                yield check.reason, check.authority
+
+
+def _revocation_in_other_policy(report: Report, failing: Sequence[Cause]) -> list[Cause]:
+    """Return a signature by a revoked key that only another policy knows. Without it, the step would be to sign."""
+    lacks_signer = any(cause.result.demand.signers for cause in failing)
+    if not lacks_signer or is_signed(report, failing):
+        return []
     for result in results_of(report):
         for check in result.checks:
             if check.reason and (check.is_revoked or check.names_revoked_key):
                 kind = kind_of_failure(check.reason, result.kind)
-                yield Cause(kind, check.reason, denies=beside.denies, signed_by=(check.authority,))
+                return [Cause(kind, check.reason, denies=failing[0].denies, signed_by=(check.authority,))]
+    return []
 
 
-def _earlier_causes(earlier: Report) -> Iterator[Cause]:
+def _earlier_causes(report: Report, policies: Collection[PolicyId]) -> Iterator[Cause]:
     """Yield what stored evidence says against an image in an outage. Evidence that is missing may just not be stored."""
+    denials = tuple(each for each in report.earlier_denials if each.policy in policies)
+    if not denials:
+        return
+    earlier = replace(report, policies=denials, earlier_denials=())
     for cause in in_full(earlier, refusals(earlier)):
         if cause.kind in DENIED_CONTENT | REVOKED_SIGNER or any(check.failing for check in cause.result.checks):
             yield replace(cause, reason=cause.reason.noting(Clue.REMARK, "this is known from its stored evidence"))

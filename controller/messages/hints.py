@@ -9,25 +9,21 @@ from controller.base.model.evidence import Format
 from controller.gate.decision.report import Outcome, Report
 from controller.messages.causes import Cause, deciding_causes, in_full, is_accepted_elsewhere, results_of
 from controller.messages.commands import describes_one_platform
-from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Kind
+from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Fix, Kind
 from controller.messages.steps import stays_failing
 from controller.policy.api.field_types import Platforms
 from controller.policy.compile.requirements import SignerKind
 
-_FOR_OWNER: Final = {
-    Kind.EMPTY_SBOM: "sbom.allowEmpty: true suits a policy for static programs, but also accepts the SBOM of a failed tool",
-    Kind.OTHER_NAME: "if this repository only holds copies, the setting remap accepts the signatures of their originals",
-    Kind.NEW_SIGNER: "spec.knownSigners confirms a signer; every image of this signer then passes",
-}
+_BAD_BUILD: Final = frozenset({Kind.BUILD, Kind.UNKNOWN_BUILD_TYPE})
 
 
 def hints_for(report: Report, *, for_owner: bool) -> list[str]:
     """Return the hints. `for_owner` adds those that change what a policy accepts, for `explain`. A bad image gets none."""
     causes = in_full(report, deciding_causes(report))
-    if any(cause.kind in (DENIED_CONTENT - {Kind.BUILD}) | REVOKED_SIGNER | {Kind.REVOKED_IMAGE} for cause in causes):
+    if any(cause.kind in (DENIED_CONTENT - _BAD_BUILD) | REVOKED_SIGNER | {Kind.REVOKED_IMAGE} for cause in causes):
         return []
     hints = [hint for cause in causes for hint in (*_about_pipeline(cause), *_about_copies(report, cause))]
-    if for_owner and not any(cause.kind is Kind.BUILD for cause in causes):
+    if for_owner and not any(cause.kind in _BAD_BUILD for cause in causes):
         hints += [hint for cause in causes for hint in (*_about_trust(report, cause), *_about_policy(cause))]
     return list(dict.fromkeys(hints))
 
@@ -70,7 +66,7 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
 
 
 def _about_trust(report: Report, cause: Cause) -> Iterator[str]:
-    if cause.kind not in {Kind.OTHER_IDENTITY, Kind.OTHER_REF, Kind.UNUSABLE_EVIDENCE}:
+    if cause.fix is not Fix.RIGHT_SIGNER and cause.kind not in {Kind.WRONG_SETUP, Kind.UNUSABLE_EVIDENCE}:
         return
     result, root = cause.result, cause.root
     if is_accepted_elsewhere(report, cause):  # trusting its signer here, too, would remove a second approval
@@ -85,8 +81,8 @@ def _about_trust(report: Report, cause: Cause) -> Iterator[str]:
 
 def _about_policy(cause: Cause) -> Iterator[str]:
     result, coverage = cause.result, cause.result.coverage
-    if cause.kind in _FOR_OWNER:
-        yield _FOR_OWNER[cause.kind]
+    if hint := cause.kind.definition.owner_hint:
+        yield hint
     if (way := cause.reason.value_of(Clue.NEEDS_STORED_AS)) and way != StoredAs.ATTESTATION:
         ways = ", ".join(sorted({*result.demand.stored_as, way}))
         yield f"with storedAs: [{ways}], the document counts if a trusted signer has signed its index or manifest"

@@ -1,143 +1,510 @@
-"""The kinds of causes. A reason code says which check has failed; a kind says what that means for the reader."""
+"""The kinds of causes. A reason code says which check has failed, and a kind says what that means for the reader.
 
-from collections.abc import Mapping
-from enum import Enum, auto
-from typing import Final
+Each kind has one `Definition`: which reasons are of this kind, its sentence, and how it can be fixed.
+"""
+
+from enum import Enum, auto, unique
+from functools import lru_cache
+from typing import Final, Literal
+
+from msgspec import Struct
 
 from controller.base.errors import Clue, Code, Reason, Trait
 
+Sign = Code | Clue | Trait | str
+"""Something that a reason has. A string is the field of its requirement, such as `signature`."""
+Pattern = Sign | tuple[Sign, ...]
+"""A reason matches a tuple if it has all of its signs."""
 
+
+class Fix(Enum):
+    """What ends a cause. This determines whether the image can be repaired (ADR 0047)."""
+
+    NEW_IMAGE = auto()
+    """The image cannot be repaired. `step` says how to get a better one."""
+    NEW_IMAGE_UNLESS_SIGNED = auto()
+    """A signer is revoked. The image can get new evidence only if other signers vouch for it."""
+    RIGHT_SIGNER = auto()
+    """A build by the wrong signer must be replaced, but the right signer can add any other document."""
+    NEW_EVIDENCE = auto()
+    """A signer's pipeline signs or attests the image. The step is built from the requirement and `needed`."""
+    NEW_EVIDENCE_WITHOUT_COMMAND = auto()
+    """The same, but the usual command would repeat the fault, so the step does not show it."""
+    CORRECTION = auto()
+    """Something other than the image and its evidence must change. Without a `step`, `remedies.py` has one."""
+    NOTHING = auto()
+    """The cause has no step of its own."""
+
+
+class Definition(Struct, frozen=True):
+    """All that messages know about a kind.
+
+    Attributes:
+        sentence: What is wrong, never what to do. "It" is the image. `sentences.py` has the facts in braces.
+        fix: What ends the cause.
+        addition: The end of the sentence, which a short line leaves out.
+        step: What to do. For new evidence, it follows the step that asks for the evidence.
+        needed: How new evidence must differ from the rejected one, such as `a new {}`.
+        owner_hint: What `explain` tells the owner of the policy, with the risk of following it.
+        denies_content: A trusted statement or the configuration rejects the image itself.
+        is_shared: The cause is told once, however many requirements it affects.
+        when_failed: The reasons of this kind, if a requirement fails.
+        when_passed: The same if it passes with a warning.
+        when_unknown: The same if its result is unknown. `causes.py` assigns the kinds that have no patterns.
+    """
+
+    sentence: str
+    fix: Fix
+    addition: str = ""
+    step: str = ""
+    needed: str = ""
+    owner_hint: str = ""
+    denies_content: bool = False
+    is_shared: bool = False
+    when_failed: tuple[Pattern, ...] = ()
+    when_passed: tuple[Pattern, ...] = ()
+    when_unknown: tuple[Pattern, ...] = ()
+
+
+_REMOVE: Final = "remove or update the affected packages, and run your pipeline again"
+_REBUILD: Final = "build a new image from its source, with the key that replaces the revoked one. Do not sign this one"
+_BY_PIPELINE: Final = "deploy a build by the pipeline that the policy names as {authorities}"
+_NOT_ACCEPTED: Final = "its {evidence} is not accepted: {message}{details}"
+
+
+@unique
 class Kind(Enum):
-    """What is wrong. `sentences.py` has the meaning of each."""
+    """What is wrong. If several patterns match a reason, one with a clue wins, then one with a trait, then the longest."""
 
-    # Evidence
-    MISSING = auto()
-    OTHER_KEY = auto()
-    FURTHER_SIGNATURE = auto()
-    OTHER_IDENTITY = auto()
-    OTHER_REF = auto()
-    OTHER_INSTANCE = auto()
-    OTHER_IMAGE = auto()
-    SUSPECT_SIGNATURE = auto()
-    OTHER_NAME = auto()
-    OTHER_ANNOTATION = auto()
-    NEW_SIGNER = auto()
-    TOO_OLD = auto()
-    TOO_NEW = auto()
-    AGE_UNPROVEN = auto()
-    EMPTY_SBOM = auto()
-    MISPLACED_SBOM = auto()
-    NO_SUPPLIER = auto()
-    UNUSABLE_EVIDENCE = auto()
-    # The image
-    REVOKED_IMAGE = auto()
-    REVOKED_KEY = auto()
-    NAMES_REVOKED_KEY = auto()
-    REVOKED_PROOF = auto()
-    PACKAGE = auto()
-    LICENCE = auto()
-    UNKNOWN_LICENCE = auto()
-    ADVISORY = auto()
-    VULNERABILITY = auto()
-    IN_GRACE = auto()
-    OUTVOTED = auto()
-    BUILD = auto()
-    RULE = auto()
-    SIGNATURE_RULE = auto()
-    NOT_LISTED = auto()
+    # A revocation
+    REVOKED_IMAGE = Definition(
+        "{message}",
+        Fix.NEW_IMAGE,
+        addition="{details}",
+        step="deploy another build; the platform team knows why this one is revoked",
+    )
+    NAMES_REVOKED_KEY = Definition(
+        "its {evidence} names a key that {revoked_by} has revoked",
+        Fix.NEW_IMAGE_UNLESS_SIGNED,
+        step=_REBUILD,
+        is_shared=True,
+        when_failed=(Clue.NAMES_REVOKED_KEY,),
+    )
+    REVOKED_KEY = Definition(
+        "it is {signed} with a key of {signed_by} that {revoked_by} has revoked",
+        Fix.NEW_IMAGE_UNLESS_SIGNED,
+        step=_REBUILD,
+        is_shared=True,
+        when_failed=(Clue.REVOKED_BY,),
+    )
+    REVOKED_PROOF = Definition(
+        "its {evidence} is revoked: {message}",
+        Fix.NEW_IMAGE_UNLESS_SIGNED,
+        addition="{details}",
+        step=_REBUILD,
+        is_shared=True,
+        when_failed=(Code.REVOKED, Code.CERTIFICATE_REVOKED),
+    )
+
+    # Missing evidence, or evidence of another signer
+    MISSING = Definition(
+        "it has no {evidence} by {signers}",
+        Fix.NEW_EVIDENCE,
+        addition="{identity}",
+        when_failed=(Code.NO_EVIDENCE, Code.WRONG_PREDICATE_TYPE),
+    )
+    OTHER_KEY = Definition(
+        "it has no {evidence} by {signers}, only one by another key",
+        Fix.NEW_EVIDENCE,
+        when_failed=(Code.WRONG_KEY, Code.NO_CERTIFICATE),
+    )
+    FURTHER_SIGNATURE = Definition(
+        "it is signed by {signed_by}, but it also needs a signature by {signers}",
+        Fix.NEW_EVIDENCE,
+        when_failed=(Code.THRESHOLD_NOT_MET, Code.ROLE_NOT_MET),
+    )
+    OTHER_INSTANCE = Definition(
+        "its {evidence} is from {instance}, which the policy does not trust",
+        Fix.CORRECTION,
+        step="ask the platform team which Sigstore instance your pipeline must use",
+        is_shared=True,
+        when_failed=(Clue.OTHER_INSTANCE,),
+    )
+    OTHER_IDENTITY = Definition(
+        "{it} was signed by {subject}",
+        Fix.RIGHT_SIGNER,
+        addition=", but {signed_by} is {trusted_subject}",
+        step=_BY_PIPELINE,
+        is_shared=True,
+        when_failed=(Clue.SUBJECT,),
+    )
+    OTHER_REF = Definition(
+        "{it} was signed for {ref}, but the policy accepts only {trusted_ref}",
+        Fix.RIGHT_SIGNER,
+        addition=" of {workflow}",
+        step="deploy a build of the accepted branch or tag",
+        is_shared=True,
+    )
+    OTHER_SIGNER = Definition(
+        _NOT_ACCEPTED,
+        Fix.RIGHT_SIGNER,
+        addition="{expectation}",
+        step=_BY_PIPELINE,
+        needed="a valid {}",
+        when_failed=(Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM),
+    )
+    NEW_SIGNER = Definition(
+        "it has a new signer, {found}",
+        Fix.NEW_IMAGE,
+        addition=", which the platform team has not confirmed",
+        step="deploy a build by a known signer, and tell the platform team about this one",
+        owner_hint="spec.knownSigners confirms a signer; every image of this signer then passes",
+        when_failed=(Code.NEW_SIGNER,),
+        when_passed=(Code.NEW_SIGNER,),
+    )
+
+    # A signature that does not fit the image
+    SUSPECT_SIGNATURE = Definition(
+        "its signature does not verify, and may be forged or copied",
+        Fix.NEW_IMAGE,
+        addition=": {message}",
+        step="tell the platform team, and build a new image from its source. Do not sign this one",
+        when_failed=(
+            ("signature", Code.SIGNATURE_INVALID),
+            ("signature", Code.WRONG_DIGEST),
+            ("signature", Code.LOG_PROOF_INVALID),
+            ("signature", Code.LOG_ENTRY_MISMATCH),
+            ("signature", Code.CHECKPOINT_INVALID),
+            ("signature", Code.SET_INVALID),
+            ("signature", Code.TIMESTAMP_INVALID),
+        ),
+    )
+    OTHER_NAME = Definition(
+        "it is signed under the name {found}",
+        Fix.NEW_IMAGE,
+        addition=", and not as {expected}",
+        step="if you meant that image, deploy it under that name; otherwise find out who has renamed it",
+        owner_hint="if this repository only holds copies, the setting remap accepts the signatures of their originals",
+        when_failed=(Code.WRONG_IDENTITY,),
+    )
+    SIGNATURE_RULE = Definition(
+        "{message}{details}",
+        Fix.NEW_IMAGE,
+        step="deploy a build whose signature meets this rule, under the name for which it was signed",
+        when_failed=(("signature", Code.VALIDATION_FAILED),),
+    )
+
+    # Evidence that must be made again
+    OTHER_IMAGE = Definition(
+        "its {evidence} was not made for this image",
+        Fix.NEW_EVIDENCE,
+        addition=": {message}{details}",
+        needed="a valid {}",
+        when_failed=(Code.WRONG_DIGEST,),
+    )
+    OTHER_ANNOTATION = Definition(
+        "its signature has {found}",
+        Fix.NEW_EVIDENCE,
+        addition=", but needs {expected}",
+        needed="a properly annotated {}",
+        when_failed=(Code.WRONG_ANNOTATION,),
+    )
+    NAME_NOT_SIGNED = Definition(
+        _NOT_ACCEPTED,
+        Fix.NEW_EVIDENCE,
+        addition="{expectation}",
+        needed="a {} of its name",
+        when_failed=(Code.NAME_NOT_SIGNED,),
+    )
+    NOT_LOGGED = Definition(
+        _NOT_ACCEPTED,
+        Fix.NEW_EVIDENCE,
+        addition="{expectation}",
+        needed="a logged {}",
+        when_failed=(Code.LOG_REQUIRED,),
+    )
+    NO_TIMESTAMP = Definition(
+        _NOT_ACCEPTED,
+        Fix.NEW_EVIDENCE,
+        addition="{expectation}",
+        needed="a timestamped {}",
+        when_failed=(Code.TIME_NOT_PROVEN,),
+    )
+    EXPIRED_SIGNATURE = Definition(
+        _NOT_ACCEPTED,
+        Fix.NEW_EVIDENCE,
+        addition="{expectation}",
+        needed="an unexpired {}",
+        when_failed=(Code.SIGNATURE_EXPIRED,),
+    )
+    TOO_OLD = Definition(
+        "its newest {evidence} is {age} old",
+        Fix.NEW_EVIDENCE,
+        addition=", and the limit is {max_age}",
+        needed="a new {}",
+        when_failed=(Clue.AGE,),
+    )
+    OUTDATED = Definition(
+        _NOT_ACCEPTED,
+        Fix.NEW_EVIDENCE,
+        addition="{expectation}",
+        needed="a new {}",
+        when_failed=(Code.TOO_OLD,),
+    )
+    AGE_UNPROVEN = Definition(
+        "its {evidence} has no proven signing time",
+        Fix.NEW_EVIDENCE,
+        addition=", which the policy needs",
+        needed="a timestamped {}",
+        when_failed=(Clue.AGE_UNPROVEN,),
+    )
+    EMPTY_SBOM = Definition(
+        "its SBOM has no components",
+        Fix.NEW_EVIDENCE,
+        needed="a complete {}",
+        owner_hint="sbom.allowEmpty: true suits a policy for static programs, but also accepts the SBOM of a failed tool",
+        when_failed=(Trait.NO_COMPONENTS,),
+    )
+    INCOMPLETE_SBOM = Definition(
+        _NOT_ACCEPTED,
+        Fix.NEW_EVIDENCE,
+        addition="{expectation}",
+        needed="a complete {}",
+        when_failed=(Code.SBOM_INCOMPLETE,),
+    )
+    MISPLACED_SBOM = Definition(
+        "its SBOM in {format} was attested with the wrong --type",
+        Fix.NEW_EVIDENCE,
+        addition=", instead of cyclonedx or spdxjson",
+        needed="a valid {}",
+        when_failed=(Clue.MISPLACED_SBOM,),
+    )
+    NO_SUPPLIER = Definition(
+        "its SBOM names no supplier for {items}",
+        Fix.NEW_EVIDENCE_WITHOUT_COMMAND,  # Syft does not know every supplier
+        needed="an {} with every supplier",
+        when_failed=(Code.SUPPLIER_MISSING,),
+    )
+    WRONG_SETUP = Definition(
+        _NOT_ACCEPTED,
+        Fix.NEW_EVIDENCE_WITHOUT_COMMAND,
+        addition="{expectation}",
+        step="If that is your pipeline, ask the platform team for the current key or signing setup",
+        needed="a valid {}",
+        when_failed=(
+            Code.OUTSIDE_VALIDITY,
+            Code.CERTIFICATE_INVALID,
+            Code.CERTIFICATE_UNTRUSTED,
+            Code.ROOT_IN_CHAIN,
+            Code.SCT_MISSING,
+            Code.SCT_INVALID,
+            Code.LOG_UNTRUSTED,
+            Code.LOG_PROOF_MISSING,
+            Code.TIMESTAMP_UNTRUSTED,
+            Code.OPINION_UNSUPPORTED,
+            Code.WRONG_ALGORITHM,
+            Code.UNKNOWN_CRITICAL,
+            Code.PLUGIN_REQUIRED,
+        ),
+    )
+    UNUSABLE_EVIDENCE = Definition(_NOT_ACCEPTED, Fix.NEW_EVIDENCE, addition="{expectation}", needed="a valid {}")
+    """Every failure that matches no pattern."""
+
+    # The content of the image, and its build
+    PACKAGE = Definition(
+        "it contains {items}, which the policy does not allow",
+        Fix.NEW_IMAGE,
+        step=_REMOVE,
+        denies_content=True,
+        when_failed=(Code.PACKAGE_DENIED,),
+    )
+    LICENCE = Definition(
+        "it contains {items}, whose licence is not allowed",
+        Fix.NEW_IMAGE,
+        step=_REMOVE,
+        denies_content=True,
+        when_failed=(Code.LICENSE_DENIED,),
+    )
+    UNKNOWN_LICENCE = Definition(
+        "it contains {items}, whose licence is not recognised",
+        Fix.NEW_IMAGE,
+        step="replace these packages, or have their licences reviewed, and run your pipeline again",
+        denies_content=True,
+        when_failed=(Clue.UNRECOGNIZED_LICENSE,),
+    )
+    ADVISORY = Definition(
+        "it contains {items}",
+        Fix.NEW_IMAGE,
+        addition=", which an advisory reports as malicious or vulnerable",
+        step=_REMOVE,
+        denies_content=True,
+        when_failed=(Code.ADVISORY_MATCH,),
+    )
+    VULNERABILITY = Definition(
+        "it is vulnerable to {items}",
+        Fix.NEW_IMAGE,
+        step=_REMOVE,
+        denies_content=True,
+        when_failed=(Code.VULNERABLE,),
+    )
+    IN_GRACE = Definition(
+        "it has a vulnerability that the policy tolerates only until {time}: {items}",
+        Fix.NEW_IMAGE,
+        step=_REMOVE,
+        when_passed=(Code.IN_GRACE,),
+    )
+    OUTVOTED = Definition(
+        "one of its {evidence}s lists {items}",
+        Fix.NEW_IMAGE,
+        addition=", which is not allowed, but another {evidence} passes",
+        step=_REMOVE,
+        when_passed=(Code.OUTVOTED,),
+    )
+    BUILD = Definition(
+        "its build is not accepted: {message}{details}",
+        Fix.NEW_IMAGE,
+        addition="{expectation}",
+        step="deploy a build from the source and the builder that the policy expects",
+        denies_content=True,
+        when_failed=(
+            Code.WRONG_BUILDER,
+            Code.WRONG_BUILD_TYPE,
+            Code.WRONG_SOURCE,
+            Code.LEVEL_NOT_MET,
+            ("provenance", Code.CONTENT_CONTRADICTS),
+        ),
+    )
+    UNKNOWN_BUILD_TYPE = Definition(
+        "its build is not accepted: {message}{details}",
+        Fix.NEW_IMAGE,
+        addition="{expectation}",
+        step="tell the platform team that Sigward cannot read the source in provenance of this build type",
+        denies_content=True,
+        when_failed=(Clue.UNKNOWN_BUILD_TYPE,),
+    )
+    RULE = Definition(
+        "{message}",
+        Fix.NEW_IMAGE,
+        step="deploy another build that meets this rule",
+        denies_content=True,
+        when_failed=(Code.VALIDATION_FAILED, Code.WRONG_CONFIG),
+    )
+    NOT_LISTED = Definition(
+        "its digest is not one of those that the policy lists",
+        Fix.NEW_IMAGE,
+        addition=", which are {expected}",
+        step="deploy a digest that the policy lists",
+        when_failed=(Code.DIGEST_NOT_LISTED,),
+    )
+
+    # The image could not be checked
+    NO_ANSWER = Definition(
+        "it could not be checked, because {host} did not answer",
+        Fix.CORRECTION,
+        addition="{details}",
+        when_unknown=((Clue.HOST, Code.UNREACHABLE),),
+    )
+    HOST_ERROR = Definition(
+        "it could not be checked, because {host} answered with an error",
+        Fix.CORRECTION,
+        addition="{details}",
+        when_unknown=((Clue.HOST, Code.REGISTRY_ERROR),),
+    )
+    RATE_LIMIT = Definition(
+        "it could not be checked, because {host} limits the rate of requests",
+        Fix.CORRECTION,
+        addition="{details}",
+        when_unknown=((Clue.HOST, Code.RATE_LIMITED),),
+    )
+    REJECTED_CREDENTIALS = Definition(
+        "it could not be checked, because {host} rejected the credentials",
+        Fix.CORRECTION,
+        addition="{details}{secrets}",
+        when_unknown=((Clue.SENT_CREDENTIALS, Code.UNAUTHORIZED),),
+    )
+    NO_ACCESS = Definition(
+        "it could not be checked, because {host} requires credentials",
+        Fix.CORRECTION,
+        addition="{details}",
+        when_unknown=((Clue.HOST, Code.UNAUTHORIZED),),
+    )
+    UNCHECKED = Definition(
+        "it could not be checked: {message}",
+        Fix.CORRECTION,
+        addition="{details}{expectation}",
+        when_failed=(Code.LIMIT_EXCEEDED, Code.BLOCKED, Code.DIGEST_MISMATCH, Code.NOT_FOUND, Code.FEED_STALE),
+    )
+    """Also every unknown result that matches no pattern."""
+    INVALID_POLICY = Definition(
+        "it could not be checked, because the policy is invalid",
+        Fix.CORRECTION,
+        addition=": {message}{details}{expectation}",
+    )
+
     # Everything else
-    NO_ANSWER = auto()
-    HOST_ERROR = auto()
-    RATE_LIMIT = auto()
-    NO_ACCESS = auto()
-    REJECTED_CREDENTIALS = auto()
-    UNCHECKED = auto()
-    INVALID_POLICY = auto()
-    EXCEPTED = auto()
-    EXCEPTION_EXPIRED = auto()
-    OTHER = auto()
+    TOO_NEW = Definition(
+        "its signature is too new, and will be old enough at {time}",
+        Fix.NOTHING,  # all such causes share the step to wait
+        when_failed=(Code.TOO_NEW,),
+    )
+    EXCEPTED = Definition(
+        "it is admitted by exception {found} until {time}",
+        Fix.CORRECTION,
+        addition=", with the reason: {message}",
+        is_shared=True,
+    )
+    EXCEPTION_EXPIRED = Definition("the exception {found}, which covered this image, expired at {time}", Fix.NOTHING)
+    OTHER = Definition("{message}", Fix.CORRECTION, addition="{details}{expectation}")
+    """A cause that belongs to no requirement, and every warning of a pass that matches no pattern."""
+
+    @property
+    def definition(self) -> Definition:
+        """The sentence, the step, and all else that belongs to this kind."""
+        return self.value
 
 
-REVOKED_SIGNER: Final = frozenset({Kind.REVOKED_KEY, Kind.NAMES_REVOKED_KEY, Kind.REVOKED_PROOF})
-DENIED_CONTENT: Final = frozenset(
-    {Kind.PACKAGE, Kind.LICENCE, Kind.UNKNOWN_LICENCE, Kind.ADVISORY, Kind.VULNERABILITY, Kind.BUILD, Kind.RULE}
-)
-"""A trusted statement or the configuration rejects the image itself."""
-
-_BY_CLUE: Final[Mapping[Clue, Kind]] = {
-    Clue.NAMES_REVOKED_KEY: Kind.NAMES_REVOKED_KEY,
-    Clue.REVOKED_BY: Kind.REVOKED_KEY,
-    Clue.OTHER_INSTANCE: Kind.OTHER_INSTANCE,
-    Clue.AGE: Kind.TOO_OLD,
-    Clue.AGE_UNPROVEN: Kind.AGE_UNPROVEN,
-    Clue.MISPLACED_SBOM: Kind.MISPLACED_SBOM,
-    Clue.UNRECOGNIZED_LICENSE: Kind.UNKNOWN_LICENCE,
-}
-_OF_PASS: Final = {Code.IN_GRACE: Kind.IN_GRACE, Code.OUTVOTED: Kind.OUTVOTED, Code.NEW_SIGNER: Kind.NEW_SIGNER}
-_BY_CODE: Final[Mapping[Code, Kind]] = {
-    **dict.fromkeys((Code.NO_EVIDENCE, Code.WRONG_PREDICATE_TYPE), Kind.MISSING),
-    **dict.fromkeys((Code.WRONG_KEY, Code.NO_CERTIFICATE), Kind.OTHER_KEY),
-    **dict.fromkeys((Code.THRESHOLD_NOT_MET, Code.ROLE_NOT_MET), Kind.FURTHER_SIGNATURE),
-    **dict.fromkeys((Code.REVOKED, Code.CERTIFICATE_REVOKED), Kind.REVOKED_PROOF),
-    **dict.fromkeys((Code.WRONG_BUILDER, Code.WRONG_BUILD_TYPE, Code.WRONG_SOURCE, Code.LEVEL_NOT_MET), Kind.BUILD),
-    **dict.fromkeys((Code.VALIDATION_FAILED, Code.WRONG_CONFIG), Kind.RULE),
-    **dict.fromkeys((Code.LIMIT_EXCEEDED, Code.BLOCKED, Code.DIGEST_MISMATCH, Code.NOT_FOUND), Kind.UNCHECKED),
-    Code.WRONG_DIGEST: Kind.OTHER_IMAGE,
-    Code.WRONG_IDENTITY: Kind.OTHER_NAME,
-    Code.WRONG_ANNOTATION: Kind.OTHER_ANNOTATION,
-    Code.NEW_SIGNER: Kind.NEW_SIGNER,
-    Code.TOO_NEW: Kind.TOO_NEW,
-    Code.SUPPLIER_MISSING: Kind.NO_SUPPLIER,
-    Code.PACKAGE_DENIED: Kind.PACKAGE,
-    Code.LICENSE_DENIED: Kind.LICENCE,
-    Code.ADVISORY_MATCH: Kind.ADVISORY,
-    Code.VULNERABLE: Kind.VULNERABILITY,
-    Code.DIGEST_NOT_LISTED: Kind.NOT_LISTED,
-    Code.FEED_STALE: Kind.UNCHECKED,
-}
-_DOES_NOT_VERIFY: Final = (
-    Code.SIGNATURE_INVALID,
-    Code.WRONG_DIGEST,
-    Code.LOG_PROOF_INVALID,
-    Code.LOG_ENTRY_MISMATCH,
-    Code.CHECKPOINT_INVALID,
-    Code.SET_INVALID,
-    Code.TIMESTAMP_INVALID,
-)
-_BY_FIELD: Final = {
-    **{("signature", code): Kind.SUSPECT_SIGNATURE for code in _DOES_NOT_VERIFY},
-    ("signature", Code.VALIDATION_FAILED): Kind.SIGNATURE_RULE,
-    ("provenance", Code.CONTENT_CONTRADICTS): Kind.BUILD,
-}
-_OF_HOST: Final = {
-    Code.UNREACHABLE: Kind.NO_ANSWER,
-    Code.REGISTRY_ERROR: Kind.HOST_ERROR,
-    Code.RATE_LIMITED: Kind.RATE_LIMIT,
-    Code.UNAUTHORIZED: Kind.NO_ACCESS,
-}
+REVOKED_SIGNER: Final = frozenset(kind for kind in Kind if kind.definition.fix is Fix.NEW_IMAGE_UNLESS_SIGNED)
+DENIED_CONTENT: Final = frozenset(kind for kind in Kind if kind.definition.denies_content)
+_Patterns = Literal["when_failed", "when_passed", "when_unknown"]
 
 
 def kind_of_pass(reason: Reason) -> Kind:
     """Return the kind of the warning with which a requirement passes."""
-    return _OF_PASS.get(reason.code, Kind.OTHER)
+    return _best_match("when_passed", _signs(reason)) or Kind.OTHER
 
 
 def kind_of_unknown(reason: Reason) -> Kind:
     """Return the kind of a reason for an unknown result."""
-    if reason.code is Code.UNAUTHORIZED and reason.has(Clue.SENT_CREDENTIALS):
-        return Kind.REJECTED_CREDENTIALS
-    return _OF_HOST.get(reason.code, Kind.UNCHECKED) if reason.has(Clue.HOST) else Kind.UNCHECKED
+    return _best_match("when_unknown", _signs(reason)) or Kind.UNCHECKED
 
 
 def kind_of_failure(reason: Reason, field: str) -> Kind:
     """Return the kind of a reason for which a requirement, such as a `signature`, certainly fails."""
-    for clue, kind in _BY_CLUE.items():
-        if reason.has(clue):
-            return kind
-    if subject := reason.value_of(Clue.SUBJECT):
-        workflow, separator, _ = subject.partition("@refs/")
-        is_same_workflow = separator and workflow == reason.value_of(Clue.TRUSTED_SUBJECT).partition("@refs/")[0]
-        return Kind.OTHER_REF if is_same_workflow else Kind.OTHER_IDENTITY
-    if reason.trait is Trait.NO_COMPONENTS:
-        return Kind.EMPTY_SBOM
-    return _BY_FIELD.get((field, reason.code)) or _BY_CODE.get(reason.code, Kind.UNUSABLE_EVIDENCE)
+    kind = _best_match("when_failed", _signs(reason) | {field}) or Kind.UNUSABLE_EVIDENCE
+    return Kind.OTHER_REF if kind is Kind.OTHER_IDENTITY and _differs_only_in_ref(reason) else kind
+
+
+def _differs_only_in_ref(reason: Reason) -> bool:
+    workflow, separator, _ = reason.value_of(Clue.SUBJECT).partition("@refs/")
+    return bool(separator) and workflow == reason.value_of(Clue.TRUSTED_SUBJECT).partition("@refs/")[0]
+
+
+def _signs(reason: Reason) -> frozenset[Sign | None]:
+    return frozenset((reason.code, reason.trait, *(clue for clue, _ in reason.clues)))
+
+
+@lru_cache(maxsize=256)
+def _best_match(patterns: _Patterns, signs: frozenset[Sign | None]) -> Kind | None:
+    """Return the kind with the most specific matching pattern. Of equally specific ones, the first in `Kind` wins."""
+    candidates = [
+        (kind, pattern if isinstance(pattern, tuple) else (pattern,))
+        for kind in Kind
+        for pattern in getattr(kind.definition, patterns)
+    ]
+    matching = [(kind, _specificity(pattern)) for kind, pattern in candidates if signs.issuperset(pattern)]
+    return max(matching, key=lambda match: match[1])[0] if matching else None
+
+
+def _specificity(pattern: tuple[Sign, ...]) -> tuple[bool, bool, int]:
+    types = set(map(type, pattern))
+    return Clue in types, Trait in types, len(pattern)

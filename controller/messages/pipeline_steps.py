@@ -4,14 +4,14 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from controller.base.errors import Clue, Code
+from controller.base.errors import Clue
 from controller.base.model import media_types
 from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.gate.decision.report import DemandedSigner
 from controller.messages.causes import Cause
 from controller.messages.commands import Command, describes_one_platform, evidence_command, is_private_root
-from controller.messages.kinds import Kind
+from controller.messages.kinds import Fix, Kind
 from controller.messages.sentences import EVIDENCE, joined, named, quoted
 from controller.messages.signers import Signers, missing_signers
 from controller.messages.step import Action, Step, Target
@@ -19,35 +19,8 @@ from controller.policy.compile.requirements import SignerKind
 
 _MAX_CAUSES: Final = 32
 """More steps do not fit into a message, and tenants choose the number of their requirements."""
-_NEEDED: Final[Mapping[Code, str]] = {
-    Code.TOO_OLD: "a new {}",
-    Code.SBOM_INCOMPLETE: "a complete {}",
-    Code.SUPPLIER_MISSING: "an {} with every supplier",
-    Code.LOG_REQUIRED: "a logged {}",
-    Code.TIME_NOT_PROVEN: "a timestamped {}",
-    Code.SIGNATURE_EXPIRED: "an unexpired {}",
-    Code.WRONG_ANNOTATION: "a properly annotated {}",
-    Code.NAME_NOT_SIGNED: "a {} of its name",
-}
-"""How the new evidence must differ from the rejected one."""
-_WRONG_SETUP: Final = frozenset(
-    {
-        Code.OUTSIDE_VALIDITY,
-        Code.CERTIFICATE_INVALID,
-        Code.CERTIFICATE_UNTRUSTED,
-        Code.ROOT_IN_CHAIN,
-        Code.SCT_MISSING,
-        Code.SCT_INVALID,
-        Code.LOG_UNTRUSTED,
-        Code.LOG_PROOF_MISSING,
-        Code.TIMESTAMP_UNTRUSTED,
-        Code.OPINION_UNSUPPORTED,
-        Code.WRONG_ALGORITHM,
-        Code.UNKNOWN_CRITICAL,
-        Code.PLUGIN_REQUIRED,
-    }
-)
-"""The pipeline runs the right command already, so repeating it would give the same result."""
+_NAMED_PIPELINE: Final = "The pipeline of {pipelines} needs {these}"
+_YOUR_PIPELINE: Final = "If your pipeline signs as {pipelines}, it needs {these}"
 _PLAIN: Final = {"sbom": "an {}", "attestation": "an {}", "provenance": "{}"}
 _BUILDX: Final = {"sbom": "--sbom=true", "provenance": "--provenance=builder-id=URL"}
 _STORED_AS: Final[Mapping[str, StoredAs]] = {
@@ -58,22 +31,31 @@ _STORED_AS: Final[Mapping[str, StoredAs]] = {
 
 def pipeline_steps(lacking: Sequence[Cause], target: Target, *, is_signed: bool) -> list[Step]:
     """Return the steps. Causes that one signer can end share a step. `is_signed` says that the image's origin is known."""
-    needs = [(signers, cause) for cause in lacking[:_MAX_CAUSES] for signers in missing_signers(cause.result)]
+    groups = _by_signers(lacking[:_MAX_CAUSES])
+    uses_of_name = Counter(map(named, groups))
+    steps = []
+    for signers, causes in groups.items():
+        name = named(signers)
+        if uses_of_name[name] > 1:  # two policies may use one name for different keys
+            name += f" of policy {causes[0].policies[0]}"
+        steps.append(_step(causes, signers, name, target, is_signed=is_signed))
+    return steps
+
+
+def _by_signers(lacking: Sequence[Cause]) -> dict[Signers, list[Cause]]:
+    """Group the causes by who must sign. If one needs "ci", and another "ci" or "qa", then "ci" ends both."""
+    needs = [(signers, cause) for cause in lacking for signers in missing_signers(cause.result)]
     narrowest_first = {each: {*each.among} for each in sorted(dict(needs), key=lambda each: len(each.among))}
-    chosen = {
-        signers: next(each for each, names in narrowest_first.items() if each.needed == signers.needed and names <= accepted)
-        for signers, accepted in narrowest_first.items()
-    }
+
+    def narrowest_within(wanted: Signers) -> Signers:
+        accepted = narrowest_first[wanted]
+        return next(each for each, among in narrowest_first.items() if each.needed == wanted.needed and among <= accepted)
+
+    chosen = {signers: narrowest_within(signers) for signers in narrowest_first}
     groups: dict[Signers, list[Cause]] = {}
     for signers, cause in needs:
         groups.setdefault(chosen[signers], []).append(cause)
-    names = Counter(map(named, groups))
-    steps = []
-    for signers, causes in groups.items():
-        # Two policies may use one name for different keys.
-        name = named(signers) + (f" of policy {causes[0].policies[0]}" if names[named(signers)] > 1 else "")
-        steps.append(_step(causes, signers, name, target, is_signed=is_signed))
-    return steps
+    return groups
 
 
 def storage(cause: Cause) -> StoredAs:
@@ -84,36 +66,46 @@ def storage(cause: Cause) -> StoredAs:
 
 
 def _step(causes: Sequence[Cause], signers: Signers, name: str, target: Target, *, is_signed: bool) -> Step:
-    evidence = joined(list(dict.fromkeys(map(_evidence, causes))))
     # Usually only vendors sign with OpenPGP, so the commands are for another signer if there is one. A private
     # instance comes before the public one, because a mistake then publishes nothing.
     signer = min(signers.among, key=lambda each: (each.kind is SignerKind.OPENPGP, not is_private_root(each.trust_root)))
     commands = _commands(causes, signer, target)
-    pipelines = quoted((each.authority for each in signers.among if _commands(causes, each, target) == commands), "or")
-    these = "this step" if len(commands) == 1 else "these steps"
-    lead = f"The pipeline of {pipelines} needs {these}"
-    if target is Target.NEW_IMAGE:
-        text = f"the new image needs {evidence} by {name}"
-    elif is_signed and all(
-        describes_one_platform(each.result.demand) and storage(each) is StoredAs.ATTESTATION for each in causes
-    ):
-        text = f"have {name} attest {evidence}"
-    else:
-        kinds = {each.kind if each.result.kind == "signature" and not each.platforms else None for each in causes}
-        text = f"use an image with {evidence} by {name}"
-        if kinds == {Kind.FURTHER_SIGNATURE}:
-            text = f"deploy it after it has been approved and signed by {name}"
-        elif kinds <= {Kind.MISSING, Kind.OTHER_KEY}:
-            text = f"use an image signed by {name}"
-        lead = f"If your pipeline signs as {pipelines}, it needs {these}"
-        lead += "" if kinds == {Kind.FURTHER_SIGNATURE} else " for what it builds"
+    text, lead = _wording(causes, name, target, is_signed=is_signed)
     if _uses_github_action(signer):
         text += ", made with actions/attest and push-to-registry: true"
-    elif any(map(_has_wrong_setup, causes)):
-        text += ". If that is your pipeline, ask the platform team for the current key or signing setup"
-    remarks = _remarks(commands, signer, target)
+    else:
+        text = ". ".join((text, *dict.fromkeys(filter(None, map(_own_step, causes)))))
+    pipelines = quoted((each.authority for each in signers.among if _commands(causes, each, target) == commands), "or")
+    lead = lead.format(pipelines=pipelines, these="this step" if len(commands) == 1 else "these steps")
     requirements = tuple(name for cause in causes for name in cause.requirements)
-    return Step(Action.SIGN, target, text, requirements, signers, commands, lead, tuple(remarks))
+    return Step(Action.SIGN, target, text, requirements, signers, commands, lead, tuple(_remarks(commands, signer, target)))
+
+
+def _wording(causes: Sequence[Cause], name: str, target: Target, *, is_signed: bool) -> tuple[str, str]:
+    """Return the text of a step, and the template of the sentence that leads to its commands."""
+    evidence = joined(list(dict.fromkeys(map(_evidence, causes))))
+    if target is Target.NEW_IMAGE:
+        return f"the new image needs {evidence} by {name}", _NAMED_PIPELINE
+    # An SBOM or a scan can be added to a running release, because a tool reads it from the image.
+    if is_signed and all(map(_is_made_from_image, causes)):
+        return f"have {name} attest {evidence}", _NAMED_PIPELINE
+    # Sigward cannot know who has pushed an image without trusted evidence, so no step asks to sign this very image.
+    needs_only_signatures = all(each.result.kind == "signature" and not each.platforms for each in causes)
+    kinds = {each.kind for each in causes}
+    if needs_only_signatures and kinds == {Kind.FURTHER_SIGNATURE}:
+        return f"deploy it after it has been approved and signed by {name}", _YOUR_PIPELINE
+    is_simply_unsigned = needs_only_signatures and kinds <= {Kind.MISSING, Kind.OTHER_KEY}
+    text = f"use an image signed by {name}" if is_simply_unsigned else f"use an image with {evidence} by {name}"
+    return text, f"{_YOUR_PIPELINE} for what it builds"
+
+
+def _is_made_from_image(cause: Cause) -> bool:
+    return describes_one_platform(cause.result.demand) and storage(cause) is StoredAs.ATTESTATION
+
+
+def _own_step(cause: Cause) -> str:
+    """Return what a kind adds to the request for evidence. The step of any other kind is about a new image."""
+    return cause.kind.definition.step if cause.fix in {Fix.NEW_EVIDENCE, Fix.NEW_EVIDENCE_WITHOUT_COMMAND} else ""
 
 
 def _remarks(commands: Sequence[Command], signer: DemandedSigner, target: Target) -> Iterator[str]:
@@ -126,16 +118,11 @@ def _remarks(commands: Sequence[Command], signer: DemandedSigner, target: Target
         yield f"{platform} is each platform by its digest, from crane digest --platform"
 
 
-def _has_wrong_setup(cause: Cause) -> bool:
-    return cause.kind is Kind.UNUSABLE_EVIDENCE and cause.root.code in _WRONG_SETUP
-
-
 def _evidence(cause: Cause) -> str:
     """Describe the evidence that is needed, such as `a new vulnerability scan of each platform`."""
     field, way = cause.result.kind, storage(cause)
-    is_invalid = cause.kind in {Kind.UNUSABLE_EVIDENCE, Kind.OTHER_IMAGE, Kind.MISPLACED_SBOM}
-    usual = "a valid {}" if is_invalid else _PLAIN.get(field, "a {}")
-    text = _NEEDED.get(cause.root.code, usual).format(EVIDENCE.get(field, "signature"))
+    template = cause.kind.definition.needed or _PLAIN.get(field, "a {}")
+    text = template.format(EVIDENCE.get(field, "signature"))
     if way is StoredAs.SIGNED_INDEX:
         return (
             text + (f" (docker buildx build {_BUILDX[field]})" if field in _BUILDX else "") + " in an index that is signed"
@@ -164,6 +151,6 @@ def _commands(causes: Sequence[Cause], signer: DemandedSigner, target: Target) -
         evidence_command(cause, signer, target.value, for_platforms=_is_for_platforms(cause))
         for cause in causes
         if storage(cause) is StoredAs.ATTESTATION and not _uses_github_action(signer)
-        if not _has_wrong_setup(cause) and cause.kind is not Kind.NO_SUPPLIER  # Syft does not know every supplier
+        if cause.fix is not Fix.NEW_EVIDENCE_WITHOUT_COMMAND
     )
     return tuple(dict.fromkeys(commands))

@@ -1,7 +1,7 @@
-"""The sentence for each kind of cause. It begins with what is wrong with the image, and "it" is always the image."""
+"""Fills the sentence of a kind (`kinds.py`) with the facts of a cause."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from controller.base.errors import Clue
@@ -12,52 +12,6 @@ from controller.messages.sanitize import clean, clip_words, short_digests
 from controller.messages.signers import Signers, missing_signers
 from controller.policy.compile.requirements import SignerKind
 
-_SENTENCES: Final[Mapping[Kind, tuple[str, str]]] = {
-    Kind.MISSING: ("it has no {evidence} by {signers}", "{identity}"),
-    Kind.OTHER_KEY: ("it has no {evidence} by {signers}, only one by another key", ""),
-    Kind.FURTHER_SIGNATURE: ("it is signed by {signed_by}, but it also needs a signature by {signers}", ""),
-    Kind.OTHER_IDENTITY: ("{it} was signed by {subject}", ", but {signed_by} is {trusted_subject}"),
-    Kind.OTHER_REF: ("{it} was signed for {ref}, but the policy accepts only {trusted_ref}", " of {workflow}"),
-    Kind.OTHER_INSTANCE: ("its {evidence} is from {instance}, which the policy does not trust", ""),
-    Kind.OTHER_IMAGE: ("its {evidence} was not made for this image", ": {message}{details}"),
-    Kind.SUSPECT_SIGNATURE: ("its signature does not verify, and may be forged or copied", ": {message}"),
-    Kind.OTHER_NAME: ("it is signed under the name {found}", ", and not as {expected}"),
-    Kind.OTHER_ANNOTATION: ("its signature has {found}", ", but needs {expected}"),
-    Kind.NEW_SIGNER: ("it has a new signer, {found}", ", which the platform team has not confirmed"),
-    Kind.TOO_OLD: ("its newest {evidence} is {age} old", ", and the limit is {max_age}"),
-    Kind.TOO_NEW: ("its signature is too new, and will be old enough at {time}", ""),
-    Kind.AGE_UNPROVEN: ("its {evidence} has no proven signing time", ", which the policy needs"),
-    Kind.EMPTY_SBOM: ("its SBOM has no components", ""),
-    Kind.MISPLACED_SBOM: ("its SBOM in {format} was attested with the wrong --type", ", instead of cyclonedx or spdxjson"),
-    Kind.NO_SUPPLIER: ("its SBOM names no supplier for {items}", ""),
-    Kind.UNUSABLE_EVIDENCE: ("its {evidence} is not accepted: {message}{details}", "{expectation}"),
-    Kind.REVOKED_IMAGE: ("{message}", "{details}"),
-    Kind.REVOKED_KEY: ("it is {signed} with a key of {signed_by} that {revoked_by} has revoked", ""),
-    Kind.NAMES_REVOKED_KEY: ("its {evidence} names a key that {revoked_by} has revoked", ""),
-    Kind.REVOKED_PROOF: ("its {evidence} is revoked: {message}", "{details}"),
-    Kind.PACKAGE: ("it contains {items}, which the policy does not allow", ""),
-    Kind.LICENCE: ("it contains {items}, whose licence is not allowed", ""),
-    Kind.UNKNOWN_LICENCE: ("it contains {items}, whose licence is not recognised", ""),
-    Kind.ADVISORY: ("it contains {items}", ", which an advisory reports as malicious or vulnerable"),
-    Kind.VULNERABILITY: ("it is vulnerable to {items}", ""),
-    Kind.IN_GRACE: ("it has a vulnerability that the policy tolerates only until {time}: {items}", ""),
-    Kind.OUTVOTED: ("one of its {evidence}s lists {items}", ", which is not allowed, but another {evidence} passes"),
-    Kind.BUILD: ("its build is not accepted: {message}{details}", "{expectation}"),
-    Kind.RULE: ("{message}", ""),
-    Kind.SIGNATURE_RULE: ("{message}{details}", ""),
-    Kind.NOT_LISTED: ("its digest is not one of those that the policy lists", ", which are {expected}"),
-    Kind.NO_ANSWER: ("it could not be checked, because {host} did not answer", "{details}"),
-    Kind.HOST_ERROR: ("it could not be checked, because {host} answered with an error", "{details}"),
-    Kind.RATE_LIMIT: ("it could not be checked, because {host} limits the rate of requests", "{details}"),
-    Kind.NO_ACCESS: ("it could not be checked, because {host} requires credentials", "{details}"),
-    Kind.REJECTED_CREDENTIALS: ("it could not be checked, because {host} rejected the credentials", "{details}{secrets}"),
-    Kind.UNCHECKED: ("it could not be checked: {message}", "{details}{expectation}"),
-    Kind.INVALID_POLICY: ("it could not be checked, because the policy is invalid", ": {message}{details}{expectation}"),
-    Kind.EXCEPTED: ("it is admitted by exception {found} until {time}", ", with the reason: {message}"),
-    Kind.EXCEPTION_EXPIRED: ("the exception {found}, which covered this image, expired at {time}", ""),
-    Kind.OTHER: ("{message}", "{details}{expectation}"),
-}
-"""What was found, and an addition that a short line leaves out."""
 EVIDENCE: Final = {
     "sbom": "SBOM",
     "provenance": "provenance",
@@ -81,7 +35,7 @@ def sentence(cause: Cause, limit: int = 1000) -> str:
 
 def forms(cause: Cause) -> Iterator[str]:
     """Yield the sentence in ever shorter forms, which leave out whole parts. The first thing that was found stays."""
-    main, addition = _SENTENCES[cause.kind]
+    main, addition = cause.kind.definition.sentence, cause.kind.definition.addition
     facts, root = _facts(cause), cause.root
     remarks = dict.fromkeys(f"; {text}" for clue, text in root.clues + cause.reason.clues if clue is Clue.REMARK and text)
     for template, count, ending in (
