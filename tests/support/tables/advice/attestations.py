@@ -260,6 +260,15 @@ def fork(scenario: Scenario) -> Iterator[None]:
 
 
 @TABLE.row(Code.WRONG_SOURCE)
+def unknown_build_type(scenario: Scenario) -> Iterator[None]:
+    scenario.require(provenance={"builders": [BUILDER], "source": {"repository": "https://git.example.com/shop/web"}})
+    attest_provenance(scenario, build_type="https://ci.example/v1")
+    yield
+    scenario.rebuild()
+    attest_provenance(scenario)
+
+
+@TABLE.row(Code.WRONG_SOURCE)
 def provenance_of_another_run(scenario: Scenario) -> Iterator[None]:
     def attest_in(repository: str) -> None:
         content = statement(ALIASES["slsaprovenance1"], provenances.workflow(), scenario.image.digest)
@@ -311,6 +320,18 @@ def old_scan(scenario: Scenario) -> Iterator[None]:
     scan_at(T0 - 2 * DAY)
     yield
     scan_at(T0)
+
+
+@TABLE.row(Code.TOO_OLD)
+def scan_without_a_time(scenario: Scenario) -> Iterator[None]:
+    def attest(predicate: object) -> None:
+        ci.push(ci.sigstore.sign_statement(content=statement(ALIASES["vuln"], predicate, scenario.image.digest)))
+
+    ci, scenario.now = Pipeline(scenario), T0 + 60
+    scenario.require(vulnerabilities={"maxAge": "24h"})
+    attest({"scanner": {"result": scans.trivy(CreatedAt=None, Metadata={})}})
+    yield
+    attest(predicates.scan(scenario.image, moment(T0), ()))
 
 
 @TABLE.row(Code.MALFORMED)
