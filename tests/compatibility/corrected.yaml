@@ -363,3 +363,11 @@
   test: tests/interop/test_alerts.py::test_alerts_fire_exactly_when_expected
 - reason: After a key was revoked or had expired, an image that its document had refused was admitted, because the document counted as missing.
   test: tests/attacks/test_distrusted_key_hides_violation.py::test_only_a_violation_counts
+- reason: verify --print-exception took the digest from a tag that the thief of a revoked key may have moved.
+  test: tests/integration/cli/test_changing_a_key.py::test_an_exception_for_a_revoked_signer_needs_a_digest
+- reason: verify --print-exception waived a violation in a document by a revoked or expired key, without naming it.
+  test: tests/integration/cli/test_changing_a_key.py::test_no_exception_is_printed_for_a_violation_in_a_distrusted_sbom
+- reason: verify --without-key exited with 0 although a mirror, a key or the objects of a custom kind were not read.
+  test: tests/integration/cli/test_changing_a_key.py::test_a_mirror_that_could_not_be_read_gives_status_3
+- reason: A revoked or expired key with a valid successor caused a lint warning, and the condition Expiring.
+  test: tests/unit/policy/test_retired_keys.py::test_only_a_valid_successor_silences_the_warnings

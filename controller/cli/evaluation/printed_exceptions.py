@@ -3,6 +3,9 @@
 An exception covers every combination of its images, digests, namespaces, policies and requirements. So refusals share an
 exception only if that adds no combination. The images are evaluated again with the exceptions, and only those are printed
 that admit an image. An image that only a mode admits gets the exceptions that mode Enforce would need.
+
+After a key has leaked, an exception must not admit what the thief has pushed, or what was refused before the revocation. So
+the image of a revoked key must be named by digest, and an image with a violation in a distrusted document gets no exception.
 """
 
 import argparse
@@ -14,7 +17,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
-from controller.base.errors import Code, Invalid
+from controller.base.errors import Code, Invalid, Trait
 from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -22,9 +25,10 @@ from controller.cli.evaluation import evaluate
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.messages.causes import causes_without_exceptions, in_full, refusals
+from controller.messages.causes import Cause, causes_without_exceptions, in_full, refusals
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.messages.kinds import DENIED_CONTENT
+from controller.output import exit_codes
 from controller.output.notes import note
 from controller.output.yaml import as_yaml
 from controller.policy.api.exception import EVERY
@@ -64,12 +68,12 @@ def run(arguments: argparse.Namespace) -> int:
         raise Invalid(Code.INVALID_USAGE, "is too long", field="--duration", expected=expected)
     reports = evaluation.reports
     denied = [report for report in reports if report.enforced is Verdict.DENY]
-    if any(not report.container_image.namespace for report in denied):
-        raise Invalid(Code.INVALID_USAGE, "is missing", field="--namespace", expected="the namespace of the exception")
     for report in denied:
-        _check_named_by_digest(report)
+        _check_image(report)
 
-    documents = [_document(spec, arguments, now) for spec in _narrowest_specs(denied, request.policies)]
+    violating = [report for report in denied if _distrusted_violations(report)]
+    eligible = [report for report in denied if report not in violating]
+    documents = [_document(spec, arguments, now) for spec in _narrowest_specs(eligible, request.policies)]
     if documents:
         compiled = [compile_exception(Document(document, "command line"), limits, now) for document in documents]
         policies = replace(request.policies, exceptions=(*request.policies.exceptions, *compiled))
@@ -78,7 +82,9 @@ def run(arguments: argparse.Namespace) -> int:
     notes = [] if denied else ["no image is refused, so no exception is needed"]
     for before, after in zip(reports, evaluation.reports, strict=True):
         image = before.container_image.image
-        if (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
+        if before in violating:
+            notes += [f"no exception is printed for {image}: {describe(cause)}" for cause in _distrusted_violations(before)]
+        elif (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
             cause = enforced_refusal(after) or refusals(after)[0]
             notes.append(f"no exception for a digest admits {image}: {describe(cause)}")
         elif before.enforced is Verdict.DENY and not after.passed:  # a registry may have recovered meanwhile
@@ -89,11 +95,13 @@ def run(arguments: argparse.Namespace) -> int:
     for text in dict.fromkeys(notes):
         note(text)
     evaluation.print_notes()
-    return evaluation.document().exit_code
+    return exit_codes.REFUSED if violating else evaluation.document().exit_code
 
 
-def _check_named_by_digest(report: Report) -> None:
-    """Reject a tag if a revoked key has signed its image. The error omits the digest, which may be the thief's."""
+def _check_image(report: Report) -> None:
+    """Require a namespace, and a digest if a revoked key has signed the image. The tag's digest may be the thief's."""
+    if not report.container_image.namespace:
+        raise Invalid(Code.INVALID_USAGE, "is missing", field="--namespace", expected="the namespace of the exception")
     checks = (check for policy in report.policies for requirement in policy.requirements for check in requirement.checks)
     is_tag = report.reference is not None and report.reference.digest is None
     if is_tag and any(check.is_revoked or check.names_revoked_key for check in checks):
@@ -103,6 +111,11 @@ def _check_named_by_digest(report: Report) -> None:
             field="--print-exception",
             expected="IMAGE@sha256:DIGEST, with the digest from the records of your build system, not from the registry",
         )
+
+
+def _distrusted_violations(report: Report) -> list[Cause]:
+    """Return the violations that documents by a revoked or expired key show."""
+    return causes_without_exceptions(report, lambda part: part.reason and part.reason.trait is Trait.DISTRUSTED_VIOLATION)
 
 
 def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str]:

@@ -1,12 +1,12 @@
 """Compare the reports on an image with a key (`before`) and without it (`after`). No I/O.
 
-A milder result can be the worse one: an SBOM with a denied package stops refusing its image once nobody trusts it.
+A milder result can be the worse one: an SBOM with a denied package stops refusing its image once its key is not listed.
 """
 
 from collections.abc import Collection, Iterator
 from itertools import product
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Code, Reason, Trait
 from controller.base.structs import replace
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, Report, RequirementResult, Verdict
 from controller.json_models.key_models import Consequence, WorseRequirement
@@ -45,6 +45,8 @@ def worse_requirements(before: Report, after: Report) -> Iterator[WorseRequireme
             is_same_platform = old.platform == new.platform or not (old.platform and new.platform)
             if old.name == new.name and is_same_platform and (consequence := _consequence(old, new)):
                 digests = old.coverage.source_digests or (old.platform_digest or before.digest,)
+                if old.reason and old.reason.trait is Trait.DISTRUSTED_VIOLATION:
+                    digests = ()  # scripts copy the documents at these references, and the thief may have added some
                 yield WorseRequirement(
                     policy=str(policy.policy),
                     name=old.name,

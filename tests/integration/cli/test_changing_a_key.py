@@ -359,6 +359,41 @@ async def test_an_exception_for_a_revoked_signer_needs_a_digest(site: Site, keys
     assert (await site.verify(unsigned.reference, *PRINT_EXCEPTION)).code == 0
 
 
+def distrust_old_key(site: Site, how: str, **spec: Any) -> None:
+    old = {"pem": OLD.public_pem} | ({"notAfter": "2020-01-01T00:00:00Z"} if how == "expired" else {})
+    spec |= {"revoked": {"keys": [OLD.fingerprint]}} if how == "revoked" else {}
+    authorities = [{"name": "ci", "keys": [{"pem": NEW.public_pem}, old]}]
+    site.api.put(CTP, policy(authorities=authorities, require=[SIGNED, SBOM], **spec))
+
+
+@pytest.mark.parametrize("how", ["revoked", "expired"])
+@pytest.mark.parametrize("mode", ["Enforce", "Warn"])
+async def test_no_exception_is_printed_for_a_violation_in_a_distrusted_sbom(site: Site, how: str, mode: str) -> None:
+    distrust_old_key(site, how, mode=mode)
+    clean, bad, known = (site.running(name, OLD) for name in ("clean", "bad", "known"))
+    for image, key, package in ((clean, OLD, CLEAN), (bad, OLD, DENIED), (known, NEW, DENIED)):
+        site.attest(image, key, package)
+    alone = await site.verify(bad.pinned, *PRINT_EXCEPTION)
+    assert (alone.code, alone.out) == (1, "")
+    assert "event-stream" in alone.err.partition("no exception is printed")[2]
+
+    together = await site.verify(clean.pinned, bad.pinned, known.pinned, *PRINT_EXCEPTION)
+    assert (together.code, [str(each.digest) in together.out for each in (clean, bad, known)]) == (1, [True, False, True])
+    others = await site.verify(clean.pinned, known.pinned, *PRINT_EXCEPTION)
+    assert (others.code, "event-stream" in others.err) == (0, True)
+
+
+@pytest.mark.parametrize("how", ["revoked", "expired"])
+async def test_deleting_a_distrusted_key_is_listed_without_a_reference_to_copy(site: Site, how: str) -> None:
+    distrust_old_key(site, how)
+    for name, package in (("good", CLEAN), ("bad", DENIED)):
+        site.attest(site.running(name, NEW), OLD, package)
+    ran = await site.without_old()
+    assert (ran.code, consequences(ran)) == (1, {"bad sbom": "NotApplied"})
+    (image,) = ran.document["images"]
+    assert (image["passesToday"], image["requirements"][0]["references"]) == (False, [])
+
+
 @pytest.mark.parametrize(
     ("arguments", "problem"),
     [

@@ -142,10 +142,14 @@ async def test_the_report_names_the_namespaces_that_are_ready_to_enforce(
 async def test_the_exception_for_enforce_is_printed_with_what_it_lifts(
     tmp_path: Path, registry: EmbeddedRegistry, spec: dict[str, Any], remark: str
 ) -> None:
-    Signer(registry).sign(image := ImageBuilder(registry).image("shop/web", "1"), RELEASE)
+    image = ImageBuilder(registry).image("shop/web", "1")
+    name = image.reference
+    if "unsafeKeepTag" not in spec:  # the image of a revoked key needs its digest
+        Signer(registry).sign(image, RELEASE)
+        name = image.pinned
     leaked = policy("leaked", mode="Audit", revoked={"keys": [RELEASE.fingerprint]})
     file = write(tmp_path / "corp.yaml", corp(registry.host, **spec), leaked)
-    command = ("verify", image.reference, "-n", "shop", "--policy", file, "--insecure-registry", registry.host)
+    command = ("verify", name, "-n", "shop", "--policy", file, "--insecure-registry", registry.host)
     printed = await sigward(*command, *PRINT)
     assert (printed.code, remark in printed.err) == (0, True), printed.err
     write(file, corp(registry.host), leaked, yaml.safe_load(printed.out))

@@ -66,7 +66,7 @@ IDENTITY, SECOND_IDENTITY = (
     for name in ("ci", "second")
 )
 ANCHORS = (ANCHOR, SECOND_ANCHOR)
-STORE_CHANGES = [(ANCHOR, THIRD_ANCHOR), (ANCHOR,), (), Same(ANCHORS[::-1])]
+STORE_CHANGES: list[object] = [(ANCHOR, THIRD_ANCHOR), (ANCHOR,), (), Same(ANCHORS[::-1])]
 SMALLER_LIMITS = Limits(attestation_bytes=1 << 20)
 REVOKED = frozenset({"ab" * 32})
 REASON = Reason(Code.KEY_UNAVAILABLE, "Secret shop/keys does not exist")
