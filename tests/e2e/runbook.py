@@ -265,9 +265,9 @@ def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iter
         # `find` also searches Sigward's own Pods. The chart's default name of their image would lead to Docker Hub.
         image = {"repository": f"localhost:{registry.host.rpartition(':')[2]}/sigward"}
         scope = {"matchLabels": {SCOPE: INSTALLATION}}
-        release.install(
-            image=image, webhook={"namespaceSelector": scope, "customKinds": SENT, "excludedNamespaces": [*EXCLUDED]}
-        )
+        custom_kinds = [] if more_settings.get("imagePaths") == [] else SENT
+        webhook = {"namespaceSelector": scope, "customKinds": custom_kinds, "excludedNamespaces": [*EXCLUDED]}
+        release.install(image=image, webhook=webhook)
         operator = stack.enter_context(release.operator())
         replica = stack.enter_context(release.replica())
         release.configure()

@@ -6,7 +6,7 @@ from pathlib import Path
 import yaml
 
 from controller.policy.advisories.file_format import ARTIFACT_TYPE
-from controller.tools.demo.images import Image
+from controller.tools.demo.images import Image, ImageBuilder
 from tests.e2e.background import Loop
 from tests.e2e.replicas import CHART, REPOSITORY, VALIDATING
 from tests.e2e.runbook import EXCLUDED, INSTALLATION, Day, following
@@ -22,20 +22,31 @@ ROTATION = "guides/operations/key-rotation.md"
 LEAK = "guides/operations/leaked-key.md"
 CLEAN, DENIED = "koa@2.0.0", "event-stream@3.3.6"
 SBOM = {"name": "sbom", "sbom": {"of": ["vendor", "release"], "select": "All", "packages": {"deny": [f"pkg:npm/{DENIED}"]}}}
-"""It leaves `onMissing` at its default, so an image is admitted if its SBOM is not trusted."""
+"""It leaves `onMissing` at its default, so an image is admitted if its SBOM is missing."""
 WITHOUT_KEY = "sigward verify --running --without-key release.pub"
 
 
-def assert_only_the_key_was_replaced(day: Day) -> None:
-    """Both policies must end up with the vendor's key in one authority, and the spare and the new key in the other."""
-    vendor, spare, new = (fingerprint(day, name) for name in ("vendor", "spare", "next"))
-    listing = "kubectl get ctp corp storefront -o json | jq -c '[.items[].status.authorities[] | [.keys[].sha256] | sort]'"
-    day.check(listing, json.dumps([[vendor], sorted([spare, new])] * 2, separators=(",", ":")))
+def assert_the_old_key_stays_without_a_warning(day: Day) -> None:
+    """Both policies must end up with the vendor's key in one authority, and the spare, old and new key in the other."""
+    vendor, *ours = (fingerprint(day, name) for name in ("vendor", "spare", "release", "next"))
+    policies = "kubectl get ctp corp storefront -o json | jq -c '[.items[].status"
+    expected = json.dumps([[vendor], sorted(ours)] * 2, separators=(",", ":"))
+    day.check(f"{policies}.authorities[] | [.keys[].sha256] | sort]'", expected)
+    about_keys = 'select(.type == "Expiring" and .status == "True" or (.message // "" | test("SHA256:")))'
+    day.check(f"{policies}.conditions[] | {about_keys}]'", "[]")
 
 
-def assert_the_feed_stops_the_removal(day: Day) -> None:
+def assert_the_feed_depends_on_the_key(day: Day) -> str:
     done = day.run(WITHOUT_KEY)
     assert (done.returncode, "AdvisoryFeed daily would be discarded" in done.stdout) == (1, True), done.stderr + done.stdout
+    return done.stdout
+
+
+def refused_only_by_the_old_key(day: Day) -> Image:
+    """An image with the vendor's signature. Its only SBOM is by the key `release`, and lists a denied package."""
+    image = day.signed("shop/bad", "vendor")
+    attest(day, image, "release", syft_cyclonedx(DENIED))
+    return image
 
 
 def assert_the_files_can_be_applied(day: Day, files: PolicyFiles) -> None:
@@ -63,7 +74,7 @@ def of_vendor(day: Day, package: str) -> Image:
 
 
 def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
-    with following(LEAK, tmp_path, loop) as day:
+    with following(LEAK, tmp_path, loop, imagePaths=[]) as day:
         shop = day.shop
         require_signatures(day, SBOM)
 
@@ -76,11 +87,14 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         for file, package in (("advisories/own.json", "malware"), ("harmless.json", "other")):
             (day.folder / file).write_text(json.dumps(osv_record("MAL-2026-1", "npm", package)), encoding="utf-8")
         thief_publishes_feed()
-        web, legacy, forged = (released(day, f"shop/{name}", CLEAN) for name in ("web", "legacy", "retired"))
+        web, legacy = (str(released(day, f"shop/{name}", CLEAN).pinned) for name in ("web", "legacy"))
+        moved_to_unsigned, moved_to_signed = (
+            ImageBuilder(shop.registry).image(f"shop/{name}", "1", content=b"by the thief") for name in ("web", "legacy")
+        )
+        day.must(f"cosign sign --key release.key {moved_to_signed.pinned}")
         bought = day.signed("shop/web", "vendor", tag="bought")
         attest(day, bought, "vendor", syft_cyclonedx(CLEAN))
-        bad = day.signed("shop/bad", "vendor")  # only an SBOM by the leaked key refuses it
-        attest(day, bad, "release", syft_cyclonedx(DENIED))
+        bad = refused_only_by_the_old_key(day)
         clean, malware, unmatched = of_vendor(day, "clean"), of_vendor(day, "malware"), shop.unsigned("other/tool")
         require = [{"name": "sbom", "onMissing": "Deny", "sbom": {"advisories": ["daily"]}}]
         match = {"images": [f"{shop.registry.host}/vendor/**"]}
@@ -92,18 +106,14 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         day.deploy("web", web)
         leaked = fingerprint(day, "release")
         day.values |= {"5f" * 32: leaked, "5f" * 6: leaked[:12]}
-        day.values["sha256:WEB_DIGEST"] = str(web.digest)
-        day.expect(starting=[web, legacy, forged, bought, clean, malware, unmatched], refused=[shop.unsigned(), bad])
+        day.values |= {"sha256:WEB_DIGEST": web.partition("@")[2], "sha256:LEGACY_DIGEST": legacy.partition("@")[2]}
+        day.expect(starting=[web, legacy, moved_to_signed, bought, clean, malware, unmatched])
+        day.expect(refused=[moved_to_unsigned, bad])
         files = PolicyFiles(day)
+        day.edits += [files.add_next_key, files.remove_old_key_from_feeds]
 
-        def keep_rules_in_force() -> None:
-            files.spec("corp")["require"][-1]["onMissing"] = "Deny"
-            files.add_next_key()
-
-        day.edits += [keep_rules_in_force, files.remove_old_key]
-
-        day.step(1)
-        day.step(2, refused=[web, legacy, forged, malware])
+        day.step(1, refused=[malware])
+        day.step(2, refused=[web, legacy, moved_to_signed])
         shop.admit("tool", unmatched)
         assert shop.image_of("tool") == str(unmatched.reference), "the revocation pins no image"
         thief_publishes_feed()
@@ -113,34 +123,43 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         write_sbom(day, CLEAN)
         day.step(4, starting=[web])
         day.check("kubectl sigward status --failing shop > /dev/null; echo $?", "0")
-        attest(day, legacy, "next", syft_cyclonedx(CLEAN))
-        assert "not checked" not in day.step(5, starting=[legacy])[0]
-        assert_the_feed_stops_the_removal(day)
+        assert "were not checked" in " ".join(day.step(5, starting=[legacy])[0].split())
+        for image, status, words in (
+            (moved_to_signed.reference, 2, "moved this tag"),
+            (bad.pinned, 1, "no exception is printed"),
+        ):
+            done = day.run(f"sigward verify {image} -n shop --print-exception --reason r --owner o --duration 1h")
+            assert (done.returncode, done.stdout, words in " ".join(done.stderr.split())) == (status, "", True), done.stderr
+        assert_the_feed_depends_on_the_key(day)
         day.must("oras tag $FEED@$DIGEST latest")
         day.step(6)
-        assert_only_the_key_was_replaced(day)
+        assert_the_old_key_stays_without_a_warning(day)
         assert_the_files_can_be_applied(day, files)
 
 
-def assert_another_time_limit_is_noticed(day: Day, files: PolicyFiles) -> None:
-    comparison = day.steps[5].partition("\n```\n")[0] + "\n```\n"
-    new_key = files.spec("secret")["authorities"][0]["keys"][-1]
-    new_key["notAfter"] = at(86400 * 365)
-    files.apply()
-    assert json.loads(day.follow(comparison)[0])["name"] == "secret"
-    del new_key["notAfter"]
-    files.apply()
+def sign_old_images_again(day: Day, web: Image, running_bad: Image) -> None:
+    """Follow the loops of the reference, and delete the workload that they must not sign."""
+    reference = (REPOSITORY / "docs/reference/key-changes.md").read_text(encoding="utf-8")
+    signing_again = reference.partition("\n## Sign old images again\n")[2].partition("\n## ")[0]
+    day.follow(signing_again)
+    by_new_key = day.must(f"cosign verify-attestation --key next.pub --type cyclonedx {web.pinned}")
+    assert len(by_new_key.splitlines()) == 1, "neither a scan nor an unverified SBOM is copied"
+    assert day.run(f"sigward verify --key next.pub {running_bad.pinned}").returncode == 1
+    day.check(WITHOUT_KEY, "…do not sign it…1 of 7 workloads…(1 already refused)")
+    day.must("kubectl -n shop delete deployment bad; kubectl -n shop delete replicaset,pod -l app=bad --force")
+    day.run("kubectl sigward recheck; sleep 1")  # `cache.refusalTtl` of this installation
 
 
 def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
-    with following(ROTATION, tmp_path, loop) as day:
-        unsigned, bad = day.shop.unsigned(), day.shop.unsigned("shop/bad")
+    with following(ROTATION, tmp_path, loop, imagePaths=[]) as day:
+        unsigned, running_bad = day.shop.unsigned(), day.shop.unsigned("shop/running-bad")
         day.deploy("unsigned", str(unsigned.pinned))
-        day.deploy("bad", str(bad.pinned))
+        day.deploy("bad", str(running_bad.pinned))
         require_signatures(day, SBOM)
-        day.must(f"cosign sign --key release.key {bad.pinned}")
+        day.must(f"cosign sign --key release.key {running_bad.pinned}")
+        bad = refused_only_by_the_old_key(day)
         for package in (DENIED, CLEAN):
-            attest(day, bad, "release", syft_cyclonedx(package))
+            attest(day, running_bad, "release", syft_cyclonedx(package))
         web = released(day, "shop/web", CLEAN)
         for scan in ({"vulnerabilities": [{"id": "CVE-2026-1"}]}, {"metadata": {"tools": [{"name": "grype"}]}}):
             attest(day, web, "release", syft_cyclonedx(CLEAN) | scan)
@@ -158,30 +177,25 @@ def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
         feed = push_feed(day.shop.registry, naming("unrelated", hours_old=5), key=None)
         day.must(f"cosign sign --key release.key {feed.pinned}")
         day.shop.cluster.apply(advisory_feed(day.shop.registry, authority={"keys": inline(day, "spare", "release")}))
-        day.expect(starting=[web, night, retired, bought, in_secret, of_tenant], refused=[unsigned, ended, bad])
+        day.expect(starting=[web, night, retired, bought, in_secret, of_tenant], refused=[unsigned, ended, bad, running_bad])
         files = PolicyFiles(day)
-        day.edits += [files.add_next_key, files.remove_old_key]
+        day.edits += [files.add_next_key, files.retire_old_key]
         build = day.shop.unsigned("shop/web", "2")
         day.values["sha256:NEW_BUILD_DIGEST"] = str(build.digest)
 
-        day.step(1, starting=[build])
+        day.step(1)
+        day.step(2, starting=[str(build.pinned)])
         day.must(f"cosign sign --key next.key {ended.pinned}")  # it must stay refused
-        assert_the_feed_stops_the_removal(day)
+        assert "Deployment shop/night (idle)" in assert_the_feed_depends_on_the_key(day)
         day.must(f"cosign sign --key next.key {feed.pinned}")
-        assert "Deployment shop/night (idle)" in day.step(2)[0]
-        day.step(3)
-        by_new_key = day.must(f"cosign verify-attestation --key next.pub --type cyclonedx {web.pinned}")
-        assert len(by_new_key.splitlines()) == 1, "neither a scan nor an unverified SBOM is copied"
-        day.values["0 of … workloads would get worse"] = "1 of 7 workloads would get worse (1 already refused)"
-        day.step(4)
-        assert day.run(f"sigward verify --key next.pub {bad.pinned}").returncode == 1
 
-        assert_another_time_limit_is_noticed(day, files)
-        day.values["sleep 20"] = "sleep 1"  # `cache.refusalTtl` of this installation
-        assert day.step(5, refused=[retired])[0] == ""
-        assert_only_the_key_was_replaced(day)
-        day.must(f"cosign sign --key next.key {bad.pinned}")
-        assert '"PackageDenied"' in day.run(f"sigward verify -n shop {bad.pinned} -o json").stdout
+        sign_old_images_again(day, web, running_bad)
+        day.step(3)
+        day.step(4, refused=[retired])
+        assert_the_old_key_stays_without_a_warning(day)
+        day.must(f"cosign sign --key next.key {running_bad.pinned}")
+        for image in (bad, running_bad):
+            assert '"PackageDenied"' in day.run(f"sigward verify -n shop {image.pinned} -o json").stdout
         assert_the_files_can_be_applied(day, files)
 
         # The upgrade steps repair what the script in the manual of 0.5.0 has left behind.

@@ -424,7 +424,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "revoked-key-still-counts": LintRule(
             _WARNING,
             "the revocation misses images of this resource, so the key still counts",
-            "revoke it for */** without selectors, or remove it here",
+            "revoke it for */** without selectors",
         ),
         "contradictory-digests": LintRule(
             _ERROR,

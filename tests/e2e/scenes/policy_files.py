@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from tests.e2e.runbook import Day
+from tests.support.builders.policies import at
 
 
 class PolicyFiles:
@@ -46,9 +47,15 @@ class PolicyFiles:
             keys.append({**entry, field: {**reference, "key": "next.pub"}})
         self._write()
 
-    def remove_old_key(self) -> None:
-        for _, keys, index in self._places_of_old_key():
-            del keys[index]
+    def retire_old_key(self) -> None:
+        for place, keys, index in self._places_of_old_key():
+            keys[index]["notAfter"] = min(at(0), place["notAfter"] or at(0))
+        self._write()
+
+    def remove_old_key_from_feeds(self) -> None:
+        for place, keys, index in self._places_of_old_key():
+            if place["kind"] == "AdvisoryFeed":
+                del keys[index]
         self._write()
 
     def _places_of_old_key(self) -> Iterator[tuple[Any, list[Any], int]]:
