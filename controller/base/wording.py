@@ -1,6 +1,9 @@
 """Counts and lists in messages."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+_MAX_JOINED: Final = 4
 
 
 def counted(count: int, noun: str, plural: str = "") -> str:
@@ -13,3 +16,15 @@ def first_few(items: Sequence[object], limit: int = 3, conjunction: str = "and",
     names = list(dict.fromkeys(map(str, items)))
     shown = separator.join(names[:limit])
     return f"{shown} {conjunction} {len(names) - limit} more" if len(names) > limit else shown
+
+
+def joined(items: Sequence[str], conjunction: str = "and") -> str:
+    """Return `a, b and c`. Of a long list, the rest is only counted."""
+    if 1 < len(items) <= _MAX_JOINED:
+        return f"{', '.join(items[:-1])} {conjunction} {items[-1]}"
+    return first_few(items, _MAX_JOINED, conjunction)
+
+
+def quoted(names: Iterable[str], conjunction: str = "and") -> str:
+    """Return `"a", "b" and "c"`."""
+    return joined([f'"{name}"' for name in names], conjunction)

@@ -13,6 +13,7 @@ from msgspec import Struct
 from controller.base.errors import Clue, Code, Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
+from controller.base.wording import joined, quoted
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.messages.kinds import (
     DENIED_CONTENT,
@@ -100,12 +101,13 @@ class Cause(Struct, frozen=True):
 
     @property
     def policy_and_requirement(self) -> str:
-        """The policies and the requirements, for people: `policy corp, signed`. Empty without a policy."""
+        """The label for people: `policy corp, requirement "signed"`. Empty without a policy."""
         if not self.policies:
             return ""
-        names = ", ".join((*map(str, self.policies), *self.requirements))
-        on_platforms = f" on {', '.join(self.platforms)}" if self.platforms else ""
-        return f"{'policy' if len(self.policies) == 1 else 'policies'} {names}{on_platforms}"
+        label = f"{'policy' if len(self.policies) == 1 else 'policies'} {joined(list(map(str, self.policies)))}"
+        if self.requirements:
+            label += f", {'requirement' if len(self.requirements) == 1 else 'requirements'} {quoted(self.requirements)}"
+        return label
 
 
 def causes(report: Report, effect: Effect) -> tuple[Cause, ...]:

@@ -108,13 +108,13 @@ class Kind(Enum):
 
     # Missing evidence, or evidence of another signer
     MISSING = Definition(
-        "it has no {evidence} by {signers}",
+        "it has no {evidence} by {signers}{for_platforms}",
         Fix.NEW_EVIDENCE,
         addition="{identity}",
         when_failed=(Code.NO_EVIDENCE, Code.WRONG_PREDICATE_TYPE),
     )
     OTHER_KEY = Definition(
-        "it has no {evidence} by {signers}, only one by another key",
+        "it has no {evidence} by {signers}{for_platforms}, only one by another key",
         Fix.NEW_EVIDENCE,
         when_failed=(Code.WRONG_KEY, Code.NO_CERTIFICATE),
     )

@@ -8,11 +8,12 @@ from controller.base.errors import Clue
 from controller.base.model import media_types
 from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
+from controller.base.wording import joined, quoted
 from controller.gate.decision.report import DemandedSigner
 from controller.messages.causes import Cause
 from controller.messages.commands import Command, describes_one_platform, evidence_command, is_private_root
 from controller.messages.kinds import Fix, Kind
-from controller.messages.sentences import EVIDENCE, joined, named, quoted
+from controller.messages.sentences import EVIDENCE, named
 from controller.messages.signers import Signers, missing_signers
 from controller.messages.step import Action, Step, Target
 from controller.policy.compile.requirements import SignerKind

@@ -1,11 +1,11 @@
 """Fills the sentence of a kind (`kinds.py`) with the facts of a cause."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 from controller.base.errors import Clue
-from controller.base.wording import counted, first_few
+from controller.base.wording import counted, joined, quoted
 from controller.messages.causes import Cause
 from controller.messages.kinds import Kind
 from controller.messages.sanitize import clean, clip_words, short_digests
@@ -36,6 +36,8 @@ def sentence(cause: Cause, limit: int = 1000) -> str:
 def forms(cause: Cause) -> Iterator[str]:
     """Yield the sentence in ever shorter forms, which leave out whole parts. The first thing that was found stays."""
     main, addition = cause.kind.definition.sentence, cause.kind.definition.addition
+    if cause.platforms and "{for_platforms}" not in main:
+        main = "on {platforms}, " + main
     facts, root = _facts(cause), cause.root
     remarks = dict.fromkeys(f"; {text}" for clue, text in root.clues + cause.reason.clues if clue is Clue.REMARK and text)
     for template, count, ending in (
@@ -76,6 +78,8 @@ def _facts(cause: Cause) -> dict[str, str]:
         "identity": f", which is the {signers[0].trusts}"
         if [each.kind for each in signers] == [SignerKind.IDENTITY]
         else "",
+        "platforms": joined(cause.platforms),
+        "for_platforms": f" for {joined(cause.platforms)}" if cause.platforms else "",
         "signed_by": quoted(cause.signed_by, "and"),
         "subject": subject,
         "trusted_subject": trusted_subject,
@@ -97,18 +101,6 @@ def named(signers: Signers) -> str:
     """Return `"ci"`, `"ci" or "qa"`, or `2 of "ci", "qa" and "security"`."""
     names = [signer.authority for signer in signers.among]
     return quoted(names, "or") if signers.needed == 1 else f"{signers.needed} of {quoted(names, 'and')}"
-
-
-def quoted(names: Iterable[str], conjunction: str) -> str:
-    """List the first few names in quotes."""
-    return joined([f'"{name}"' for name in names], conjunction)
-
-
-def joined(items: list[str], conjunction: str = "and") -> str:
-    """Return `a, b and c`."""
-    if 1 < len(items) <= _FEW + 1:
-        return f"{', '.join(items[:-1])} {conjunction} {items[-1]}"
-    return first_few(items, _FEW + 1, conjunction)
 
 
 def duration(seconds: float) -> str:

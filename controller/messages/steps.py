@@ -11,13 +11,14 @@ from msgspec import Struct
 from controller.base.errors import Clue, Code
 from controller.base.model.document_places import StoredAs
 from controller.base.structs import replace
+from controller.base.wording import quoted
 from controller.gate.decision.report import Outcome, Report, Verdict
 from controller.messages import remedies
 from controller.messages.causes import Cause, deciding_causes, in_full, is_signed, refusals, results_of
 from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import Fix, Kind
 from controller.messages.pipeline_steps import pipeline_steps, storage
-from controller.messages.sentences import duration, joined, quoted
+from controller.messages.sentences import duration
 from controller.messages.step import Action, Step, Target
 from controller.policy.api.field_types import Platforms, Select
 from controller.policy.compile.requirements import SignerKind
@@ -225,7 +226,7 @@ def _preparations(cause: Cause) -> Iterator[str]:
     # With `platforms: Index`, the only way to pass would be one document that stands for all platforms.
     needs_one_per_platform = describes_one_platform(demand) and storage(cause) is not StoredAs.SIGNED_INDEX
     if needs_one_per_platform and cause.result.coverage.platforms is Platforms.INDEX:
-        names = joined(list(cause.requirements))
+        names = quoted(cause.requirements)
         yield f"it has several platforms: ask the platform team to set platforms: IndexOrEach in the requirement {names}"
 
 

@@ -1,6 +1,6 @@
 """The warnings of an answer. Each is one line that names Sigward, the image, what was found, and what will happen.
 
-    Sigward: shop/web:2: it has no SBOM by "ci" (policy corp, sbom). It will be refused once the policy is enforced.
+    Sigward: shop/web:2: it has no SBOM by "ci" (policy corp, requirement "sbom"). This is only a warning.
     Sigward: next for shop/web:2: have "ci" attest an SBOM
     Sigward: help: ask in #platform <https://wiki.example.com/images>
 

@@ -7,7 +7,7 @@ columns that do not fit are moved below their row:
     shop       Deployment/web  CannotRestart  1
       image: registry.example.com/shop/web@sha256:5b0bcabd1ed2…
 
-    Reason 1: policy corp, signed: expected a signature by release; found none
+    Reason 1: policy corp, requirement "signed": expected a signature by release; found none
 """
 
 import textwrap

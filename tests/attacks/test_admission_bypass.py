@@ -45,7 +45,7 @@ def check_refused(answer: Response, image: str, pointer: str) -> None:
     assert answer.response["uid"] == UID
     assert not answer.allowed
     assert pointer in answer.response["auditAnnotations"]["images"]
-    for part in (image, '- it has no signature by "release" (policy corp, signed)'):
+    for part in (image, '- it has no signature by "release" (policy corp, requirement "signed")'):
         assert part in answer.message
 
 

@@ -28,7 +28,7 @@ def test_a_policy_applies_until_it_is_deleted(shop: Shop) -> None:
     shop.cluster.apply(shop.corp())
     message = shop.settles(bad, admitted=False)
     assert 'admission webhook "validate.sigward.dev" denied the request' in message
-    assert '- it has no signature by "release" (policy corp, signed)' in message
+    assert '- it has no signature by "release" (policy corp, requirement "signed")' in message
     assert shop.admit("good", good) == ""
     shop.cluster.kubectl("delete", "ctp", "corp")
     shop.settles(bad, admitted=True)

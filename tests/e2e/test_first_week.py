@@ -101,7 +101,9 @@ class Week:
         selector = f"involvedObject.name={name},reason={reason}"
         # The table shows only the first line of a message. Sigward's own Events have one line, but a controller quotes all.
         output = " -o jsonpath={..message}" if reason == "FailedCreate" else ""
-        self.expect(f"kubectl -n billing get events --field-selector {selector}{output}", "…policy corp, signed…")
+        self.expect(
+            f"kubectl -n billing get events --field-selector {selector}{output}", '…policy corp, requirement "signed"…'
+        )
 
 
 @pytest.fixture

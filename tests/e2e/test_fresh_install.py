@@ -47,7 +47,7 @@ def test_a_new_release_verifies_its_first_pod_and_an_upgrade_keeps_the_operators
     with release.operator() as operator, release.replica():
         until(lambda: "" not in release.bundles(), "caBundle", operator.log)
         shop.enforce()
-        assert '- it has no signature by "release" (policy corp, signed)' in shop.refuse("first", bad)
+        assert '- it has no signature by "release" (policy corp, requirement "signed")' in shop.refuse("first", bad)
         shop.admit("second", good)
         assert shop.image_of("second") == f"{good.reference}@{good.digest}"
         (bundle,) = release.bundles()

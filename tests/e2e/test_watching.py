@@ -91,7 +91,7 @@ def test_objects_deleted_during_a_lost_watch_are_removed_after_reconnecting(
     named = {**shop.corp(name="named"), "spec": {**shop.corp()["spec"], "authorities": [by_secret]}}
     shop.cluster.apply(keys, named, {**night, "metadata": {"name": "night"}})
     shop.enforce()
-    shop.settles(bad, admitted=False, saying="policies corp, named")
+    shop.settles(bad, admitted=False, saying="policies corp and named")
     shop.settles(excepted, admitted=True)
     shop.settles(good, admitted=True)
     with connection.cut():

@@ -63,7 +63,7 @@ async def test_the_page_shows_verdict_reason_and_next_step(page: Page) -> None:
         "2 images: 1 allowed, 1 refused",
         "Why it is refused",
         "What to do next",
-        "policy corp, signed",
+        'policy corp, requirement "signed"',
         "WrongKey",
     ):
         assert words in shown

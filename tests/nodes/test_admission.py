@@ -22,7 +22,7 @@ def test_a_signature_without_an_sbom_is_not_enough(sigward: Installation, namesp
     sigward.publisher.sign(image)
     refused = sigward.cluster.attempt("create", "--filename=-", stdin=json.dumps(pod_with(namespace, "web", image)))
     assert DENIED in refused.stderr
-    assert "(policy quickstart, sbom)" in refused.stderr
+    assert '(policy quickstart, requirement "sbom")' in refused.stderr
 
 
 def test_all_pods_of_the_chart_run_under_pod_security_restricted(sigward: Installation) -> None:

@@ -82,7 +82,8 @@ def _reasons_with_effect(report: Report, effect: Effect) -> tuple[Cause, ...]:
 
 def _describe_reason(cause: Cause) -> str:
     """Return the code of the reason, after the policy and requirement if the cause has them."""
-    return f"{cause.policy_and_requirement}: {cause.reason.code}" if cause.policy_and_requirement else str(cause.reason.code)
+    code = f"{cause.reason.code} on {', '.join(cause.platforms)}" if cause.platforms else str(cause.reason.code)
+    return f"{cause.policy_and_requirement}: {code}" if cause.policies else code
 
 
 def _matches(because: Because, cause: Cause) -> bool:

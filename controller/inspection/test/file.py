@@ -65,7 +65,7 @@ class Because(Part):
         if self.policy:
             parts.append(f"policy {self.policy}")
         if self.requirement:
-            parts.append(self.requirement)
+            parts.append(f'requirement "{self.requirement}"')
         return f"{', '.join(parts)}: {self.code}" if parts else str(self.code)
 
 

@@ -65,7 +65,7 @@ async def test_many_images_are_a_table_on_a_terminal(world: QuickstartCluster, m
     rows = [" ".join(line.split()) for line in shown.splitlines()]
     assert f"refused 1 {world.name('shop/app-5:1')} -" in rows, shown
     assert "Allowed without a warning: 1 distinct image\n" in shown
-    assert "Problem 1, in 6 images: policy quickstart, signed: NoEvidence" in shown
+    assert 'Problem 1, in 6 images: policy quickstart, requirement "signed": NoEvidence' in shown
     assert "Problem 2, in 4 images" in shown, shown
     assert (shown.count("cosign sign"), rows[-1]) == (1, "11 images: 1 allowed, 10 refused")
 
@@ -85,7 +85,7 @@ async def test_many_workloads_fit_a_screen_also_in_a_log(world: QuickstartCluste
     assert len(rows) < 35, ran.out
     assert f"refused 1 {unsigned[0]} Pod shop/pod-0 ({manifests}:1) and 9 more" in rows, ran.out
     assert [row for row in rows if row.startswith("refused 1 and 10 more images Pod shop/pod-10 ") and "99 more" in row]
-    assert "Problem 1, in 20 images: policy quickstart, signed: NoEvidence" in ran.out
+    assert 'Problem 1, in 20 images: policy quickstart, requirement "signed": NoEvidence' in ran.out
     assert "Allowed without a warning: 1 distinct image, used by 90 workloads" in ran.out
 
     everything = await world.ask("verify", "-f", manifests, "--show-all")
@@ -107,7 +107,7 @@ async def test_a_cause_with_several_texts_has_its_advice_once(world: QuickstartC
     manifests = pods_of(tmp_path / "pods.yaml", [str(image.reference) for image in images])
     flags = ("--policy", save(tmp_path / "p.yaml", yaml.safe_dump(policy)), "--insecure-registry", world.registry.host)
     shown = (await sigward("verify", "-f", manifests, *flags)).out
-    assert "Problem 1, in 11 images: policy corp, bill: PackageDenied" in shown, shown
+    assert 'Problem 1, in 11 images: policy corp, requirement "bill": PackageDenied' in shown, shown
     assert [number for number in range(11) if f"evil 1.0.{number}" in shown] == [0, 1, 2]
     assert "8 further texts" in shown
     assert (shown.count("Problem"), shown.count("Ask the platform team"), "Allowed" in shown) == (1, 1, False)

@@ -66,7 +66,7 @@ def test_all_tests_pass_and_cover_every_requirement(suite: Suite) -> None:
     ran = run("test", suite.folder, "--require-coverage", "--junit", suite.folder / "out.xml")
     assert ran.code == 0
     assert ran.lines[-1] == "3 tests: 3 passed; 2 of 2 requirements covered"
-    assert "✓ one: Warn (policy corp, twice: ThresholdNotMet)" in ran.out
+    assert '✓ one: Warn (policy corp, requirement "twice": ThresholdNotMet)' in ran.out
     document = ET.parse(suite.folder / "out.xml").getroot()  # noqa: S314 - our own
     assert [(one.get("name"), one.get("tests"), one.get("failures")) for one in document] == [
         (str(suite.folder / "sigward-test.yaml"), "3", "0"),
@@ -94,11 +94,11 @@ def test_the_first_example_of_the_testing_guide_passes(suite: Suite, monkeypatch
 @pytest.mark.parametrize(
     ("wrong", "message"),
     [
-        (case("x", web("bare"), "Allow"), "found Deny (policy corp, signed: NoEvidence)"),
+        (case("x", web("bare"), "Allow"), 'found Deny (policy corp, requirement "signed": NoEvidence)'),
         (case("x", web("both"), "Deny", "corp/signed/NoEvidence"), "found Allow"),
-        (case("x", web("bare"), "Deny", "corp/signed/WrongKey"), "corp, signed: WrongKey"),
+        (case("x", web("bare"), "Deny", "corp/signed/WrongKey"), 'corp, requirement "signed": WrongKey'),
         (case("x", web("bare"), "Deny", "corp/other/NoEvidence"), "corp, other: NoEvidence"),
-        (case("x", web("bare"), "Deny", "other/signed/NoEvidence"), "policy other, signed: NoEvidence"),
+        (case("x", web("bare"), "Deny", "other/signed/NoEvidence"), 'policy other, requirement "signed": NoEvidence'),
         (case("x", web("one"), "Deny", "corp/twice/ThresholdNotMet"), "found Warn"),
     ],
     ids=["allowed", "denied", "code", "requirement", "policy", "mode"],

@@ -101,7 +101,7 @@ class TestDocumentsForTheIndex:
         site.attest(site.index, about(site.arm, DENIED))
         report = await site.evaluate(platforms)
         assert (report.verdict, lines(report)) == (Verdict.DENY, ARM_DENIED)
-        assert refusals(report)[0].policy_and_requirement.endswith(f"on {ARM}")
+        assert refusals(report)[0].platforms == (ARM,)
         site.attest(site.index, about(site.arm, CLEAN))
         report = await site.evaluate(platforms)  # a pass reads no manifest only to name the platform
         assert (report.verdict, codes(report)) == (Verdict.WARN, ["FailingDocumentOutvoted"])

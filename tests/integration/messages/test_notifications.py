@@ -67,7 +67,7 @@ async def test_a_denial_is_sent_with_a_signature_and_a_dry_run_is_not_sent(
     assert (document["kind"], document["version"], document["uid"], document["user"]) == ("Refused", 1, UID, "jane")
     assert document["images"][0]["digest"] == str(bad.digest)
     assert document["images"][0]["policies"][0]["policy"] == "corp"
-    assert "policy corp, signed" in document["message"]
+    assert 'policy corp, requirement "signed"' in document["message"]
 
 
 async def test_a_silent_receiver_does_not_delay_admission_and_excess_notifications_are_dropped(

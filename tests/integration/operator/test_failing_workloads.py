@@ -75,7 +75,7 @@ async def test_audit_names_the_workloads_that_enforce_would_refuse(
         await listed(wouldBeRefused=1)
         done = await sigward("status", "--failing", "shop")
         assert done.lines[1].split()[:5] == ["shop", "Deployment/web", "WouldBeRefused", "sales", str(bad.reference)]
-        assert "policy corp, signed: it has no signature" in done.lines[1]
+        assert 'policy corp, requirement "signed": it has no signature' in done.lines[1]
         assert (done.code, done.lines[-1]) == (1, "1 workload would be refused in mode Enforce")
         other = await sigward("status", "--failing", "pay")
         assert (other.code, other.lines[-1]) == (0, "no failing workload found")

@@ -71,7 +71,7 @@ async def test_a_denied_pod_causes_an_event_on_its_owner(
         assert (event["regarding"]["uid"], event["metadata"]["namespace"]) == ("uid-1", "shop")
         assert (event["reason"], event["type"], event["action"]) == ("ImageRefused", "Warning", "Admission")
         assert event["reportingController"] == "sigward.dev/sigward"
-        assert '- it has no signature by "release" (policy corp, signed); ' in event["note"]
+        assert '- it has no signature by "release" (policy corp, requirement "signed"); ' in event["note"]
         assert "\n" not in event["note"], "kubectl get events shows only the first line"
         await webhook.validate(review(refused, namespace="shop"))
         await until(lambda: counted(webhook, "repeated"))

@@ -42,7 +42,7 @@ async def test_only_the_listed_digest_is_admitted(tmp_path: Path, legacy: Image,
         refusal = await webhook.validate(review(pod(f"{legacy.reference}@{later.digest}")))
         assert "it has no signature" in refusal.message
         elsewhere = workload("Pod", pod_spec(str(legacy.pinned)), namespace="pay")
-        assert "policy corp, signed" in (await webhook.validate(review(elsewhere, namespace="pay"))).message
+        assert 'policy corp, requirement "signed"' in (await webhook.validate(review(elsewhere, namespace="pay"))).message
 
 
 @pytest.mark.slow

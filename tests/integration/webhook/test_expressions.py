@@ -48,7 +48,7 @@ async def test_a_condition_uses_the_labels_of_the_namespace(
     async with Webhook(tmp_path / "app", {"corp": corp, **SPACES}, local(registry.host)) as webhook:
         refused = await ask(webhook, image, "prod", kind=kind)
         assert not refused.allowed
-        assert '- it has no signature by "release" (policy corp, signed)' in refused.message
+        assert '- it has no signature by "release" (policy corp, requirement "signed")' in refused.message
         assert (await ask(webhook, image, "dev", kind=kind)).allowed
         assert not (await ask(webhook, image, "unknown", kind=kind)).allowed
 
@@ -91,7 +91,7 @@ async def test_a_failed_validation_denies_with_the_message_of_the_policy(
         assert (await ask(webhook, str(image.reference), "prod")).allowed
         refused = await ask(webhook, str(image.reference), "dev")
         assert not refused.allowed
-        assert "- nobody of the team that runs it has reviewed it (policy corp, reviewed)" in refused.message
+        assert '- nobody of the team that runs it has reviewed it (policy corp, requirement "reviewed")' in refused.message
         for secret in ("ann", "bob", "lab"):  # the message must not contain values of the predicate
             assert f"'{secret}'" not in refused.message
             assert f" {secret} " not in refused.message

@@ -39,14 +39,14 @@ def test_policies_with_the_same_reason_are_named_together() -> None:
         reports.undecided(),
         policies=tuple(reports.failed(reports.UNREACHABLE, Outcome.UNDECIDED, name) for name in (reports.CORP, base)),
     )
-    assert "refused) (policies corp, base)" in answer([both]).message
+    assert "refused) (policies corp and base)" in answer([both]).message
 
 
 def test_a_failed_requirement_comes_before_an_unknown_one() -> None:
     other = reports.failed(reports.UNREACHABLE, Outcome.UNDECIDED, PolicyId("ClusterTrustPolicy", "", "base"))
     both = reports.image_report(Verdict.DENY, other, reports.policy_result(reports.WRONGLY_SIGNED))
     text = answer([both]).message
-    assert text.index("(policy corp, signed)") < text.index("(policy base)")
+    assert text.index('(policy corp, requirement "signed")') < text.index("(policy base)")
     assert text.index("Next: try again") < text.index("Then: use an image")
 
 
@@ -167,7 +167,7 @@ def test_one_image_takes_at_most_half_a_message_and_always_has_a_next_step(lengt
     text = answer([replace(denied, reference=Reference.parse(image))]).message
     assert len(text) <= MAX_MESSAGE // 2
     assert ": w w w" in text
-    assert " (policy corp, signed)\n" in text
+    assert ' (policy corp, requirement "signed")\n' in text
     assert "\n  cosign sign" in text
 
 

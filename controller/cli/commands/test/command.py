@@ -96,7 +96,8 @@ def _text(test_run: Run, *, explain: bool) -> str:
         parts.append(draw(Branch(str(file), fields=root_fields, children=tuple(children)), style()))
     if test_run.uncovered:
         lines = [
-            f"policy {uncovered.policy}, {uncovered.requirement} ({uncovered.origin})" for uncovered in test_run.uncovered
+            f'policy {uncovered.policy}, requirement "{uncovered.requirement}" ({uncovered.origin})'
+            for uncovered in test_run.uncovered
         ]
         fields = [Field(label="", text=line) for line in lines]
         parts.append(draw(Branch("these requirements failed in no test", Mark.WARN, tuple(fields)), style()))
