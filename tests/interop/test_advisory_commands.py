@@ -7,12 +7,18 @@ from pathlib import Path
 import pytest
 import yaml
 
+from controller.gate.feeds.fetch import fetch_feed
 from controller.policy.advisories.feed import Counts, Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE
+from controller.policy.compile.compiled_feed import LoadedFeed
 from tests.interop.ci_scripts import run_script
 from tests.interop.cosign import Cosign
 from tests.interop.tools import Product, RunningRegistry
 from tests.support.advisories import kev_catalogue, osv_record
+from tests.support.drivers.gates import RunningGate, local, snapshot
+from tests.support.scenes.feeds import advisory_feed
+from tests.support.servers.zoo import ZooRegistry
+from tests.support.servers.zoo_profiles import GITLAB, Oddity, Profile
 
 pytestmark = pytest.mark.interop
 
@@ -67,12 +73,24 @@ async def test_the_printed_commands(publisher: Publisher, name: str) -> None:
     assert (await publisher.signed_feed()).lookup("npm", "a")
 
 
-@pytest.mark.parametrize("system", ["github-actions", "gitlab-ci"])
-async def test_the_daily_job(publisher: Publisher, system: str) -> None:
-    template = yaml.safe_load((TEMPLATES / f"advisories-{system}.yml").read_bytes())
-    if system == "github-actions":
-        scripts = [step["run"] for step in template["jobs"]["publish"]["steps"][-2:]]
-    else:
-        scripts = template["advisories-build"]["script"] + template["advisories-publish"]["script"]
-    await publisher.run("\n".join(scripts))
+async def test_the_daily_job_on_github(publisher: Publisher) -> None:
+    template = yaml.safe_load((TEMPLATES / "advisories-github-actions.yml").read_bytes())
+    await publisher.run("\n".join(step["run"] for step in template["jobs"]["publish"]["steps"][-2:]))
     assert (await publisher.signed_feed()).counts == Counts(2, 2, 1)
+
+
+async def test_the_daily_job_on_gitlab(tmp_path: Path) -> None:
+    template = yaml.safe_load((TEMPLATES / "advisories-gitlab-ci.yml").read_bytes())
+    script = "\n".join(template["advisories-build"]["script"] + template["advisories-publish"]["script"])
+    async with ZooRegistry(Profile("GitLab", GITLAB.referrers, (Oddity.LISTED_MEDIA_TYPES,), login="none")) as registry:
+        publisher = Publisher(tmp_path, registry.host)
+        await publisher.run(script)
+        refused = await publisher.run(f'! oras push --artifact-type {ARTIFACT_TYPE} "$FEED:own" advisories.feed 2>&1')
+        assert "unknown media type" in refused
+
+        authority = {"keys": [{"pem": (tmp_path / "release.pub").read_text()}]}
+        feed = advisory_feed(registry, image=f"{publisher.repository}:latest", authority=authority)
+        async with RunningGate(local(registry.host)) as running:
+            loaded = await fetch_feed(snapshot(feed), "daily", running.source, running.settings)
+    assert isinstance(loaded, LoadedFeed), loaded
+    assert loaded.content.counts == Counts(2, 2, 1)

@@ -1,6 +1,6 @@
 """Fetch a feed of advisories from its registry.
 
-    1. Resolve the image, and check that it is an artifact of the feed's type with one file.
+    1. Resolve the image, and check that it is an artifact of a feed's type with one file.
     2. Verify a signature of the feed's authority for the digest of that manifest.
     3. Download the file that the manifest names.
     4. Check the whole file, and its build time.
@@ -27,7 +27,7 @@ from controller.gate.decision.report import Report
 from controller.gate.feeds.state import Build
 from controller.gate.pipeline.gate import Gate
 from controller.policy.advisories.feed import Feed
-from controller.policy.advisories.file_format import ARTIFACT_TYPE, MAX_FILE_BYTES
+from controller.policy.advisories.file_format import ARTIFACT_TYPES, MAX_FILE_BYTES
 from controller.policy.compile.compiled import CompiledRevocations, Snapshot
 from controller.policy.compile.compiled_feed import LoadedFeed
 from controller.policy.compile.feeds import signer_snapshot, with_revocations
@@ -103,10 +103,9 @@ async def resolve_artifact(image: Reference, source: Source) -> Artifact:
         Undecided: The registry did not answer.
     """
     manifest = await source.resolve(image)
-    if (found := _artifact_type(manifest)) != ARTIFACT_TYPE:
-        raise Refused(
-            Code.WRONG_FORMAT, f"{image} is not a feed", expected=f"the artifact type {ARTIFACT_TYPE}", found=found[:120]
-        )
+    if (found := _artifact_type(manifest)) not in ARTIFACT_TYPES:
+        expected = f"the artifact type {' or '.join(ARTIFACT_TYPES)}"
+        raise Refused(Code.WRONG_FORMAT, f"{image} is not a feed", expected=expected, found=found[:120])
     if len(manifest.layers) != 1:
         raise Refused(
             Code.WRONG_FORMAT, f"{image} is not a feed", expected="one file", found=f"{len(manifest.layers)} files"

@@ -12,6 +12,8 @@ from typing import Annotated, Final
 from msgspec import Meta, Struct
 
 ARTIFACT_TYPE: Final = "application/vnd.sigward.advisories.v1"
+ARTIFACT_TYPES: Final = (ARTIFACT_TYPE, "application/octet-stream")
+"""The types that a feed may have. GitLab's registry accepts only the types on its own list, which includes the second."""
 MAGIC: Final = b"SIGWARD-ADVISORIES\n"
 FORMAT_VERSION: Final = 1
 PREAMBLE: Final = struct.Struct(f">{len(MAGIC)}sII")

@@ -25,6 +25,30 @@ _ANONYMOUS: Final = Account("", "", pull=("shop/*",))
 ROBOT: Final = Account("robot", "secret", pull=("shop/*", "private/*"))
 _SCOPES: Final = {Oddity.PLACEHOLDER_SCOPE: "repository:user/image:pull", Oddity.STAR_SCOPE: "*"}
 _DOWNLOADS: Final = "/artifacts-downloads/"
+_GITLAB_MEDIA_TYPES: Final = frozenset(
+    {
+        "application/json",
+        "application/octet-stream",
+        "application/vnd.cyclonedx+json",
+        "application/vnd.dev.cosign.artifact.sbom.v1+json",
+        "application/vnd.dev.cosign.artifact.sig.v1+json",
+        "application/vnd.dev.cosign.simplesigning.v1+json",
+        "application/vnd.dev.sigstore.bundle.v0.3+json",
+        "application/vnd.docker.container.image.v1+json",
+        "application/vnd.docker.image.rootfs.diff.tar.gzip",
+        "application/vnd.dsse.envelope.v1+json",
+        "application/vnd.in-toto+json",
+        "application/vnd.oci.empty.v1+json",
+        "application/vnd.oci.image.config.v1+json",
+        "application/vnd.oci.image.layer.v1.tar",
+        "application/vnd.oci.image.layer.v1.tar+gzip",
+        "application/vnd.unknown.config.v1+json",
+        "text/spdx+json",
+    }
+)
+"""The types for images, signatures and plain files among those that GitLab's registry accepts.
+
+https://gitlab.com/gitlab-org/container-registry/-/blob/v4.39.0-gitlab/docs/supported-media-types.md"""
 
 
 class _Tokens(TokenAuthentication):
@@ -246,6 +270,12 @@ class ZooRegistry(EmbeddedRegistry):
         return _redirect(self.storage.url + request.path.replace("/v2/", "/v2/backend/", 1))
 
     async def _manifests(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        if self._has(Oddity.LISTED_MEDIA_TYPES) and request.method == "PUT":
+            manifest = json.loads(await request.read())
+            types = {manifest.get("artifactType"), manifest.get("config", {}).get("mediaType")} - {None}
+            if not types <= _GITLAB_MEDIA_TYPES:
+                error = {"code": "MANIFEST_INVALID", "message": "manifest invalid", "detail": "unknown media type"}
+                return web.json_response({"errors": [error]}, status=400)
         if self._has(Oddity.COUNTS_PULLS) and request.method == "GET":
             if self.pulls >= PULL_LIMIT:
                 return _error(429, "TOOMANYREQUESTS")

@@ -40,6 +40,7 @@ class Oddity(StrEnum):
     BLOB_HEAD_403 = "`HEAD` of a blob: 403 without `ecr:BatchCheckLayerAvailability`"
     BLOB_HEAD_401 = "`HEAD` of a blob: 401"
     STORAGE_ONLY_FOR_GET = "the storage answers 403 to `HEAD`"
+    LISTED_MEDIA_TYPES = "a push with an unlisted media type gets 400"
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +82,7 @@ DOCKER_HUB: Final = Profile(
 GITLAB: Final = Profile(
     "GitLab",
     404,
-    (Oddity.FALLBACK_IS_IMAGE,),
+    (Oddity.FALLBACK_IS_IMAGE, Oddity.LISTED_MEDIA_TYPES),
     token_hosts=("registry.gitlab.com", "gitlab.com"),
     storage="`cdn.registry.gitlab-static.net`",
 )

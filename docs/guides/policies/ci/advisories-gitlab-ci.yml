@@ -1,5 +1,7 @@
 # Include this file in .gitlab-ci.yml, set the variables there under the same key, .advisories, and add a daily pipeline schedule.
 # The signer is https://HOST/GROUP/PROJECT//.gitlab-ci.yml@refs/heads/main, with the issuer https://HOST.
+# The public Sigstore instance trusts gitlab.com. On your own GitLab, sign with a key or with your own Sigstore instance.
+# The cluster needs Sigward 0.7.0 or later to read this feed: GitLab's registry rejects Sigward's own artifact type.
 .advisories:
   stage: deploy
   rules:
@@ -44,7 +46,7 @@ advisories-publish:
     - printf %s "$CI_REGISTRY_PASSWORD" | oras login "$CI_REGISTRY" --username "$CI_REGISTRY_USER" --password-stdin
   script:
     - |
-      digest=$(oras push --artifact-type application/vnd.sigward.advisories.v1 "$FEED:$(date -u +%Y%m%d-%H%M%S)" \
+      digest=$(oras push --artifact-type application/octet-stream "$FEED:$(date -u +%Y%m%d-%H%M%S)" \
         advisories.feed --format 'go-template={{.digest}}')
       cosign sign --yes "$FEED@$digest"
       oras tag "$FEED@$digest" latest
