@@ -20,7 +20,7 @@ from controller.base.concurrency.load import Load
 from controller.base.concurrency.rate_limit import Backoff
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.kms import KmsAnswer
-from controller.base.model.reference import DEFAULT_REGISTRY
+from controller.base.model.reference import DEFAULT_REGISTRY, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -146,6 +146,7 @@ class Engine:
             report_quota=self._export_quota,
             on_answer=silent_hosts.note_answer,
             is_silent=silent_hosts.is_host_silent,
+            extends_rejections=not is_replica,
         )
         self.credentials: Credentials = DockerConfigFile(settings.docker_config) if settings.docker_config else Anonymous()
         self.source = self.source_with(self.credentials)
@@ -193,6 +194,11 @@ class Engine:
     def count_requests(self) -> int:
         """Return the number of HTTP requests that were sent to registries and their token services."""
         return self._transport.request_count
+
+    def start_afresh(self, repository: Repository | None) -> None:
+        """Ask the registries again for the evidence of a repository (None: of all), even with rejected passwords."""
+        self._transport.rejections.forget()
+        self.gate.expire(repository)
 
     def source_with(self, credentials: Credentials) -> Source:
         """Return the registries, accessed with `credentials`."""

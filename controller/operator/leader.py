@@ -188,7 +188,7 @@ class Leader:
         if settings.reverification.enabled:
             # `sigward recheck` requests a round by annotating the Lease. At every renewal, the election passes the
             # annotations to `process_annotations`, which starts the round and replaces the annotation by its result.
-            rechecks = Rechecks(engine.gate.expire, self._reverification.next_round)
+            rechecks = Rechecks(engine.start_afresh, self._reverification.next_round)
             election.edit_annotations = rechecks.process_annotations
             self._telemetry.reverification_pending.set_function(self._reverification.count_pending)
         self._workloads = WorkloadPublisher(

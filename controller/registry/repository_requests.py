@@ -254,7 +254,7 @@ class RepositoryRequests(Struct, frozen=True):
         else:
             header = await self._await_header(authenticator.prepare(endpoint, repository, login))
         call = replace(call, authorization=header)
-        answer = await self.transport.fetch(call)
+        answer = await self.transport.rejections.fetch(call)
 
         # 2. Some registries answer a request without a token with 404 or an empty listing, and not with 401. So repeat such
         # a request with a token if the repository has sent a challenge before. The exception is a manifest that came back
@@ -266,14 +266,14 @@ class RepositoryRequests(Struct, frozen=True):
                 header = await self._await_header(authenticator.answer_last_challenge(endpoint, repository, login))
                 if header:
                     call = replace(call, authorization=header)
-                    answer = await self.transport.fetch(call)
+                    answer = await self.transport.rejections.fetch(call)
 
         # 3. If the host itself demands a login, answer its challenge, and send the request once more.
         if renews and answer.status == _UNAUTHORIZED and answer.url.origin() == url.origin():
             new_header = await self._await_header(authenticator.answer(endpoint, repository, login, answer, header))
             if new_header:
                 header = new_header
-                answer = await self.transport.fetch(replace(call, authorization=header))
+                answer = await self.transport.rejections.fetch(replace(call, authorization=header))
         answer = replace(answer, sent_as=SentAs(login, header, host_and_port(url)))
 
         # 4. The password of a cloud login is short-lived. If it may have expired, renew it and repeat the request.
@@ -298,7 +298,7 @@ class RepositoryRequests(Struct, frozen=True):
         new_header = await self._await_header(authenticator.renew(self.endpoint, self.repository, self.login, sent_header))
         if not new_header:
             return None
-        answer = await self.transport.fetch(replace(call, authorization=new_header))
+        answer = await self.transport.rejections.fetch(replace(call, authorization=new_header))
         return replace(answer, sent_as=SentAs(self.login, new_header, host_and_port(call.url)))
 
     async def _await_header(self, pending_header: Awaitable[str]) -> str:

@@ -40,6 +40,7 @@ from controller.base.settings import Settings
 from controller.registry.auth.challenges import Authenticator
 from controller.registry.auth.credentials import Logins
 from controller.registry.auth.logins import AcceptedLogins
+from controller.registry.auth.rejections import RejectedPasswords
 from controller.registry.http.addresses import (
     PublicConnector,
     PublicResolver,
@@ -96,6 +97,7 @@ class RegistryTransport:
         report_quota: Receives the quotas that registries announce.
         on_answer: Receives the host of every response, whatever its status.
         is_silent: Whether a host is known not to answer at all (`silence.py`).
+        extends_rejections: The argument `extends` of `RejectedPasswords`. Only the operator sets it.
     """
 
     def __init__(
@@ -107,6 +109,7 @@ class RegistryTransport:
         report_quota: ReportQuota = lambda *_: None,
         on_answer: Callable[[str], None] = lambda _: None,
         is_silent: Callable[[str], bool] = lambda _: False,
+        extends_rejections: bool = False,
     ) -> None:
         self._on_answer = on_answer
         self.is_silent = is_silent
@@ -114,7 +117,9 @@ class RegistryTransport:
         self.limits = settings.limits
         self.endpoints = Endpoints(settings.registries, settings.remap)
         self._private_allowed = private_allowed
-        self.authenticator = Authenticator(self.fetch, settings.limits, settings.cache.refusal_ttl)
+        refusal_ttl = settings.cache.refusal_ttl
+        self.rejections = RejectedPasswords(self.fetch, settings.limits, refusal_ttl, extends=extends_rejections)
+        self.authenticator = Authenticator(self.rejections.fetch, settings.limits, refusal_ttl)
         self.logins = AcceptedLogins(settings.limits)
         # The media type and bytes of the manifests of referrers, for the login that has read them. A HEAD precedes each use.
         self.referrers: LruCache[Hashable, tuple[str, bytes]] = LruCache(settings.cache.verdicts, settings.cache.bytes // 4)

@@ -209,6 +209,7 @@ class _Judge:
         self._admission = admission
         self._is_replica = admission.ask.process != "operator"
         # A request may join a lookup that met a fault before, and a host stays silent until a probe is answered.
+        # Exception: a rejected password is remembered for `REFUSAL_TTL`, which is shorter than a lookup's time.
         self._faults = {fault for state in self._states(LOOKUP_TIMEOUT) for fault in state.faults}
         # Exception: a rejected login is no outage.
         self._outages = {fault for fault in self._faults if fault.how != 401}

@@ -1,11 +1,14 @@
 """Histories in which logins are renewed, limited, or lose their rights."""
 
+from typing import Literal
+
 import pytest
 
 from controller.base.errors import Code
 from controller.gate.decision.report import Verdict
 from controller.messages.warnings import warnings
 from tests.simulation.history import (
+    REFUSAL_TTL,
     Apply,
     Ask,
     Delete,
@@ -19,6 +22,7 @@ from tests.simulation.history import (
     Push,
     Renew,
     Setup,
+    Wait,
 )
 from tests.simulation.written import EXPIRY, SIGNATURE, answer, codes
 
@@ -71,6 +75,20 @@ def test_the_warning_about_an_undecided_requirement_has_the_cause(image: str, fa
     report = answer(Apply(Policy("corp", on_unavailable="Warn")), fault, Ask((image,)), setup=Setup("equal"))
 
     assert cause in warnings([report])[0]
+
+
+@pytest.mark.parametrize("process", ["first", "operator"])
+@pytest.mark.parametrize("on_unavailable", ["Deny", "Warn"])
+def test_a_remembered_rejection_has_the_effect_of_a_fresh_one(
+    process: Process, on_unavailable: Literal["Deny", "Warn"]
+) -> None:
+    ask, setup = Ask(process=process), Setup("equal", has_operator=process == "operator")
+    rejected = (Apply(Policy("corp", on_unavailable=on_unavailable)), Push(SIGNATURE), ask, EXPIRY, Fail(401), ask)
+    fresh, remembered = answer(*rejected, setup=setup), answer(*rejected, Heal(), ask, setup=setup)
+
+    assert (remembered.verdict, codes(remembered), remembered.stale) == (fresh.verdict, {Code.UNAUTHORIZED}, False)
+    for ending in (Wait(REFUSAL_TTL), Renew("registry")):
+        assert answer(*rejected, Heal(), ending, ask, setup=setup).passed
 
 
 def test_a_401_without_a_login_at_the_end_of_a_lookup_is_no_rejected_login() -> None:

@@ -78,7 +78,8 @@ class CacheSettings(SettingsPart):
     refusal_ttl: Seconds = Field(
         default=20.0,
         description=(
-            "The same for a policy that does not pass. It is short, so that an image can be signed and deployed again soon."
+            "The same for a policy that does not pass. It is short, so that an image can be signed and deployed again soon. "
+            "Also the time for which a rejected password is not sent again."
         ),
     )
     max_stale: Seconds = Field(

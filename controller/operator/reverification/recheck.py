@@ -102,7 +102,7 @@ class Rechecks:
     """Starts a round for new requests, and knows which requests are done.
 
     Args:
-        expire: Lets the cached evidence of a repository expire; None stands for all.
+        expire: Lets rejected passwords and the cached evidence of a repository expire; None stands for all repositories.
         next_round: Starts a round, which fills the request.
     """
 

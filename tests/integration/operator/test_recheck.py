@@ -12,11 +12,13 @@ from controller.kube.client import ClusterClient
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
+from tests.support.builders.pullsecrets import SHOP, own_config
 from tests.support.drivers.cluster import NAMESPACE, QUICK, operating, running_pod
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.authentication import TokenAuthentication
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
@@ -63,6 +65,21 @@ async def test_a_new_signature_counts_at_once(
         assert "could not verify 2 of 2 running images with fresh evidence" in ran.out
         assert f"{web.repository}@{web.digest}: its registry is unavailable, so earlier evidence was used" in ran.out
         assert len(lease(api)["metadata"]["annotations"]) == 1, "results do not accumulate"
+
+
+@pytest.mark.slow
+async def test_a_rejected_password_is_tried_again(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
+    async with EmbeddedRegistry(authentication=TokenAuthentication()) as closed:
+        web = ImageBuilder(closed).image("shop/web", "1")
+        Signer(closed).sign(web, RELEASE)
+        api.put("pods", running_pod("web", str(web.pinned)))
+        own = {"registries": local(closed.host).registries, "docker_config": own_config(tmp_path, closed.host)}
+        async with operating(api, tmp_path, settings.model_copy(update=own)):
+            cluster = ("--kubeconfig", api.kubeconfig(tmp_path / "user"))
+            await until(lambda: lease(api))
+            assert (await sigward("recheck", *cluster)).code == 3
+            closed.authentication = TokenAuthentication(SHOP)
+            assert (await sigward("recheck", *cluster)).code == 0
 
 
 async def test_only_the_named_repository_decides_the_exit_status(

@@ -45,6 +45,12 @@ def shown(registry: EmbeddedRegistry) -> list[str]:
     return [base64.b64decode(header.removeprefix("Basic ")).decode().partition(":")[0] for header in headers]
 
 
+def failed_logins(registry: EmbeddedRegistry) -> int:
+    """The number of requests with a password that got 401."""
+    rejected = (request for request in registry.requests if request.status == 401)
+    return sum(request.headers.get("Authorization", "").startswith("Basic ") for request in rejected)
+
+
 async def workload_verdict(
     webhook: Webhook, made: Image, kind: str = "Pod", namespace: str = "shop", **spec: Any
 ) -> tuple[bool, list[str]]:

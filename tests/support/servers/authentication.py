@@ -7,14 +7,15 @@ import base64
 import hmac
 import secrets
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from fnmatch import fnmatchcase
 from typing import Final
 
 from aiohttp import web
 from msgspec import Struct
+from msgspec.structs import replace
 
-from controller.tools.demo.authentication import TokenScope
+from controller.tools.demo.authentication import Authentication, TokenScope
 
 _MAX_TOKENS: Final = 10_000
 
@@ -127,6 +128,31 @@ class TokenAuthentication:
     def revoke_all(self) -> None:
         """Revoke all tokens."""
         self._tokens.clear()
+
+
+class _BasicForOnePath(BasicAuthentication):
+    def __init__(self, account: Account, pattern: str) -> None:
+        super().__init__(replace(account, pull=(pattern,)))
+
+    def challenge(self, request: web.Request, scope: TokenScope) -> str | None:
+        return super().challenge(request, scope) if scope.repository else f'Basic realm="{self.realm}"'
+
+
+class _TokensForOnePath(TokenAuthentication):
+    def __init__(self, account: Account, pattern: str) -> None:
+        super().__init__(account)
+        self._pattern = pattern
+
+    async def token(self, request: web.Request) -> web.StreamResponse:
+        is_allowed = fnmatchcase(request.query.get("scope", ""), f"repository:{self._pattern}:pull")
+        return await super().token(request) if is_allowed else web.Response(status=401)
+
+
+SCHEMES_FOR_ONE_PATH: Final[Mapping[str, Callable[[Account, str], Authentication]]] = {
+    "token": _TokensForOnePath,
+    "Basic": _BasicForOnePath,
+}
+"""The account reads the repositories that match a pattern. It gets 401 for all others, and for a login without one."""
 
 
 class _Token(Struct, frozen=True):
