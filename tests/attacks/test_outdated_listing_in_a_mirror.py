@@ -12,9 +12,9 @@ from controller.base.errors import Code, Undecided
 from controller.base.model.media_types import NOTATION, OCI_INDEX
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.decision.report import Verdict
+from controller.registry.auth.rejections import RejectedPasswords
 from controller.registry.http.calls import Answer, Call
 from controller.registry.manifests import fallback_tag
-from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import Image
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
@@ -346,13 +346,13 @@ async def test_no_mirror_stands_in_for_a_download_that_is_busy(
 ) -> None:
     """A tenant can fill the registry's queue, and must not get a copy into the cache in this way."""
     night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
-    content, fetch = newest_content(night, kind), RegistryTransport.fetch
+    content, fetch = newest_content(night, kind), RejectedPasswords.fetch
 
-    async def with_full_queue(transport: RegistryTransport, call: Call) -> Answer:
+    async def with_full_queue(sender: RejectedPasswords, call: Call) -> Answer:
         if not call.endpoint.mirror and content in call.url.path:
             raise Undecided(Code.BUSY, "the queue is full")
-        return await fetch(transport, call)
+        return await fetch(sender, call)
 
-    monkeypatch.setattr(RegistryTransport, "fetch", with_full_queue)
+    monkeypatch.setattr(RejectedPasswords, "fetch", with_full_queue)
     assert await night.result(require=SIGNED) == (Verdict.DENY, ["Busy"])
     assert not any(content in request.path for request in night.cache.requests)

@@ -18,8 +18,8 @@ import pytest
 from controller.base.errors import Code, Undecided
 from controller.base.model.media_types import OCI_INDEX
 from controller.gate.shared_cache.connections import Connections
+from controller.registry.auth.rejections import RejectedPasswords
 from controller.registry.http.calls import Answer, Call
-from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer, Style
 from tests.simulation.cluster import SharedCacheServer
@@ -170,18 +170,18 @@ async def test_rejections_and_malformed_listings() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("path", ["/referrers/", "/manifests/sha256-"])
 async def test_no_mirror_stands_in_for_a_listing_that_is_busy(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    fetch = RegistryTransport.fetch
+    fetch = RejectedPasswords.fetch
 
-    async def with_full_queue(transport: RegistryTransport, call: Call) -> Answer:
+    async def with_full_queue(sender: RejectedPasswords, call: Call) -> Answer:
         if not call.endpoint.mirror and path in call.url.path and not call.url.path.endswith(".att"):
             raise Undecided(Code.BUSY, "the queue is full")
-        return await fetch(transport, call)
+        return await fetch(sender, call)
 
     async with scene_with() as scene:
         for state in sample(30, (*WITH_GOOD, Says.ABSENT)):
             await scene.enter(state)
             with monkeypatch.context() as patch:
-                patch.setattr(RegistryTransport, "fetch", with_full_queue)
+                patch.setattr(RejectedPasswords, "fetch", with_full_queue)
                 assert not await scene.engines.admits(scene.engines.first, scene.image), state
 
 

@@ -126,7 +126,7 @@ async def test_if_all_logins_are_refused_the_reason_gives_their_number_and_no_cr
             assert "tried 2 logins, and the request without one" in reason.message
             assert reason.found == "HTTP 401 UNAUTHORIZED: no such account"
             assert "expired" not in str(caught.value)
-    assert shown(closed) == ["old", "older"] * 2
+    assert shown(closed) == ["old", "older"], "a rejected password is not sent again"
 
 
 async def test_the_accepted_login_is_cached(closed: FaultyRegistry) -> None:
