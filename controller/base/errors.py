@@ -202,6 +202,8 @@ class Clue(Enum):
     HOST = auto()
     """The value is the host that has failed."""
     SENT_CREDENTIALS = auto()
+    REPOSITORY = auto()
+    """The value is the repository that has denied access, by its name at the registry or mirror."""
     TIME = auto()
     """The value is the time at which the result changes."""
     AGE = auto()

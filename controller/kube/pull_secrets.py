@@ -16,7 +16,7 @@ import hashlib
 import logging
 import math
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from controller.base.concurrency.budgets import Share
@@ -98,11 +98,11 @@ class PullSecretSources:
         """
         return self._source(await self._read_all(workload, deadline, not_before))
 
-    async def awaits_credentials(self, workload: Workload, denying: Iterable[Repository], deadline: float) -> bool:
-        """Whether creating or correcting an object that the workload names could give access to repositories that deny it.
+    async def awaits_credentials(self, workload: Workload, denials: Iterable[Sequence[Repository]], deadline: float) -> bool:
+        """Whether creating or correcting an object that the workload names could end every denial of access.
 
-        That is so if its ServiceAccount or a pull secret does not exist, or if its pull secrets have credentials for one
-        of the repositories, which the registry has therefore rejected.
+        Each denial lists the repositories that may have caused it. The result is true if the ServiceAccount or a pull secret
+        does not exist, or if the pull secrets have credentials for a repository of each denial, which were thus rejected.
         """
         secrets = await self._read_all(workload, deadline, not_before=-math.inf)
         if any(secret.read_failure for secret in secrets):
@@ -110,7 +110,11 @@ class PullSecretSources:
         if any(isinstance(secret, _MissingObject) for secret in secrets):
             return True
         source = self._source(secrets)
-        return any(source.scope_of(repository) != self._controller_source.scope_of(repository) for repository in denying)
+
+        def has_pull_secret(repository: Repository) -> bool:
+            return source.scope_of(repository) != self._controller_source.scope_of(repository)
+
+        return all(any(map(has_pull_secret, repositories)) for repositories in denials)
 
     async def _read_all(self, workload: Workload, deadline: float, not_before: float) -> tuple[PullSecret, ...]:
         secrets: tuple[PullSecret, ...] = ()
@@ -126,8 +130,8 @@ class PullSecretSources:
             return self._controller_source
         if any(secret.read_failure for secret in secrets):  # not cached, because the reason may differ next time
             return self._new_source(secrets)
-        # Workloads share a source if their secrets have the same contents. Unusable secrets have no `cache_key`,
-        # and differ in their `note`.
+        # Workloads share a source if their secrets have the same contents. But a `note` names its Secret, so
+        # it must not reach another namespace.
         key = tuple((secret.cache_key, secret.note) for secret in secrets)
         entry = self._sources.get(key)
         if entry is None:
@@ -136,7 +140,8 @@ class PullSecretSources:
         return entry.value
 
     def _new_source(self, secrets: tuple[PullSecret, ...]) -> Source:
-        return self._source_with(PullSecrets(secrets, self._controller_credentials, self._limits.logins_per_repository))
+        max_logins = self._limits.logins_per_repository
+        return self._source_with(PullSecrets(secrets, self._controller_credentials, max_logins, is_shared=True))
 
     async def close(self) -> None:
         """Cancel all requests."""
@@ -243,7 +248,8 @@ class PullSecretSources:
         content_hash = hashlib.sha256(raw).hexdigest()
         try:
             config = DockerConfig.parse(raw, object_name, max_entries=self._limits.logins_per_secret)
-            return PullSecret(content_hash, config, size=len(raw))
+            first_problem = next((entry.problem for entry in config.entries if entry.problem), "")
+            return PullSecret(content_hash, config, note=first_problem, size=len(raw))
         except Invalid as error:  # the message names entries, but contains no password
             _LOG.warning("a pull secret is ignored: %s", error.reason.message)
             return _unusable_secret(f"{object_name} cannot be parsed")

@@ -307,11 +307,14 @@ class RepositoryRequests(Struct, frozen=True):
             return await pending_header
         except Undecided as error:
             reason = error.reason
-            if reason.code is not Code.UNAUTHORIZED or not self.note:
+            if reason.code is not Code.UNAUTHORIZED:
                 raise
-            message = f"{reason.message}; {self.note}"
+            message = reason.message
+            reason = reason.noting(Clue.REPOSITORY, str(self.repository))
+            if self.note:
+                message, reason = f"{message}; {self.note}", reason.noting(Clue.REMARK, self.note)
             raise Undecided(reason.code, message, source=error.source, expected=reason.expected, found=reason.found).keeping(
-                reason.noting(Clue.REMARK, self.note).clues
+                reason.clues
             ) from None
 
     def check_status(self, answer: Answer, what: str) -> None:
@@ -330,6 +333,8 @@ class RepositoryRequests(Struct, frozen=True):
             hint = f"sent {'with' if self.login else 'without'} credentials"
             hint += f"; {self.note}" if self.note else ""
         error = undecided(answer, what, hint=hint).noting(Clue.REMARK, self.note if hint else "")
+        if hint:
+            error = error.noting(Clue.REPOSITORY, str(self.repository))
         raise error.noting(Clue.SENT_CREDENTIALS) if self.login else error
 
     def url_of(self, path: str) -> URL:

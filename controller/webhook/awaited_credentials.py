@@ -71,6 +71,7 @@ async def are_the_only_obstacle(
     def select(subject: Subject) -> MatchedPolicies:
         return selector.select(evaluator.gate.candidates(subject, snapshot), subject.image, Reference.parse(subject.image))
 
+    denials: list[Sequence[Repository]] = []
     for subject, report in denied:
         reference, matched, results = Reference.parse(subject.image), select(subject), _denying_results(report)
         is_denied_as_unmatched = not matched.is_covered and evaluator.unmatched is Unmatched.DENY
@@ -79,12 +80,9 @@ async def are_the_only_obstacle(
         needed = [policy for policy in matched.all if policy.id in may_deny or policy.revoked]
         if is_denied_as_unmatched or not _will_match_pods(needed, subject, evaluator.remap, select):
             return False
-        for policy in needed:
-            if result := results.get(policy.id):
-                denying = _denying_repositories(policy, result, reference, evaluator.origin(reference))
-                if not await cluster.awaits_credentials(workload, denying, deadline):
-                    return False
-    return True
+        origin, denying = evaluator.origin(reference), [policy for policy in needed if policy.id in results]
+        denials += [_denying_repositories(policy, results[policy.id], reference, origin) for policy in denying]
+    return await cluster.awaits_credentials(workload, denials, deadline)  # once, because it may read every pull secret
 
 
 def admit(review: Review, reports: Sequence[Report], evaluator: Evaluator) -> tuple[Sequence[Report], ReviewAnswer]:

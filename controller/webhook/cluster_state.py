@@ -148,9 +148,9 @@ class ReplicaCluster:
         """Return registry access with the credentials of the workload."""
         return await self._pull_secrets.of(workload, deadline, not_before)
 
-    async def awaits_credentials(self, workload: Workload, denying: Iterable[Repository], deadline: float) -> bool:
-        """Whether an object that the workload names has to be created or corrected for access to these repositories."""
-        return await self._pull_secrets.awaits_credentials(workload, denying, deadline)
+    async def awaits_credentials(self, workload: Workload, denials: Iterable[Sequence[Repository]], deadline: float) -> bool:
+        """Whether an object that the workload names has to be created or corrected to end each denial of access."""
+        return await self._pull_secrets.awaits_credentials(workload, denials, deadline)
 
     def shared_evidence(self, prefix: str) -> ReadAnswer | None:
         """Return a reader of the registry answers that were saved in Secrets, for use during an outage of a registry.

@@ -23,6 +23,7 @@ from controller.gate.admission.subject import Subject, Workload, by_workload
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import Candidates
 from controller.gate.decision.report import Report, Verdict
+from controller.gate.pipeline.secret_notes import with_secret_notes
 from controller.policy.compile.compiled import Snapshot
 from controller.webhook.interfaces import ClusterFacts, ImageGate
 from controller.webhook.pinning import Pinning
@@ -94,14 +95,20 @@ class Evaluator(Struct, frozen=True):
         if self.cluster is not None and self.gate.has_policy_for(subjects, snapshot):
             snapshot = await self.cluster.with_namespace(snapshot, workload, deadline)
             source = await self.cluster.source(workload, deadline)
-        reports = await self.gate.evaluate(subjects, snapshot, source, deadline)
+        reports = await self._reports(subjects, snapshot, source, deadline)
         if any(map(_lacks_access, reports)) and (changed := await self._changed_source(workload, source, started, deadline)):
-            repeated = await self.gate.evaluate(subjects, snapshot, changed, deadline)
+            repeated = await self._reports(subjects, snapshot, changed, deadline)
             reports = tuple(map(_report_after_repetition, reports, repeated))
         if self.pins and any(report.tag_kept_by for report in reports):
             reports = self._withdraw_keep_tag(subjects, reports, snapshot)
         reports = tuple(map(verdict.deny_excepted_tag, reports))
         return tuple(map(verdict.deny_unpinned, reports)) if self.denies_unpinned else reports
+
+    async def _reports(
+        self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
+    ) -> tuple[Report, ...]:
+        reports = await self.gate.evaluate(subjects, snapshot, source, deadline)
+        return tuple([with_secret_notes(report, source) for report in reports])
 
     async def _changed_source(self, workload: Workload, used: Source, started: float, deadline: float) -> Source | None:
         """Return a new source if `used` came from cached pull secrets that had changed by `started` (`time.monotonic`)."""

@@ -49,5 +49,5 @@ class ClusterFacts(Protocol):
     async def source(self, workload: Workload, deadline: float, not_before: float = -math.inf) -> Source:
         """Return the registries, accessed with the pull secrets as of `not_before` (`time.monotonic`) or later."""
 
-    async def awaits_credentials(self, workload: Workload, denying: Iterable[Repository], deadline: float) -> bool:
-        """Whether its ServiceAccount or a pull secret is missing, or a repository in `denying` rejects a pull secret."""
+    async def awaits_credentials(self, workload: Workload, denials: Iterable[Sequence[Repository]], deadline: float) -> bool:
+        """Whether its ServiceAccount or a pull secret is missing, or a repository of each denial rejects a pull secret."""

@@ -12,6 +12,7 @@ from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.gate import Gate
+from controller.gate.pipeline.secret_notes import with_secret_notes
 from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod
@@ -70,7 +71,8 @@ class PodEvaluator:
         all_reports: list[Report] = []
 
         async def evaluate(images: Sequence[Subject]) -> Sequence[Report]:
-            new_reports = await gate.evaluate(images, snapshot, source, deadline)
+            evaluated = await gate.evaluate(images, snapshot, source, deadline)
+            new_reports = tuple(with_secret_notes(report, source) for report in evaluated)
             all_reports.extend(new_reports)
             return new_reports
 

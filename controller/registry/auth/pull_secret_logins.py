@@ -26,7 +26,7 @@ class PullSecret:
         cache_key: The secret's part of `PullSecrets.scope`. It is equal for secrets with equal contents. After a
             `read_failure`, it names the secret instead. It is empty for a secret that cannot be used.
         config: The logins in the secret.
-        note: Explains in error messages why there is no `config`.
+        note: Why there is no `config`, or else the problem of its first invalid entry. It names the secret.
         read_failure: Why the API server did not answer for the secret.
         size: The length of the content in bytes.
     """
@@ -49,9 +49,13 @@ class PullSecrets:
         controller_credentials: The controller's own credentials, which are tried last.
         max_logins: The number of logins from pull secrets that are tried for a repository. Tenants choose these logins,
             and a login costs up to three requests.
+        is_shared: Whether other namespaces may share the lookups, whose errors must then not name the secrets.
     """
 
-    def __init__(self, secrets: Sequence[PullSecret], controller_credentials: Credentials, max_logins: int) -> None:
+    def __init__(
+        self, secrets: Sequence[PullSecret], controller_credentials: Credentials, max_logins: int, *, is_shared: bool = False
+    ) -> None:
+        self._is_shared = is_shared
         self._secrets = tuple(secrets)
         self._controller_credentials = controller_credentials
         self._max_logins = max_logins
@@ -118,7 +122,11 @@ class PullSecrets:
                 yield from secret.config.matching(repository)
 
     def note(self, repository: Repository) -> str:
-        """Return why the secrets and the controller may have no login for a repository, for error messages."""
+        """Return why the secrets and the controller may have no login for a repository, for the error of a lookup."""
+        of_secrets = "" if self._is_shared else self.secrets_note(repository)
+        return "; ".join(filter(None, (of_secrets, self._controller_credentials.note(repository))))
+
+    def secrets_note(self, repository: Repository) -> str:
+        """Return why the secrets may have no login for a repository. The text names them."""
         notes = [secret.config.note(repository) if secret.config else secret.note for secret in self._secrets]
-        notes.append(self._controller_credentials.note(repository))
         return "; ".join(dict.fromkeys(note for note in notes if note))

@@ -18,8 +18,10 @@ from tests.support.drivers.clocks import LATE, PATIENT, timed_out
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook import reasons
 from tests.support.drivers.webhook_in_cluster import QUICK, holding, named, put, until, webhook_in_cluster
+from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer, ResourcePath
 from tests.support.servers.authentication import Account, TokenAuthentication
+from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
 RELEASE = signing_key("release")
@@ -271,3 +273,33 @@ async def test_a_secret_after_a_service_account_that_waited_in_the_queue_is_busy
         await earlier
 
     assert verdict == (False, ["Busy"])
+
+
+@pytest.mark.parametrize("by_tag", [True, False], ids=["tag", "digest"])
+@pytest.mark.parametrize("problem", ["does not exist", "entry 1 of auths is ignored"])
+async def test_a_shared_lookup_names_no_secret_of_another_namespace(
+    api: ApiServer, tmp_path: Path, problem: str, *, by_tag: bool
+) -> None:
+    async with FaultyRegistry(authentication=TokenAuthentication(SHOP)) as registry:
+        made, released = image(registry), asyncio.Event()
+        registry.inject(faults.held_until(released), before_authentication=True)
+        put(api, account(namespace="bank"))
+        if problem != "does not exist":
+            config = {".dockerconfigjson": json.dumps({"auths": {registry.host: {"auth": "?"}}}).encode()}
+            put(api, *(holding(f"of-{each}", each, config, "kubernetes.io/dockerconfigjson") for each in ("shop", "bank")))
+        async with webhook_in_cluster(api, tmp_path, local(registry.host, limits=QUICK)) as webhook:
+
+            async def refusal(namespace: str) -> str:
+                spec = pod_spec(str(made.reference if by_tag else made.pinned), imagePullSecrets=of(f"of-{namespace}"))
+                pod = workload("Pod", spec, namespace=namespace)
+                return (await webhook.validate(review(pod, namespace=namespace))).message
+
+            refusals = asyncio.gather(refusal("shop"), refusal("bank"))
+            await until(lambda: len(read(api, "secrets")) == 2)
+            await asyncio.sleep(0.05)  # lets the second request join the lookup; the test also passes if it does not
+            released.set()
+            shop, bank = await refusals
+            logged = {line["namespace"]: json.dumps(line) for line in webhook.audit_lines}
+    for own, foreign, texts in (("shop", "bank", (shop, logged["shop"])), ("bank", "shop", (bank, logged["bank"]))):
+        for text in texts:
+            assert (f"Secret {own}/of-{own}" in text, problem in text, f"of-{foreign}" in text) == (True, True, False), text

@@ -267,3 +267,28 @@ def test_the_warning_is_one_complete_line(*, is_update: bool) -> None:
     assert (len(warning), warning.isprintable()) == (MAX_WARNING, True)
     assert warning.startswith("Sigward did not check registry.example.com/")
     assert warning.endswith("may be refused.")
+
+
+async def test_the_reads_of_pull_secrets_do_not_depend_on_the_number_of_images(
+    api: ApiServer, tmp_path: Path, closed: FaultyRegistry
+) -> None:
+    put(api, pull_secret("pull", closed.host, EXPIRED))
+    uncached = local(closed.host, limits=QUICK.model_copy(update={"pull_secret_age": 0.0}))
+    async with webhook_in_cluster(api, tmp_path, uncached) as webhook:
+        reads = []
+        for count in (1, 5):
+            images = (f"{closed.host}/shop/web-{number}:1" for number in range(count))
+            assert (await webhook.validate(review(with_secret(*images)))).allowed
+            reads.append(len(api.asked("secrets")) - sum(reads))
+    assert reads[0] == reads[1]
+
+
+async def test_a_rejected_pull_secret_does_not_excuse_an_image_of_another_registry(
+    api: ApiServer, tmp_path: Path, closed: FaultyRegistry, private: Image
+) -> None:
+    put(api, pull_secret("pull", closed.host, EXPIRED))
+    async with (
+        FaultyRegistry(authentication=TokenAuthentication()) as other,
+        webhook_in_cluster(api, tmp_path, settings(closed, other)) as webhook,
+    ):
+        assert not (await webhook.validate(review(with_secret(private.reference, f"{other.host}/shop/web:1")))).allowed
