@@ -275,7 +275,7 @@ async def test_the_reads_of_pull_secrets_do_not_depend_on_the_number_of_images(
     put(api, pull_secret("pull", closed.host, EXPIRED))
     uncached = local(closed.host, limits=QUICK.model_copy(update={"pull_secret_age": 0.0}))
     async with webhook_in_cluster(api, tmp_path, uncached) as webhook:
-        reads = []
+        reads: list[int] = []
         for count in (1, 5):
             images = (f"{closed.host}/shop/web-{number}:1" for number in range(count))
             assert (await webhook.validate(review(with_secret(*images)))).allowed
