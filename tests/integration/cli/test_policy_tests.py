@@ -97,7 +97,7 @@ def test_the_first_example_of_the_testing_guide_passes(suite: Suite, monkeypatch
         (case("x", web("bare"), "Allow"), 'found Deny (policy corp, requirement "signed": NoEvidence)'),
         (case("x", web("both"), "Deny", "corp/signed/NoEvidence"), "found Allow"),
         (case("x", web("bare"), "Deny", "corp/signed/WrongKey"), 'corp, requirement "signed": WrongKey'),
-        (case("x", web("bare"), "Deny", "corp/other/NoEvidence"), "corp, other: NoEvidence"),
+        (case("x", web("bare"), "Deny", "corp/other/NoEvidence"), 'corp, requirement "other": NoEvidence'),
         (case("x", web("bare"), "Deny", "other/signed/NoEvidence"), 'policy other, requirement "signed": NoEvidence'),
         (case("x", web("one"), "Deny", "corp/twice/ThresholdNotMet"), "found Warn"),
     ],
