@@ -154,8 +154,10 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
             # "Definite" means that another attempt would have the same result, unlike with an unreachable registry.
             state: WorkloadState = "WouldBeRefused" if finding.is_definite else "Undecided"
             # If the present mode denies the image already, the state is worse. A denial for an unknown result may be
-            # temporary, so it counts only if a Pod has really been denied.
-            if report.verdict is Verdict.DENY and (has_definite_refusal(report) or pod.refusal):
+            # temporary, so it counts only if a Pod has really been denied, or if Pods wait for registry credentials:
+            # only a Deployment or ReplicaSet quotes the denial in its status.
+            awaits_credentials = pod.waiting and finding.reason.code is Code.UNAUTHORIZED
+            if report.verdict is Verdict.DENY and (has_definite_refusal(report) or pod.refusal or awaits_credentials):
                 state = "CannotStart" if pod.waiting else "CannotRestart"
             reason = describe_refusal(report, _LONGEST_TEXT)
             yield failure(report.container_image.image, state, finding.reason.code, reason)

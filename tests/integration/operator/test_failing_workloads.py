@@ -16,7 +16,9 @@ from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.failing_workloads import AUDIT, CTP, ENFORCE, TRUSTED, listed, put_workload, status_of
+from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
 
@@ -163,6 +165,20 @@ async def test_every_kind_cannot_start_only_while_it_lacks_refused_pods(
         }
         assert status_of(api)["failing"] == 1
     assert names == {"Deployment/web", *(f"{kind}/lacking" for kind in kinds)}
+
+
+@pytest.mark.slow
+async def test_every_kind_that_waits_for_credentials_cannot_start(api: ApiServer, tmp_path: Path) -> None:
+    async with FaultyRegistry() as private:
+        image = ImageBuilder(private).image("shop/private", "1")
+        private.inject(faults.status(401))
+        for kind in ("CronJob", "DaemonSet", "Job", "StatefulSet"):
+            put_workload(api, kind, "lacking", image, desiredNumberScheduled=1)
+        put_workload(api, "StatefulSet", "full", image, replicas=1)
+        api.put(CTP, ENFORCE)
+        async with operating(api, tmp_path, local(private.host, limits=QUICK)):
+            images = (await listed(cannotStart=4, undecided=1))["images"]
+    assert [each["workload"] for each in images if each["state"] == "Undecided"] == ["StatefulSet/full"]
 
 
 @pytest.mark.slow
