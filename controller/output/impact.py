@@ -151,7 +151,7 @@ class ClusterImpact(Struct, frozen=True):
 
     def junit_cases(self) -> list[JunitCase]:
         """Return a test case per workload, and per part that was left out."""
-        cases = left_out.junit_cases(self.left_out, group="cluster")
+        cases = left_out.junit_cases(self._shown_left_out, group="cluster")
         for workload in self.workloads:
             details = [f"{image}: {why}" for image, why in workload.reasons]
             message = details[0] if details else ""
@@ -188,6 +188,11 @@ class ClusterImpact(Struct, frozen=True):
             yield "Idle: suspended or scaled to zero", self._failing_idle
 
     @property
+    def _shown_left_out(self) -> list[output_models.LeftOut]:
+        has_refusal = any(workload.failing for workload in (*self.workloads, *self.idle))
+        return left_out.affecting_verdicts(self.left_out, has_refusal=has_refusal)
+
+    @property
     def _failing_idle(self) -> list[EvaluatedWorkload]:
         return [workload for workload in self.idle if workload.failing]
 
@@ -201,7 +206,7 @@ class ClusterImpact(Struct, frozen=True):
         return sum(any(report.enforced is Verdict.WARN for report in workload.reports) for workload in passing)
 
     def _remarks(self) -> Iterator[str]:
-        yield from left_out.lines(self.left_out)
+        yield from left_out.lines(self._shown_left_out)
         yield from mirror_notes.of_images(
             report for workload in (*self.workloads, *self.idle) for report in workload.reports
         )

@@ -7,7 +7,24 @@ from controller.json_models.output_models import LeftOut
 from controller.messages.sanitize import clean
 from controller.output import junit
 
+ASK_PLATFORM_TEAM: Final = "ask the platform team, if you need to know"
+"""The advice of every entry that is only caused by the user's role."""
 _MAX_LINES: Final = 12
+
+
+def affecting_verdicts(omissions: Iterable[LeftOut], *, has_refusal: bool) -> list[LeftOut]:
+    """Return the entries to show beside verdicts. JSON has all entries.
+
+    Unread exceptions or namespace labels can only cause a refusal, and a verdict does not depend on the enforcement.
+    """
+
+    def matters(omission: LeftOut) -> bool:
+        is_forbidden = omission.next == ASK_PLATFORM_TEAM
+        if omission.what == "Exceptions" or (omission.what == "Namespaces" and is_forbidden):
+            return has_refusal
+        return not (omission.what == "Enforcement" and is_forbidden)
+
+    return [omission for omission in omissions if omission.incomplete or matters(omission)]
 
 
 def label(omission: LeftOut) -> str:

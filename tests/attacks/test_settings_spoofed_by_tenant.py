@@ -57,10 +57,8 @@ async def test_if_the_installation_is_unknown_no_settings_are_read(spoofed: Quic
     if case == "Sigward's Deployment is missing":
         spoofed.api.delete("deployments", "sigward", NAMESPACE)
     ran = await spoofed.ask("verify", spoofed.name("shop/web:1"))
-    assert (
-        "the settings of the installation are not known (it is unknown which Deployment with Sigward's labels is Sigward"
-        in ran.err
-    )
-    assert TENANT in ran.err
+    text = " ".join(ran.out.split())
+    assert "the default settings apply (it is unknown which Deployment with Sigward's labels is Sigward" in text
+    assert TENANT in text
     assert not spoofed.api.asked("configmaps")
     assert not spoofed.registry.requests, "no setting allows plain HTTP"

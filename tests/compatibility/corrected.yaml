@@ -371,3 +371,12 @@
   test: tests/integration/cli/test_changing_a_key.py::test_a_mirror_that_could_not_be_read_gives_status_3
 - reason: A revoked or expired key with a valid successor caused a lint warning, and the condition Expiring.
   test: tests/unit/policy/test_retired_keys.py::test_only_a_valid_successor_silences_the_warnings
+- reason: check looked only in sigward-system. It searches like the other commands, and uses the old defaults if it may not.
+  differences: |
+    commands: check --namespace: default: released "sigward-system", present ""
+    commands: check --webhooks: default: released "sigward", present ""
+    commands: check -n: default: released "sigward-system", present ""
+- reason: status and recheck did not find the installation for a user who may not list Deployments, although verify did.
+  test: tests/integration/cli/test_next_steps.py::test_all_commands_find_the_same_installation
+- reason: Of the workloads that wait for registry credentials, only a Deployment was listed as CannotStart.
+  test: tests/integration/operator/test_failing_workloads.py::test_every_kind_that_waits_for_credentials_cannot_start

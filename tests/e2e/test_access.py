@@ -1,5 +1,6 @@
 """The roles of docs/guides/operations/access.md allow users the work of their role, and no more."""
 
+import json
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,10 +10,12 @@ import yaml
 
 from tests.e2e.cluster import Cluster
 from tests.e2e.conftest import settings
+from tests.e2e.kubelet import running_checks
+from tests.e2e.operators import Operated
 from tests.e2e.processes import until
 from tests.e2e.replicas import REPOSITORY, Installation
 from tests.e2e.scenes.release_changes import empty
-from tests.e2e.shop import RELEASE, Shop
+from tests.e2e.shop import RELEASE, SCOPE, Shop
 from tests.support.drivers.commandline import run
 from tests.support.servers.registry import FaultyRegistry
 
@@ -25,16 +28,21 @@ pytestmark = pytest.mark.e2e
 def release(
     empty: Cluster, open_registry: FaultyRegistry, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Installation]:
-    """The only release of its cluster, with a policy."""
+    """The only release of its cluster, with a policy, a replica and an operator."""
     folder = tmp_path_factory.mktemp("access")
-    made = Installation(empty, folder, "sigward-system", settings(open_registry.host, roots={"refresh": "0s"}))
+    made = Operated(empty, folder, "sigward-system", settings(open_registry.host, roots={"refresh": "0s"}))
     empty.kubectl("apply", "--server-side", "-f", str(made.chart / "files" / "crds"))
     empty.wait_for_definitions()
     made.install()
     empty.apply(Shop(empty, open_registry, "default").corp())
     made.values["rbac"] = {"explainers": [{"kind": "Group", "name": "developers"}]}
-    made.configure()
-    yield made
+    made.values["installCheck"] = {"enabled": True}  # the webhook then has the match condition of a first installation
+    with made.operator(), made.replica():
+        with running_checks(made):
+            made.configure()
+        until(lambda: all(made.bundles()), "the CA in the webhook configurations")
+        empty.catch_up()
+        yield made
     made.uninstall()
 
 
@@ -70,8 +78,7 @@ def test_a_developer_explains_a_refusal_with_keys_in_a_config_map(
         "-n", release.name, "create", "configmap", "trusted-keys", f"--from-literal=release.pub={RELEASE.public_pem}"
     )
     key = {"configMapKeyRef": {"namespace": release.name, "name": "trusted-keys", "key": "release.pub"}}
-    with release.replica():  # it validates the policy
-        empty.apply(shop.corp(authorities=[{"name": "release", "keys": [key]}]))
+    empty.apply(shop.corp(authorities=[{"name": "release", "keys": [key]}]))
     empty.kubectl("create", "rolebinding", "joe", "--clusterrole=edit", "--user=joe")
     needed = (("list", "trustpolicies"), ("get", "serviceaccounts"))
     until(lambda: all(empty.may("joe", *each) for each in needed), "the aggregated role")
@@ -91,24 +98,97 @@ def test_a_developer_explains_a_refusal_with_keys_in_a_config_map(
     assert "describe deployments" in ran.err
 
 
-def test_the_example_roles(empty: Cluster, release: Installation) -> None:
+@pytest.fixture(scope="module")
+def roles(empty: Cluster, release: Installation) -> None:
+    """Apply the roles of the page, and give each to a user of the same name."""
     page = (REPOSITORY / "docs/guides/operations/access.md").read_text(encoding="utf-8")
+    page = page.replace("sigward-start-open", f"{release.name}-start-open")
     empty.kubectl("apply", "-f", "-", stdin="---\n".join(re.findall(r"(?s)```yaml\n(.*?)```", page)))
-    writes = {"auditor": [], "policy-author": ["ctp", "tr"], "on-call": ["tx"]}
-    for user, kinds in writes.items():
-        empty.kubectl("create", "clusterrolebinding", user, f"--clusterrole=sigward-{user}", f"--user={user}")
-        empty.catch_up()
-        assert [kind for kind in ("ctp", "tr", "tx") if empty.may(user, "create", kind)] == kinds
-    for role in ("view", "sigward-auditor", "sigward-status"):
-        empty.kubectl("create", "clusterrolebinding", f"ops-{role}", f"--clusterrole={role}", "--user=ops")
+    cluster_roles = {
+        **{user: [f"sigward-{user}"] for user in ("auditor", "policy-author", "on-call")},
+        "ops": ["view", "sigward-auditor", "sigward-status"],
+        "viewer": ["view"],
+    }
+    for user, names in cluster_roles.items():
+        for name in names:
+            empty.kubectl("create", "clusterrolebinding", f"{user}-{name}", f"--clusterrole={name}", f"--user={user}")
     empty.kubectl("-n", release.name, "create", "rolebinding", "ops", "--role=sigward-status", "--user=ops")
+    lease = ("--verb=get,patch", "--resource=leases", f"--resource-name={release.name}-operator")
+    empty.kubectl("-n", release.name, "create", "role", "recheck", *lease)
+    empty.kubectl("-n", release.name, "create", "rolebinding", "recheck", "--role=recheck", "--user=rechecker")
     empty.catch_up()
-    until(lambda: empty.may("ops", "list", "pods"), "the aggregated role")
+    until(lambda: empty.may("ops", "list", "pods") and empty.may("viewer", "list", "ctp"), "the aggregated role")
+
+
+@pytest.mark.usefixtures("roles")
+def test_the_example_roles_write_only_their_kinds(empty: Cluster) -> None:
+    for user, kinds in {"auditor": [], "policy-author": ["ctp", "tr"], "on-call": ["tx"], "ops": []}.items():
+        assert [kind for kind in ("ctp", "tr", "tx") if empty.may(user, "create", kind)] == kinds
+
+
+@pytest.fixture(scope="module")
+def healthy(empty: Cluster, release: Installation, open_registry: FaultyRegistry, roles: None) -> dict[str, str]:
+    """A namespace with a signed workload, in which `developer` has the role `edit`. Returns the words for `PROMISES`."""
+    shop = Shop(empty, open_registry, "ledger")
+    empty.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "ledger", "labels": {SCOPE: release.name}}})
+    empty.kubectl("-n", "ledger", "create", "rolebinding", "developer", "--clusterrole=edit", "--user=developer")
+    shop.enforce()
+    image, manifest, policy = shop.signed("ledger/web").reference, release.folder / "web.yaml", release.folder / "corp.json"
+    manifest.write_text(shop.kubectl("create", "deployment", "web", f"--image={image}", "--output=yaml").stdout)
+    policy.write_text(json.dumps(shop.corp()))
+    until(lambda: empty.get("-n", "ledger", "pods")["items"], "a Pod")
+    assert run("recheck", "--kubeconfig", empty.kubeconfig).code == 0
+    return {
+        "image": str(image),
+        "manifest": str(manifest),
+        "policy": str(policy),
+        "unsigned": str(shop.unsigned().reference),
+    }
+
+
+PROMISES = {
+    "developer": ["explain {image} -n ledger", "verify {image} -n ledger", "verify -f {manifest}", "tree {image}"],
+    "viewer": ["suggest -n ledger", "verify --running -n ledger --policy {policy}", "find --image {image} -n ledger"],
+    "auditor": ["history {image}"],
+    "rechecker": ["recheck"],
+    "ops": ["status", "status --failing ledger", "check", "report -n ledger -o markdown", "verify --running -n ledger"],
+}
+"""The commands that the manual promises to each role."""
+
+
+@pytest.mark.parametrize(("user", "command"), [(user, each) for user, commands in PROMISES.items() for each in commands])
+def test_a_role_runs_its_commands_like_an_administrator(
+    empty: Cluster, release: Installation, healthy: dict[str, str], user: str, command: str
+) -> None:
+    words = command.format(**healthy).split()
+    expected = run(*words, "--kubeconfig", empty.kubeconfig)
+    groups = ["developers"] if user in {"developer", "rechecker"} else []
+    ran = run(*words, "--kubeconfig", acting_as(release, user, *groups))
+    text = " ".join((ran.out + ran.err).split())
+    assert ran.code == expected.code, text
+    assert not re.search(r"\b403\b|forbidden", text, re.IGNORECASE), text
+    assert user == "ops" or "sigward status" not in text, text
+    if words[0] != "suggest":  # its maturity level depends on exceptions and on the webhook configuration
+        assert "could not be read" not in text, text
+        assert "Enforcement:" not in text, text
+
+
+def test_unread_exceptions_are_mentioned_once_beside_a_refusal(release: Installation, healthy: dict[str, str]) -> None:
+    developer = ("-n", "ledger", "--kubeconfig", acting_as(release, "developer", "developers"))
+    ran = run("verify", healthy["unsigned"], *developer)
+    assert (ran.code, " ".join((ran.out + ran.err).split()).count("could not be read")) == (1, 1), ran.out + ran.err
+    listed = json.loads(run("verify", healthy["image"], "-o", "json", *developer).out)["leftOut"]
+    assert [(each["what"], each["incomplete"]) for each in listed] == [("Enforcement", False), ("Exceptions", False)]
+
+
+@pytest.mark.usefixtures("healthy")
+def test_status_needs_no_other_permission_than_the_secret(empty: Cluster, release: Installation) -> None:
     run("status", "--kubeconfig", acting_as(release, "ops"))
 
     def denied() -> set[str]:
         assert empty.own is not None
-        return {each["objectRef"]["resource"] for each in empty.own.requests("ops") if each["responseStatus"]["code"] == 403}
+        forbidden = (each for each in empty.own.requests("ops") if "forbid" in each.get("annotations", {}).values())
+        return {each["objectRef"]["resource"] for each in forbidden}
 
     until(lambda: "secrets" in denied(), "the audit log")
     assert denied() == {"secrets"}

@@ -32,6 +32,11 @@ rules:
     resources: [configmaps]
     verbs: [get]
     resourceNames: [{{ include "sigward.name" . }}]
+  # To tell whether a first installation enforces yet.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings]
+    verbs: [get]
+    resourceNames: [{{ include "sigward.name" . }}-start-open]
 {{- range $kind := empty .Values.rbac.explainers | ternary list (list "ClusterRole" "Role") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

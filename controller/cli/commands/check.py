@@ -19,6 +19,7 @@ from controller.messages.sanitize import clean
 from controller.output import exit_codes
 
 if TYPE_CHECKING:
+    from controller.kube.client import ClusterClient
     from controller.operator.webhooks.first_install import OpenStart
 
 _EXAMPLES: Final = """\
@@ -37,10 +38,13 @@ def configure(parser: argparse.ArgumentParser) -> None:
     options.describe(parser, "Check that the API server reaches the webhook, and complete a first installation.", _EXAMPLES)
     options.add_kubeconfig(parser)
     parser.add_argument(
-        "-n", "--namespace", default="sigward-system", metavar="NAME", help="namespace of Sigward (default: sigward-system)"
+        "-n", "--namespace", default="", metavar="NAME", help="namespace of Sigward (default: search the cluster)"
     )
     parser.add_argument(
-        "--webhooks", default="sigward", metavar="NAME", help="name of the webhook configurations (default: sigward)"
+        "--webhooks",
+        default="",
+        metavar="NAME",
+        help="name of the webhook configurations (default: as installed)",
     )
     parser.add_argument("--wait", type=int, default=0, metavar="SECONDS", help="repeat a failed check for this long")
 
@@ -60,24 +64,47 @@ def run(arguments: argparse.Namespace) -> int:
 async def _check_until_deadline(arguments: argparse.Namespace) -> str | None:
     """Return None as soon as a check passes, or the message of the last failure."""
     client = await live_cluster.connect(Limits(), arguments)
-    from controller.operator.webhooks.first_install import RETRY, OpenStart  # noqa: PLC0415 - an extra, which `connect` has checked
+    from controller.operator.webhooks.first_install import RETRY  # noqa: PLC0415 - an extra, which `connect` has checked
 
-    installation = OpenStart(client, arguments.namespace, arguments.webhooks)
     loop = asyncio.get_running_loop()
     deadline = loop.time() + arguments.wait
     async with client:
         while loop.time() < deadline:
             try:
-                if await _check_once(installation) is None:
+                if await _check_once(await _find(client, arguments)) is None:
                     return None
             except Undecided:
                 pass  # new roles and resource definitions take effect with a delay
             await asyncio.sleep(RETRY)
         # The last attempt, and the only one without `--wait`. The user sees its failure or error.
+        installation = await _find(client, arguments)
         failure = await _check_once(installation)
         if failure is None:
             return None
         return failure + await _describe_unready_replicas(installation)
+
+
+async def _find(client: "ClusterClient", arguments: argparse.Namespace) -> "OpenStart":
+    """Return the installation to check. Of several installations, it is the one in the default namespace.
+
+    Raises:
+        Undecided: There is none.
+    """
+    from controller.inspection.cluster import installation  # noqa: PLC0415 - an extra
+    from controller.operator.webhooks.first_install import OpenStart  # noqa: PLC0415 - an extra
+
+    if arguments.namespace and arguments.webhooks:
+        return OpenStart(client, arguments.namespace, arguments.webhooks)
+    try:
+        found = await installation.find_or_assume_installation(client, Limits(), arguments.namespace)
+    except Undecided as error:
+        if error.reason.code is not Code.AMBIGUOUS:
+            raise
+        found = installation.Installation(arguments.namespace or installation.DEFAULT_NAMESPACE)
+    if found is None:
+        expected = installation.describe_search(arguments.namespace)
+        raise Undecided(Code.NOT_FOUND, "Sigward was not found", source=API_SERVER, expected=expected)
+    return OpenStart(client, found.namespace, arguments.webhooks or found.name)
 
 
 async def _check_once(installation: "OpenStart") -> str | None:

@@ -33,7 +33,7 @@ You need the rights to get and patch the operator's Lease. The caches of the web
 exit status: 0 done, or requested with --wait 0; 2 wrong usage or input;
 3 an image could not be verified with fresh evidence, it was not done in time, or the cluster refused
 """
-_VERDICTS: Final = "(result: kubectl sigward status --failing)"
+_VERDICTS: Final = " (result: kubectl sigward status --failing)"
 _CHECK_OPERATOR: Final = (
     "run `kubectl sigward status`: the operator must run, in this version and with reverification.enabled"
 )
@@ -49,7 +49,9 @@ def configure(parser: argparse.ArgumentParser) -> None:
         "image", nargs="?", metavar="IMAGE", help="fetch only the evidence of this image's repository anew (default: all)"
     )
     options.add_kubeconfig(parser)
-    parser.add_argument("-n", "--namespace", default="", metavar="NAME", help="namespace of Sigward (default: search it)")
+    parser.add_argument(
+        "-n", "--namespace", default="", metavar="NAME", help="namespace of Sigward (default: search the cluster)"
+    )
     parser.add_argument(
         "--wait",
         type=options.seconds,
@@ -68,18 +70,18 @@ def run(arguments: argparse.Namespace) -> int:
     """
     repository = Reference.parse(arguments.image).repository if arguments.image else None
     with waiting_notice("the operator"):
-        result = asyncio.run(_recheck(repository, arguments))
+        result, see_result = asyncio.run(_recheck(repository, arguments))
     if not arguments.wait:
-        write(f"The operator is asked to verify the running images again {_VERDICTS}")
+        write(f"The operator is asked to verify the running images again{see_result}")
         return exit_codes.PASS
     if result is None:
-        write(f"The operator has finished a round, but has not reported whether it could fetch the evidence {_VERDICTS}")
+        write(f"The operator has finished a round, but has not reported whether it could fetch the evidence{see_result}")
         return exit_codes.PASS
-    write("\n".join(_describe(result, repository)))
+    write("\n".join(_describe(result, repository, see_result)))
     return exit_codes.PASS if result.is_complete and not result.not_fresh else exit_codes.UNDECIDED
 
 
-def _describe(result: "RecheckResult", repository: Repository | None) -> Iterator[str]:
+def _describe(result: "RecheckResult", repository: Repository | None, see_result: str) -> Iterator[str]:
     total = result.fresh + result.not_fresh
     images = f"running images of {repository}" if repository else "running images"
     if result.not_fresh:
@@ -89,29 +91,31 @@ def _describe(result: "RecheckResult", repository: Repository | None) -> Iterato
             yield f"  and {result.not_fresh - len(result.examples)} more"
         yield "Correct the cause, and run this command again. kubectl sigward status names the unavailable registries."
     elif total:
-        yield f"The operator has verified the {images} again: {total} with fresh evidence {_VERDICTS}"
+        yield f"The operator has verified the {images} again: {total} with fresh evidence{see_result}"
     else:
         yield f"The operator has found no {images} that a policy matches"
     if not result.is_complete:
         yield "The operator has left out workloads: it may not list their kind, or there are more than limits.scannedPods."
 
 
-async def _recheck(repository: Repository | None, arguments: argparse.Namespace) -> "RecheckResult | None":
+async def _recheck(repository: Repository | None, arguments: argparse.Namespace) -> "tuple[RecheckResult | None, str]":
+    """Return the result, and the advice to run `status` unless the user evidently does not have its permissions."""
     async with await live_cluster.connect(Limits(), arguments) as client:
         # These modules need the optional dependencies of the extra `cluster`. `connect` has checked that they are installed.
-        from controller.inspection.cluster.installation import find_installation  # noqa: PLC0415 - an extra, checked by `connect`
+        from controller.inspection.cluster.installation import describe_search, find_or_assume_installation  # noqa: PLC0415 - an extra
         from controller.kube.resources import LEASES  # noqa: PLC0415 - an extra
         from controller.operator.reverification import recheck  # noqa: PLC0415 - an extra
 
-        installation = await find_installation(client, Limits(), arguments.namespace)
+        installation = await find_or_assume_installation(client, Limits(), arguments.namespace)
         if installation is None:
-            raise Invalid(Code.INVALID_USAGE, "Sigward was not found", expected="its namespace in --namespace, or none")
+            raise Invalid(Code.INVALID_USAGE, "Sigward was not found", expected=describe_search(arguments.namespace))
         lease_path = LEASES.path(installation.namespace, f"{installation.name}-operator")
         name, value = recheck.request_annotation(repository)
         await _annotate(client, lease_path, {name: value, recheck.result_name(name): None})
+        see_result = "" if installation.unread_deployment else _VERDICTS
         if not arguments.wait:
-            return None
-        return recheck.read_result(await _wait_until_removed(client, lease_path, name, arguments.wait), name)
+            return None, see_result
+        return recheck.read_result(await _wait_until_removed(client, lease_path, name, arguments.wait), name), see_result
 
 
 async def _annotate(client: "ClusterClient", lease_path: str, annotations: Mapping[str, str | None]) -> None:

@@ -137,7 +137,7 @@ def _check_images(arguments: argparse.Namespace) -> int:
         write(evaluation.page())
     elif arguments.output in options.CI_FORMATS:
         annotations = [
-            *ci_output.of_left_out(evaluation.request.left_out),
+            *ci_output.of_left_out(evaluation.shown_left_out),
             *ci_output.of_images(evaluation.groups, arguments.chart),
         ]
         ci_output.print_annotations(annotations, summary(evaluation.reports), arguments.output)

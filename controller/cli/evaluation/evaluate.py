@@ -42,7 +42,7 @@ from controller.messages.causes import format_expiry, has_definite_refusal, in_f
 from controller.messages.enforcement import describe
 from controller.messages.steps import steps_for
 from controller.output import json, junit, many_images
-from controller.output.left_out import junit_cases, lines
+from controller.output.left_out import affecting_verdicts, junit_cases, lines
 from controller.output.notes import note
 from controller.output.text import branch, group, summary
 from controller.output.tree import TerminalStyle, draw
@@ -80,6 +80,12 @@ class EvaluatedRequest(Struct, frozen=True):
         """All reports, in order."""
         return tuple(report for _, reports in self.groups for report in reports)
 
+    @property
+    def shown_left_out(self) -> list[output_models.LeftOut]:
+        """The parts that were left out, for every format but JSON."""
+        has_refusal = any(report.enforced is Verdict.DENY for report in self.reports)
+        return affecting_verdicts(self.request.left_out, has_refusal=has_refusal)
+
     def document(self) -> output_models.Verification:
         """Return the result for `--output json`."""
         images = [json.image(report, _output_object(workload)) for workload, reports in self.groups for report in reports]
@@ -115,11 +121,11 @@ class EvaluatedRequest(Struct, frozen=True):
         return [style.wrap(f"checked {live_cluster.describe(self.request.cluster)}")]
 
     def _left_out_paragraph(self, style: TerminalStyle) -> list[str]:
-        return ["\n".join(map(style.wrap, lines(self.request.left_out)))] if self.request.left_out else []
+        return ["\n".join(map(style.wrap, lines(self.shown_left_out)))] if self.shown_left_out else []
 
     def junit_cases(self) -> list[junit.JunitCase]:
         """Return a test case per image and workload, and per part that was left out."""
-        cases = junit_cases(self.request.left_out, group="left out")
+        cases = junit_cases(self.shown_left_out, group="left out")
         for workload, report in self._reports_with_workload_names():
             image, container = report.container_image.image, report.container_image.container
             case = junit.JunitCase(workload or "images", f"{image} ({container})" if container else image)
@@ -145,7 +151,7 @@ class EvaluatedRequest(Struct, frozen=True):
         ]
         cluster = self.request.cluster
         source = live_cluster.describe(cluster) if cluster else ""
-        return html.page(groups, time.time(), source, lines(self.request.left_out))
+        return html.page(groups, time.time(), source, lines(self.shown_left_out))
 
     def print_notes(self) -> None:
         """Print notes about skipped objects and unmatched images that the user may not expect."""

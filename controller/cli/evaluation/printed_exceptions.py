@@ -28,7 +28,7 @@ from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResul
 from controller.messages.causes import Cause, causes_without_exceptions, in_full, refusals
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.messages.kinds import DENIED_CONTENT
-from controller.output import exit_codes
+from controller.output import exit_codes, left_out
 from controller.output.notes import note
 from controller.output.yaml import as_yaml
 from controller.policy.api.exception import EVERY
@@ -66,7 +66,7 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.duration > limits.exception_lifetime:
         expected = f"at most {limits.exception_lifetime / 3600:g}h (limits.exceptionLifetime)"
         raise Invalid(Code.INVALID_USAGE, "is too long", field="--duration", expected=expected)
-    reports = evaluation.reports
+    reports, unread = evaluation.reports, evaluation.shown_left_out
     denied = [report for report in reports if report.enforced is Verdict.DENY]
     for report in denied:
         _check_image(report)
@@ -92,7 +92,7 @@ def run(arguments: argparse.Namespace) -> int:
             notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings)]
     if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, request.policies)]:
         print(as_yaml(*needed), end="")
-    for text in dict.fromkeys(notes):
+    for text in dict.fromkeys([*notes, *left_out.lines(unread)]):
         note(text)
     evaluation.print_notes()
     return exit_codes.REFUSED if violating else evaluation.document().exit_code

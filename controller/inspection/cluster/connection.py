@@ -4,7 +4,7 @@ The Kubernetes client is an optional dependency (the extra `cluster`), so module
 """
 
 import os
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Collection, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -154,7 +154,7 @@ class LiveCluster(Struct, frozen=True):
             cluster_objects = await read_policies(
                 self.client, namespaces, self.settings.limits, self.namespaces, all_feeds=all_feeds
             )
-        self.note_left_out(cluster_objects.left_out)
+        self.left_out.extend(cluster_objects.left_out)
         documents = [*cluster_objects.documents, *new_namespaces(added, cluster_objects.documents)]
         self.documents[:] = documents
         return compile_fetching(documents, _SNAPSHOT_NUMBER, CommandRoots(self.settings), fetches_feeds=fetches_feeds)
@@ -166,19 +166,13 @@ class LiveCluster(Struct, frozen=True):
         labels = {name: namespace.labels for name, namespace in policies.namespaces.items()}
         return await read_enforcement(self.client, labels, self.settings.limits)
 
-    def note_left_out(self, omissions: Iterable[LeftOut]) -> None:
-        """Print the parts that could not be read, and add them to `left_out`."""
-        for omission in omissions:
-            self.left_out.append(omission)
-            note(omission.message)
-
     def document(self, namespaces: Collection[str]) -> output_models.Cluster:
         """Return the cluster for `--output json`."""
         return output_models.Cluster(self.client.context, self.client.server, sorted(namespaces))
 
 
 @asynccontextmanager
-async def open_cluster(environment: Environment) -> AsyncIterator[LiveCluster]:
+async def open_cluster(environment: Environment, *, shows_left_out: bool = False) -> AsyncIterator[LiveCluster]:
     """Open the cluster for a command that wants its policies, because no flag names a policy or a signer.
 
     Unlike `open_configured`, it checks that there is a cluster, and its errors suggest the flags that work without one.
@@ -191,13 +185,15 @@ async def open_cluster(environment: Environment) -> AsyncIterator[LiveCluster]:
         raise Invalid(Code.INVALID_POLICY, NO_SIGNER, expected=expected, found="none of them")
     async with AsyncExitStack() as stack:
         with _suggesting_flags():
-            cluster = await stack.enter_async_context(open_configured(environment))
+            cluster = await stack.enter_async_context(open_configured(environment, shows_left_out=shows_left_out))
         yield cluster
 
 
 @asynccontextmanager
-async def open_configured(environment: Environment) -> AsyncIterator[LiveCluster]:
+async def open_configured(environment: Environment, *, shows_left_out: bool = False) -> AsyncIterator[LiveCluster]:
     """Open the cluster and read its settings. The caller has checked `is_configured`. Sigward need not be installed.
+
+    A note says if the settings are unknown, unless the caller `shows_left_out` in its result.
 
     Raises:
         SigwardError: The kubeconfig cannot be used, or the cluster does not answer.
@@ -211,7 +207,7 @@ async def open_configured(environment: Environment) -> AsyncIterator[LiveCluster
             yield LiveCluster(client, environment.settings(installed), has_settings=installed is not None)
             return
         unknown = left_out.settings(str(installed), may_exist=installed is not _NO_INSTALLATION)
-        with _noting_default_settings(installed):
+        with _noting_default_settings(installed, only_on_error=shows_left_out):
             yield LiveCluster(client, environment.settings(None), has_settings=False, left_out=[unknown])
 
 
@@ -231,19 +227,20 @@ async def _installed_settings(client: "ClusterClient") -> Settings | Reason:
 
 
 @contextmanager
-def _noting_default_settings(why: Reason) -> Iterator[None]:
+def _noting_default_settings(why: Reason, *, only_on_error: bool) -> Iterator[None]:
     """Print at the end of the block that the default settings apply.
 
     If the API server also rejects what the command reads next, that error is the only message, because both have one cause.
     """
-    is_rejected = False
+    needs_note = True
     try:
         yield
+        needs_note = not only_on_error
     except Undecided as error:
-        is_rejected = error.source == API_SERVER and error.reason.code is why.code is Code.UNAUTHORIZED
+        needs_note = not (error.source == API_SERVER and error.reason.code is why.code is Code.UNAUTHORIZED)
         raise
     finally:
-        if not is_rejected:
+        if needs_note:
             effect = "default settings apply. To use others, add --config"
             note(f"the settings of the installation are not known ({why}); {effect}")
 

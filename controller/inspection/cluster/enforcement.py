@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.base.errors import SigwardError
+from controller.base.errors import Clue, SigwardError
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.match_conditions import NAME_LABEL
@@ -23,17 +23,21 @@ from controller.policy.api.selectors import Expression, Selector
 
 _CHART_CONDITIONS: Final = frozenset({OPEN_START_CONDITION, "pod-template-changes"})
 """The chart's own `matchConditions`. The first is examined with `OpenStart`, and the second skips no new Pod."""
-_ASK_STATUS: Final = "run `sigward status`"
+_ASK_STATUS: Final = "the platform team can see the details with `sigward status`"
 
 
 class _Webhook(Struct, frozen=True):
-    """A webhook that receives new Pods. `doubt` says why it may skip Pods that its selectors match."""
+    """A webhook that receives new Pods. `doubt` says why it may skip Pods that its selectors match.
+
+    `is_doubt_forbidden` means that only the user's missing permission causes the doubt.
+    """
 
     namespaces: Selector
     objects: Selector
     excluded_namespaces: set[str]
     fails_open: bool
     doubt: str = ""
+    is_doubt_forbidden: bool = False
 
 
 class Enforcement(Struct, frozen=True):
@@ -41,7 +45,7 @@ class Enforcement(Struct, frozen=True):
 
     Attributes:
         webhooks: The webhooks that receive new Pods; None if the configurations could not be read.
-        problem: Why there is no such webhook, or why that is unknown.
+        problem: Why there is no such webhook, or why that is unknown; empty if the user may not read the configurations.
         namespace_labels: The labels of the namespaces that could be read.
     """
 
@@ -59,7 +63,10 @@ class Enforcement(Struct, frozen=True):
     def left_out(self, subjects: Iterable[Subject]) -> list[LeftOut]:
         """Describe where the policies of these images are not enforced, or may not be."""
         if self.webhooks is None:
-            return [_entry(f"it is unknown whether a webhook enforces the policies: {self.problem}")]
+            unknown = "it is unknown whether a webhook enforces the policies"
+            if self.problem:
+                return [_entry(f"{unknown}: {self.problem}")]
+            return [left_out.forbidden("Enforcement", f"{unknown}: its configuration could not be read")]
         if not self.webhooks:
             return [_entry(f"{left_out.NO_WEBHOOK}: {self.problem}")]
         namespaces: dict[bool | None, set[str]] = {True: set(), False: set(), None: set()}
@@ -73,7 +80,9 @@ class Enforcement(Struct, frozen=True):
             omissions.append(_entry(message, "compare with the chart values webhook.namespaceSelector and objectSelector"))
         if doubtful := namespaces[None]:
             doubt = next((hook.doubt for hook in self.webhooks if hook.doubt), "the labels of the namespace are unknown")
-            omissions.append(_entry(f"the webhook may skip workloads in {left_out.listed(doubtful)}: {doubt}"))
+            message = f"the webhook may skip workloads in {left_out.listed(doubtful)}: {doubt}"
+            is_forbidden = all(hook.is_doubt_forbidden for hook in self.webhooks)
+            omissions.append(left_out.forbidden("Enforcement", message) if is_forbidden else _entry(message))
         if all(webhook.fails_open for webhook in self.webhooks):
             omissions.append(_entry("the webhook has failurePolicy Ignore, so every image can start while it is down", ""))
         return omissions
@@ -105,7 +114,7 @@ async def read_enforcement(
     try:
         configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
     except SigwardError as error:
-        return Enforcement(None, str(error.reason), namespace_labels)
+        return Enforcement(None, "" if error.reason.has(Clue.FORBIDDEN) else str(error.reason), namespace_labels)
     hooks = [hook for configuration in configurations for hook in configuration.get("webhooks") or ()]
     webhooks = []
     problem = f"no ValidatingWebhookConfiguration has {drift.VALIDATING_WEBHOOK}"
@@ -116,9 +125,8 @@ async def read_enforcement(
             problem = f"the rules of {drift.VALIDATING_WEBHOOK} do not have new Pods"
             continue
         conditions = {str(condition.get("name")) for condition in hook.get("matchConditions") or ()}
-        doubt = ""
-        if added := conditions - _CHART_CONDITIONS:
-            doubt = f"it has the matchConditions {left_out.listed(added)}"
+        added = conditions - _CHART_CONDITIONS
+        doubt, is_forbidden = f"it has the matchConditions {left_out.listed(added)}" if added else "", False
         service = (hook.get("clientConfig") or {}).get("service")
         if OPEN_START_CONDITION in conditions and service:
             try:
@@ -126,13 +134,13 @@ async def read_enforcement(
                     problem = "the first installation has not passed its check"
                     continue
             except SigwardError as error:
-                doubt = f"it is unknown whether the first installation has passed its check: {error.reason}"
+                if not error.reason.has(Clue.FORBIDDEN):
+                    doubt = f"it is unknown whether the first installation has passed its check: {error.reason}"
+                elif not doubt:
+                    doubt, is_forbidden = "the role bindings that can turn it off could not be checked", True
         selectors = _selector(hook.get("namespaceSelector")), _selector(hook.get("objectSelector"))
-        webhooks.append(
-            _Webhook(
-                *selectors, drift.excluded_namespaces(hook), fails_open=hook.get("failurePolicy") == "Ignore", doubt=doubt
-            )
-        )
+        fails_open = hook.get("failurePolicy") == "Ignore"
+        webhooks.append(_Webhook(*selectors, drift.excluded_namespaces(hook), fails_open, doubt, is_forbidden))
     return Enforcement(webhooks, problem, namespace_labels)
 
 

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.base.errors import API_SERVER, Code, SigwardError, Undecided
+from controller.base.errors import API_SERVER, Code, Reason, SigwardError, Undecided
 from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.client import ClusterClient
@@ -14,6 +14,7 @@ from controller.kube.pod_health import ReplicaCount, count_replicas
 from controller.kube.resources import checked_name
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 
+DEFAULT_NAMESPACE: Final = "sigward-system"
 SIGWARD_LABEL: Final = "app.kubernetes.io/name=sigward"
 COMPONENT_LABEL: Final = "app.kubernetes.io/component"
 REPLICA_LABELS: Final = f"{SIGWARD_LABEL},{COMPONENT_LABEL}=webhook"
@@ -24,27 +25,79 @@ _MAX_LISTED_NAMESPACES: Final = 4
 class Installation(Struct, frozen=True):
     """The names of an installation's objects. `tls_secret` holds the serving certificate.
 
-    `replicas` is None if their number is unknown.
+    `replicas` is None if their number is unknown. `unread_deployment` is set if the user may not list Deployments.
     """
 
     namespace: str
     name: str = "sigward"
     tls_secret: str = "sigward-tls"  # noqa: S105 - a name
     replicas: ReplicaCount | None = None
+    unread_deployment: Reason | None = None
 
 
 async def find_installation(
     client: ClusterClient, limits: Limits, namespace: str = "", *, always_confirm: bool = False
 ) -> Installation | None:
-    """Find the installation by the Deployment of its replicas; None if there is none.
+    """Find the installation in `namespace`, or in the whole cluster; None if there is none. All commands search this way.
+
+    The installation is the Deployment of the replicas. For a user who may not list Deployments, it is the Service that the
+    API server calls: the chart gives both the same name.
 
     A tenant can create a Deployment with Sigward's labels. If there are several, the Deployment that the API server calls
     is chosen. A single Deployment is accepted without that check, unless `always_confirm` is set. The check matters there,
     too: in a cluster without Sigward, the only Deployment with these labels can be a tenant's.
 
     Raises:
-        Undecided: The Deployments may not be read, or it is unknown which of them is Sigward.
+        Undecided: The user may not search for it, or it is unknown which Deployment is Sigward.
     """
+    try:
+        return await _find_deployment(client, limits, namespace, always_confirm=always_confirm)
+    except Undecided as error:
+        if error.reason.code is not Code.UNAUTHORIZED:
+            raise
+        services = [each for each in await _called_services(client, limits) or () if namespace in {"", each[0]}]
+        if len(services) != 1:
+            raise
+        ((found_namespace, name),) = services
+        return Installation(found_namespace, name, f"{name}-tls", unread_deployment=error.reason)
+
+
+async def find_or_assume_installation(client: ClusterClient, limits: Limits, namespace: str) -> Installation | None:
+    """Like `find_installation`, but assume the chart's default names for a user who may not search.
+
+    Never read settings from the result: a tenant may own the assumed namespace.
+    """
+    try:
+        return await find_installation(client, limits, namespace)
+    except Undecided as error:
+        if error.reason.code is not Code.UNAUTHORIZED:
+            raise
+        return Installation(namespace or DEFAULT_NAMESPACE, unread_deployment=error.reason)
+
+
+def describe_search(namespace: str) -> str:
+    """Say what `find_installation` has looked for, as the expected value of an error."""
+    if namespace:
+        return f"its Deployment in namespace {namespace}. Without --namespace, all namespaces are searched"
+    return "its Deployment in any namespace of this cluster"
+
+
+async def _called_services(client: ClusterClient, limits: Limits) -> set[tuple[str, str]] | None:
+    """Return namespace and name of the Services that Sigward's webhooks name; None if these could not be read."""
+    try:
+        configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
+    except SigwardError as error:
+        if error.reason.code is Code.UNREACHABLE:
+            raise
+        return None
+    hooks = (hook for configuration in configurations for hook in configuration.get("webhooks") or ())
+    services = ((hook.get("clientConfig") or {}).get("service") for hook in hooks if hook.get("name") == VALIDATING_WEBHOOK)
+    return {(service["namespace"], service["name"]) for service in services if service}
+
+
+async def _find_deployment(
+    client: ClusterClient, limits: Limits, namespace: str, *, always_confirm: bool
+) -> Installation | None:
     path = resources.DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
     query = {"labelSelector": REPLICA_LABELS, "limit": str(limits.cluster_page)}
     listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
@@ -75,20 +128,11 @@ async def _choose_called_deployment(
 
     `deployments` are the first page of the listing, by namespace. `has_more` says that there are further pages.
     """
-    try:
-        configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
-    except SigwardError as error:
-        if error.reason.code is Code.UNREACHABLE:
-            raise
-        if len(deployments) == 1 and not has_more:
-            return next(iter(deployments.values()))
-        configurations = []  # no Deployment matches then, so the error at the end is raised
-    hooks = [hook for configuration in configurations for hook in configuration.get("webhooks") or ()]
-    sigward_hooks = [hook for hook in hooks if hook.get("name") == VALIDATING_WEBHOOK]
-    services = [(hook.get("clientConfig") or {}).get("service") or {} for hook in sigward_hooks]
-    called = {(service.get("namespace"), service.get("name")) for service in services}
+    called = await _called_services(client, limits)
+    if called is None and len(deployments) == 1 and not has_more:
+        return next(iter(deployments.values()))
     # The chart gives the Service and the Deployment the same name.
-    matching = [item for namespace, item in deployments.items() if (namespace, item["metadata"]["name"]) in called]
+    matching = [item for namespace, item in deployments.items() if (namespace, item["metadata"]["name"]) in (called or ())]
     if len(matching) == 1:
         return matching[0]
     namespaces = sorted(deployments)

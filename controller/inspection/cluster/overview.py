@@ -255,8 +255,10 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
     with overview.part("deployments"):
         deployed = await find_installation(client, limits, namespace)
         overview.is_installed = deployed is not None
-        if deployed is not None:
-            installation = deployed
+        installation = deployed or installation
+        if deployed is not None and deployed.unread_deployment:
+            overview.is_installed = None
+            overview.unreadable.append(("deployments", deployed.unread_deployment))
     if installation is None:
         return overview
     overview.namespace = installation.namespace

@@ -25,7 +25,6 @@ from controller.kube.referenced_objects import document_of
 from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
 from controller.kube.responses import FORBIDDEN, ApiResponse, status_error, unexpected_response
-from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
 
@@ -183,32 +182,13 @@ async def read_settings(client: ClusterClient, limits: Limits) -> str:
     Raises:
         Undecided: The installation or its settings could not be read, for example without permission.
     """
-    try:
-        # `always_confirm` checks that the API server calls this Deployment: a tenant can copy Sigward's labels.
-        installation = await find_installation(client, limits, always_confirm=True)
-        location = None if installation is None else (installation.namespace, installation.name)
-    except Undecided as error:
-        if error.reason.code is not Code.UNAUTHORIZED:
-            raise
-        # The user has no permission to list Deployments, so look for the Service.
-        location = await _find_webhook_service(client, limits)
-        if location is None:
-            raise
-    if location is None:
+    # `always_confirm` checks that the API server calls this Deployment: a tenant can copy Sigward's labels.
+    installation = await find_installation(client, limits, always_confirm=True)
+    if installation is None:
         return ""
-    namespace, name = location
-    answer = await client.get(resources.CONFIG_MAPS.path(namespace, name))
+    answer = await client.get(resources.CONFIG_MAPS.path(installation.namespace, installation.name))
     data = answer.json().get("data")
     return str(data.get(_SETTINGS_KEY) or "") if isinstance(data, dict) else ""
-
-
-async def _find_webhook_service(client: ClusterClient, limits: Limits) -> tuple[str, str] | None:
-    """Return namespace and name of the Service that the webhook configurations name; None unless there is exactly one."""
-    configurations = await list_documents(client, resources.VALIDATING_WEBHOOKS, _ALL_NAMESPACES, limits)
-    hooks = (hook for configuration in configurations for hook in configuration.value.get("webhooks") or ())
-    services = (hook["clientConfig"].get("service") for hook in hooks if hook["name"] == VALIDATING_WEBHOOK)
-    called = {(service["namespace"], service["name"]) for service in services if service}
-    return called.pop() if len(called) == 1 else None
 
 
 async def list_documents(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:

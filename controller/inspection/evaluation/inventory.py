@@ -152,7 +152,7 @@ def _read_without_cluster(sources: Sources, purpose: Purpose) -> Inventory:
 
 async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_policies: bool) -> Inventory:
     open_cluster = live_cluster.open_cluster if purpose is Purpose.VERIFY else live_cluster.open_configured
-    async with open_cluster(sources.environment) as cluster:
+    async with open_cluster(sources.environment, shows_left_out=True) as cluster:
         from controller.inspection.evaluation.running_workloads import read_running  # noqa: PLC0415 - an extra
 
         settings, has_installed = cluster.settings, cluster.has_settings
@@ -279,7 +279,7 @@ async def _compile_for_cluster(
     # An exception in a file has no creation time yet. Treat it as if it were created at this moment.
     given = list(with_creation_time(read_policies(paths, limits), datetime.now(UTC)))
     combined = await with_cluster_objects(cluster.client, given, limits)
-    cluster.note_left_out(combined.left_out)
+    cluster.left_out.extend(combined.left_out)
     # Policy files may contain Namespaces as examples for tests. Replace them with the cluster's, whose labels decide.
     documents = [document for document in combined.documents if document.kind != "Namespace"]
     documents += workloads.namespaces

@@ -129,7 +129,7 @@ async def read_running(
         cluster.client, {pod.namespace for pod in (*pods, *listing.idle)}, settings.limits
     )
     cluster.namespaces.update(found)
-    cluster.note_left_out(unreadable)
+    cluster.left_out.extend(unreadable)
     namespace_objects = list(found.values())
     labels = labels_of(namespace_objects)
     unread_owners = [await owners.of(owner) for owner in listing.unread_owners]

@@ -10,10 +10,11 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Reason
+from controller.base.errors import Clue, Reason
 from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.json_models.output_models import LeftOut, LeftOutKind
+from controller.output.left_out import ASK_PLATFORM_TEAM
 
 if TYPE_CHECKING:
     from controller.inspection.inputs.manifests import Manifests, SkippedObject
@@ -78,7 +79,13 @@ def custom_kinds_in_cluster(kinds: Collection[str]) -> LeftOut:
 
 def unreadable(what: LeftOutKind, part: str, reason: Reason) -> LeftOut:
     """Describe objects of a cluster that policies depend on."""
-    return entry(what, f"the cluster may decide differently, because this could not be read: {part}: {reason}")
+    message = f"the cluster may decide differently, because this could not be read: {part}"
+    return forbidden(what, message) if reason.has(Clue.FORBIDDEN) else entry(what, f"{message}: {reason}")
+
+
+def forbidden(what: LeftOutKind, message: str) -> LeftOut:
+    """Describe what the user's role does not include. This is normal for developers, so the error is not quoted."""
+    return entry(what, f"{message} (your role does not include it)", ASK_PLATFORM_TEAM)
 
 
 def unreadable_namespace(name: str, reason: Reason) -> LeftOut:

@@ -107,15 +107,17 @@ async def test_unreadable_settings_are_reported_with_the_flag_that_replaces_them
     flags = ("--insecure-registry", world.registry.host)
     ran = await world.ask("verify", world.name("shop/web:1"), *flags)
     assert ran.code == 0
-    assert "the settings of the installation are not known" in ran.err
-    assert "--config" in ran.err
+    text = " ".join(ran.out.split())
+    assert (text.count("the settings of an installation could not be read"), "--config" in text, ran.err) == (1, True, "")
 
 
 async def test_unreadable_exceptions_are_reported(world: QuickstartCluster) -> None:
     world.api.faults["trustexceptions"] = 403
     ran = await world.ask("verify", world.name("shop/unsigned:1"))
     assert ran.code == 1
-    assert "this could not be read: exceptions" in ran.err
+    assert ("this could not be read: exceptions" in " ".join(ran.out.split()), ran.err) == (True, "")
+    ran = await world.ask("verify", world.name("shop/web:1"))
+    assert (ran.code, "exceptions" in ran.out + ran.err) == (0, False)
 
 
 @pytest.mark.parametrize("command", ["explain", "verify"])

@@ -3,6 +3,7 @@
 import io
 import json
 import logging
+import re
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,28 @@ async def test_a_cluster_without_sigward_is_named(api: ApiServer, tmp_path: Path
     api.unknown |= {"signerhistories", "trustpolicies"}
     ran = await sigward(*command, "--kubeconfig", api.kubeconfig(tmp_path))
     assert (ran.code, "Sigward was not found" in ran.err, "whether Sigward is installed" in ran.err) == (3, True, True)
+
+
+async def test_recheck_does_not_ask_for_a_namespace_that_was_given(api: ApiServer, tmp_path: Path) -> None:
+    ran = await sigward("recheck", "-n", "security", "--kubeconfig", api.kubeconfig(tmp_path))
+    assert (ran.code, "its Deployment in namespace security" in ran.err) == (2, True)
+
+
+@pytest.mark.parametrize("command", ["check", "recheck", "status"])
+@pytest.mark.parametrize("forbidden", [(), ("deployments",), ("deployments", "validatingwebhookconfigurations")])
+async def test_all_commands_find_the_same_installation(
+    api: ApiServer, tmp_path: Path, command: str, forbidden: tuple[str, ...]
+) -> None:
+    api.put("deployments", {"metadata": {"name": "gate", "namespace": "security"}})
+    hook = {"name": "validate.sigward.dev", "clientConfig": {"service": {"namespace": "security", "name": "gate"}}}
+    api.put("validatingwebhookconfigurations", {"metadata": {"name": "gate"}, "webhooks": [hook]})
+    api.faults |= dict.fromkeys(forbidden, 403)
+    flags = ("--wait", "0") if command == "recheck" else ()
+    await sigward(command, *flags, "--kubeconfig", api.kubeconfig(tmp_path))
+    namespaces = set(re.findall(r"/namespaces/([\w-]+)/", str(api.requests)))
+    # Without any permission to search, `status` asks for --namespace, and the others assume the default.
+    assumed = set() if command == "status" else {"sigward-system"}
+    assert namespaces == (assumed if len(forbidden) == 2 else {"security"})
 
 
 @pytest.mark.parametrize("command", ["record", "verify"])

@@ -41,11 +41,18 @@ async def test_policies_without_an_installation_are_a_problem(api: ApiServer, fl
     assert (done.code, done.lines[-1].startswith("needs attention: Sigward is not installed in ")) == (1, True)
 
 
-@pytest.mark.parametrize("forbidden", ["deployments", "pods", "validatingwebhookconfigurations", "configmaps", "*"])
+@pytest.mark.parametrize("forbidden", ["pods", "validatingwebhookconfigurations", "configmaps", "*"])
 async def test_an_installation_that_may_not_be_read_is_unknown(api: ApiServer, forbidden: str) -> None:
     api.faults[forbidden] = 403
     done = await sigward("status")
     assert (done.code, done.lines[-1].startswith("unknown: ")) == (3, True)
+
+
+async def test_without_deployments_the_result_is_that_of_the_named_namespace(api: ApiServer) -> None:
+    api.faults["deployments"] = 403
+    searched, named = await sigward("status"), await sigward("status", "-n", NAMESPACE)
+    assert (searched.code, searched.lines[-1]) == (named.code, named.lines[-1])
+    assert "could not be read: deployments" in searched.out
 
 
 @pytest.mark.parametrize("sign", ["list", "policy"])

@@ -7,6 +7,7 @@ lists the drift: changes of a webhook configuration by which some requests are n
 from collections.abc import Iterator
 from typing import Final
 
+from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.cli.commands.status import account_text, caveats, headline, revoked_keys_text
 from controller.cli.messages import style
@@ -67,6 +68,8 @@ def _branches(document: status_models.Status, workloads: status_models.FailingWo
     if document.signing:
         yield signing_overview.branch(document.signing)
     for gap in document.missing:
+        if gap.place == "certificate" and gap.reason.code == Code.UNAUTHORIZED and document.certificate_ends:
+            continue  # the documented role has no access to the Secret, and the field "expires" says what was read instead
         why = f"{gap.reason.message} {gap.reason.found}"
         yield Branch(f"could not be read: {gap.place}", Mark.OPEN, (Field("why", why),))
 

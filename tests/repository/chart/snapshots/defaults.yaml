@@ -648,6 +648,11 @@ rules:
     resources: [configmaps]
     verbs: [get]
     resourceNames: [sigward]
+  # To tell whether a first installation enforces yet.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings]
+    verbs: [get]
+    resourceNames: [sigward-start-open]
 
 # rbac-operator.yaml
 apiVersion: rbac.authorization.k8s.io/v1

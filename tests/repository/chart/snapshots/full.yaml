@@ -847,6 +847,11 @@ rules:
     resources: [configmaps]
     verbs: [get]
     resourceNames: [gate]
+  # To tell whether a first installation enforces yet.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings]
+    verbs: [get]
+    resourceNames: [gate-start-open]
 
 # rbac-operator.yaml
 apiVersion: rbac.authorization.k8s.io/v1
