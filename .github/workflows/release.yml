@@ -10,10 +10,21 @@ defaults:
   run:
     shell: bash # sets pipefail
 env:
-  IMAGE: ghcr.io/sigward/sigward
-  CHARTS: ghcr.io/sigward/charts
+  REGISTRY: ghcr.io
   PLATFORMS: linux/amd64,linux/arm64
 jobs:
+  # The packages belong to the repository that runs this workflow. A registry accepts only lowercase names.
+  addresses:
+    runs-on: ubuntu-24.04
+    outputs:
+      image: ${{ steps.addresses.outputs.image }}
+      charts: ${{ steps.addresses.outputs.charts }}
+    steps:
+      - id: addresses
+        run: |
+          image=$REGISTRY/${GITHUB_REPOSITORY,,}
+          printf 'image=%s\ncharts=%s\n' "$image" "$image/charts" >> "$GITHUB_OUTPUT"
+
   # The tests and their dependencies run without the permission to sign or push.
   test:
     runs-on: ubuntu-24.04
@@ -22,6 +33,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
+          fetch-depth: 0 # tests start the released commits
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
@@ -37,8 +49,11 @@ jobs:
       - run: make lint test test-slow
 
   publish:
-    needs: test
+    needs: [addresses, test]
     runs-on: ubuntu-24.04
+    env:
+      IMAGE: ${{ needs.addresses.outputs.image }}
+      CHARTS: ${{ needs.addresses.outputs.charts }}
     permissions:
       contents: read
       packages: write
@@ -113,8 +128,11 @@ jobs:
 
   # Without a login, as a user would.
   verify:
-    needs: publish
+    needs: [addresses, publish]
     runs-on: ubuntu-24.04
+    env:
+      IMAGE: ${{ needs.addresses.outputs.image }}
+      CHARTS: ${{ needs.addresses.outputs.charts }}
     permissions:
       contents: read
     steps:
@@ -126,8 +144,12 @@ jobs:
           python-version: "3.13" # as in the image
       - run: make env && echo "$PWD/.venv/bin" >> "$GITHUB_PATH"
       - id: verify
-        name: Verify the release with its policy
+        name: Verify the release with the example policy, adapted to this repository
         env:
           IMAGE_DIGEST: ${{ needs.publish.outputs.image }}
           CHART_DIGEST: ${{ needs.publish.outputs.chart }}
-        run: sigward verify "$IMAGE@$IMAGE_DIGEST" "$CHARTS/sigward@$CHART_DIGEST" --policy policies/sigward-itself
+        run: |
+          sed -E -i -e "s|^( +images:) .*|\1 [\"$IMAGE\", \"$CHARTS/sigward\"]|" \
+            -e "s|https://github.com/[^/]+/[^/]+|https://github.com/$GITHUB_REPOSITORY|" policies/sigward-itself/policy.yaml
+          cat policies/sigward-itself/policy.yaml
+          sigward verify "$IMAGE@$IMAGE_DIGEST" "$CHARTS/sigward@$CHART_DIGEST" --policy policies/sigward-itself

@@ -33,38 +33,42 @@ WORKFLOW = yaml.safe_load((ROOT / FILE).read_bytes())
 STEPS = {step["id"]: step["run"] for job in WORKFLOW["jobs"].values() for step in job["steps"] if "id" in step}
 BASH = "bash -o pipefail"
 TAG = f"v{__version__}"
+REPOSITORY = "Example-Org/Admission"
 
 
 class Release:
-    """A checkout, and a registry in place of ghcr.io that has the built image."""
+    """A checkout of `REPOSITORY`, and a registry in place of ghcr.io that has the built image."""
 
     def __init__(self, folder: Path, registry: EmbeddedRegistry) -> None:
         self.folder, self.registry = folder, registry
-        self.image = ImageBuilder(registry).index("sigward/sigward", __version__)
-        self.variables = {name: value.replace("ghcr.io", registry.host) for name, value in WORKFLOW["env"].items()}
+        self.image = ImageBuilder(registry).index(REPOSITORY.lower(), __version__)
+        self.variables = WORKFLOW["env"] | {"REGISTRY": registry.host, "GITHUB_REPOSITORY": REPOSITORY}
         self.variables |= {"GITHUB_REF_NAME": TAG, "GITHUB_OUTPUT": "output", "IMAGE_DIGEST": str(self.image.digest)}
         shutil.copytree(ROOT / "charts/sigward", folder / "charts/sigward")
+
+    async def outputs_of(self, step: str) -> dict[str, str]:
+        done = await self.run(STEPS[step])
+        assert done.returncode == 0, done.stdout + done.stderr
+        return dict(line.split("=") for line in (self.folder / "output").read_text().split())
 
     async def run(self, script: str) -> subprocess.CompletedProcess[str]:
         return await run_script(BASH, script, self.folder, self.registry.host, **self.variables)
 
     async def publish_chart(self) -> Image:
-        done = await self.run(STEPS["chart"])
-        assert done.returncode == 0, done.stdout + done.stderr
-        digest = (self.folder / "output").read_text().strip().removeprefix("digest=")
-        self.variables["CHART_DIGEST"] = digest
-        repository = self.registry.repository("sigward/charts/sigward")
+        self.variables |= {name.upper(): value for name, value in (await self.outputs_of("addresses")).items()}
+        digest = self.variables["CHART_DIGEST"] = (await self.outputs_of("chart"))["digest"]
+        repository = self.registry.repository(f"{REPOSITORY.lower()}/charts/sigward")
         return Image(repository, Digest.parse(digest), "application/vnd.oci.image.manifest.v1+json", 1)
 
     def write_policy(self, sigstore: PrivateSigstore) -> None:
         text = (ROOT / "policies/sigward-itself/policy.yaml").read_text()
         folder = self.folder / "policies/sigward-itself"
         folder.mkdir(parents=True)
-        (folder / "policy.yaml").write_text(text.replace("ghcr.io", self.registry.host).replace("public-good", "private"))
+        (folder / "policy.yaml").write_text(text.replace("public-good", "private"))
         (folder / "root.json").write_text(json.dumps(trust_root_of(sigstore)))
 
-    def sign_as_workflow(self, image: Image, sigstore: PrivateSigstore, ref: str) -> None:
-        source, build_type = "https://github.com/sigward/sigward", "https://actions.github.io/buildtypes/workflow/v1"
+    def sign_as_workflow(self, image: Image, sigstore: PrivateSigstore, repository: str, ref: str) -> None:
+        source, build_type = f"https://github.com/{repository}", "https://actions.github.io/buildtypes/workflow/v1"
         builder = f"{source}/{FILE}@{ref}"
         holder = sigstore.holder(Identity(builder, claims={"sourceRepositoryURI": source}))
         built = predicates.provenance(
@@ -102,11 +106,20 @@ async def test_cosign_signs_the_platforms_the_sbom_and_the_chart(tmp_path: Path,
     assert (await sigward("verify", image.pinned, "--attestation-type", "spdxjson", *flags)).code == 0
 
 
-@pytest.mark.parametrize(("ref", "summary"), [(f"refs/tags/{TAG}", "2 allowed"), ("refs/heads/main", "2 refused")])
-async def test_the_policy_admits_releases_only(tmp_path: Path, registry: EmbeddedRegistry, ref: str, summary: str) -> None:
+@pytest.mark.parametrize(
+    ("repository", "ref", "summary"),
+    [
+        (REPOSITORY, f"refs/tags/{TAG}", "2 allowed"),
+        (REPOSITORY, "refs/heads/main", "2 refused"),
+        ("sigward/sigward", f"refs/tags/{TAG}", "2 refused"),
+    ],
+)
+async def test_the_policy_admits_only_releases_of_this_repository(
+    tmp_path: Path, registry: EmbeddedRegistry, repository: str, ref: str, summary: str
+) -> None:
     release, sigstore = Release(tmp_path, registry), PrivateSigstore("private")
     release.write_policy(sigstore)
     for each in (release.image, await release.publish_chart()):
-        release.sign_as_workflow(each, sigstore, ref)
+        release.sign_as_workflow(each, sigstore, repository, ref)
     done = await release.run(STEPS["verify"])
     assert f"2 images: {summary}" in done.stdout, done.stdout + done.stderr
