@@ -196,10 +196,12 @@ e2e-1 e2e-2 e2e-3: dev
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)
 	$(PYTEST) --durations=10 tests/nodes
 
-cluster: ## Do the quickstart in a new kind cluster (needs Docker and kind)
-	@for program in docker kind; do command -v $$program >/dev/null || \
-	  { echo "$$program is not on PATH. docs/tutorial/quickstart.md lists the programs that this command needs." >&2; exit 2; }; done
-	@$(MAKE) --no-print-directory dev
+# The programs are checked before anything is installed. Those of `make tools` count too, where cosign is named cosign3.
+cluster: ## Do the quickstart in a new kind cluster (needs Docker, kind, kubectl, Helm and cosign)
+	@absent=; for program in docker kind kubectl helm cosign; do \
+	  command -v $$program >/dev/null || [ -x .build/tools/$$program ] || [ -x .build/tools/$${program}3 ] || absent="$$absent $$program"; \
+	done; [ -z "$$absent" ] || { echo "Not on PATH:$$absent. docs/tutorial/quickstart.md lists what this command needs." >&2; exit 2; }
+	@$(MAKE) --no-print-directory env
 	@$(BIN)/python -m tests.nodes.kind
 
 docs: dev ## Generate the tables in docs/ from the code

@@ -35,6 +35,29 @@ jobs:
       - run: make test-slow
       - run: .venv/bin/sigward test policies/ --require-coverage
 
+  # The quickstart as a new user runs it: with only the programs that its page names.
+  quickstart:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        kind: [v0.27.0, v0.33.0] # the oldest and the newest supported version
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: sigstore/cosign-installer@v4.0.0
+        with:
+          cosign-release: v3.0.4 # the version of the tests
+      - name: Install kind
+        env:
+          VERSION: ${{ matrix.kind }}
+        run: |
+          GOBIN=$RUNNER_TEMP/bin go install "sigs.k8s.io/kind@$VERSION"
+          echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
+      - run: make cluster
+
   # Builds the image on its real base, and installs it in a kind cluster.
   nodes:
     runs-on: ubuntu-24.04

@@ -12,7 +12,7 @@ from tests.nodes.commands import PATIENCE, Shell
 
 ROOT: Final = Path(__file__).parents[2]
 TIMEOUT: Final = f"--timeout={PATIENCE}s"
-CLIENTS: Final = ("kubectl", "helm", "cosign", "crane", "syft")
+CLIENTS: Final = ("kubectl", "helm", "cosign")
 PUBLIC_BUSYBOX: Final = "docker.io/library/busybox:1.37"
 Object = dict[str, Any]
 

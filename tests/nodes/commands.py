@@ -77,6 +77,16 @@ class Shell:
             raise CommandError(f"`{command}` ended with {done.returncode}:\n{done.stdout}{done.stderr}")
         return done.stdout.strip()
 
+    def show(self, name: str, *arguments: str | Path) -> None:
+        """Run a slow program, which prints its progress and its errors itself.
+
+        Raises:
+            CommandError: It failed.
+        """
+        command = [*self.prefix, program(name), *arguments]
+        if status := subprocess.run(command, stdin=subprocess.DEVNULL, env=self.environment, check=False).returncode:
+            raise CommandError(f"`{shlex.join(map(str, (name, *arguments)))}` ended with {status}.")
+
     @contextmanager
     def server(self, name: str, *arguments: str | Path, greets: bool = True) -> Iterator[str]:
         """Run a program until the block ends. Yields the first line of its output, if it `greets` with one."""

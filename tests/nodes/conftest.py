@@ -53,7 +53,7 @@ def lab() -> Iterator[Lab]:
     """For tests that control a node. The nodes do not have Sigward's image: the first installation pulls it."""
     if not _uses_lab():
         pytest.skip("the test controls a node, which needs root and the suite's own nodes")
-    _need(*CLIENTS)
+    _need(*CLIENTS, "crane", "syft")
     if reason := machines.obstacle():
         pytest.skip(reason)
     if not _ARCHIVE.exists():

@@ -13,6 +13,7 @@ from tests.nodes.commands import CommandError, wait_until
 from tests.nodes.lab.pki import kubeconfig
 from tests.nodes.publisher import Image, Publisher
 from tests.nodes.quickstart import CHART, NAMESPACE
+from tests.nodes.rollouts import is_ready
 
 
 @dataclass(frozen=True)
@@ -108,7 +109,3 @@ def pod_with(namespace: str, name: str, image: Image, pull: str = "IfNotPresent"
     containers = [{"name": "main", "image": image.name, "imagePullPolicy": pull}]
     metadata = {"name": name, "namespace": namespace}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": containers, **spec}}
-
-
-def is_ready(pod: Object) -> bool:
-    return any(each["type"] == "Ready" and each["status"] == "True" for each in pod["status"].get("conditions", ()))

@@ -3,11 +3,12 @@
 `python -m tests.nodes.kind` is `make cluster`. The registry follows https://kind.sigs.k8s.io/docs/user/local-registry.
 """
 
+import http.client
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +17,7 @@ import yaml
 from controller import __version__
 from tests.nodes import quickstart
 from tests.nodes.cluster import CLIENTS, PUBLIC_BUSYBOX, ROOT, Cluster, Registry
-from tests.nodes.commands import CommandError, Shell, missing, wait_until
+from tests.nodes.commands import CommandError, Shell, wait_until
 from tests.nodes.publisher import Publisher
 
 IMAGE: Final = f"sigward:{__version__}"
@@ -30,33 +31,53 @@ def create(shell: Shell, name: str, config: Path, folder: Path) -> Cluster:
     """Create the cluster, and a registry without TLS in its network. Clients reach the registry on a port of 127.0.0.1."""
     container = f"{name}-registry"
     pull = f"{container}:5000"
-    shell.run("kind", "create", "cluster", f"--name={name}", f"--config={config}")
-    options = ("--detach", f"--name={container}", "--network=kind", "--publish=127.0.0.1::5000")
-    shell.run("docker", "run", *options, _REGISTRY_IMAGE)
+    Shell(environment=without_proxy_for(container, shell.environment)).show(
+        "kind", "create", "cluster", f"--name={name}", f"--config={config}"
+    )
+    options = ("--detach", "--restart=always", f"--name={container}", "--network=kind", "--publish=127.0.0.1::5000")
+    shell.show("docker", "run", *options, _REGISTRY_IMAGE)
     push = shell.run("docker", "port", container, "5000/tcp").splitlines()[0]
     for node in shell.run("kind", "get", "nodes", f"--name={name}").split():
         write = f"mkdir -p /etc/containerd/certs.d/{pull} && cat >/etc/containerd/certs.d/{pull}/hosts.toml"
         shell.run("docker", "exec", "--interactive", node, "sh", "-c", write, stdin=f'[host."http://{pull}"]\n')
-    wait_until("the registry answers", lambda: shell.attempt("crane", "catalog", push).returncode == 0)
+    wait_until("the registry answers", lambda: responds(push))
     values = {"settings": {"registries": {pull: {"insecure": True}}}}
     return Cluster(shell, f"kind-{name}", Registry(pull, push, PUBLIC_BUSYBOX), folder, values)
 
 
+def without_proxy_for(host: str, environment: Mapping[str, str]) -> Mapping[str, str]:
+    """Add a host to NO_PROXY, if there is a proxy. kind passes these variables to its nodes."""
+    if not any(value for name, value in environment.items() if name.upper() in {"HTTP_PROXY", "HTTPS_PROXY"}):
+        return environment
+    hosts = ",".join(filter(None, (environment.get("NO_PROXY") or environment.get("no_proxy"), host)))
+    return {**environment, "NO_PROXY": hosts, "no_proxy": hosts}
+
+
+def responds(registry: str) -> bool:
+    """Whether a registry without TLS responds at this host and port."""
+    try:
+        with closing(http.client.HTTPConnection(registry, timeout=5)) as connection:
+            connection.request("GET", "/v2/")
+            return connection.getresponse().status == http.client.OK
+    except (OSError, http.client.HTTPException):
+        return False
+
+
 def build(shell: Shell) -> None:
-    shell.run("make", f"--directory={ROOT}", "image", "BUILDER=docker", f"IMAGE={IMAGE}")
+    shell.show("make", f"--directory={ROOT}", "image", "BUILDER=docker", f"IMAGE={IMAGE}")
 
 
 def load(shell: Shell, name: str) -> None:
-    shell.run("kind", "load", "docker-image", IMAGE, f"--name={name}")
+    shell.show("kind", "load", "docker-image", IMAGE, f"--name={name}")
 
 
 @contextmanager
 def temporary(folder: Path) -> Iterator[Cluster]:
-    """Run a cluster for the suite until the block ends. It has its own kubeconfig, and takes no fixed port."""
+    """Run a cluster for the suite until the block ends. It has its own kubeconfig, and two workers for drains."""
     name = f"sigward-test-{os.getpid()}"
     shell = Shell(environment={**os.environ, "KUBECONFIG": str(folder / "kubeconfig")})
     config = yaml.safe_load(CONFIG.read_text(encoding="utf-8"))
-    config["nodes"] = [{"role": node["role"]} for node in config["nodes"]]
+    config["nodes"] += [{"role": "worker"}, {"role": "worker"}]
     (folder / CONFIG.name).write_text(yaml.safe_dump(config), encoding="utf-8")
     try:
         cluster = create(shell, name, folder / CONFIG.name, folder)
@@ -69,12 +90,9 @@ def temporary(folder: Path) -> Iterator[Cluster]:
 
 
 def main() -> int:
-    """Do the quickstart, and leave the cluster running."""
+    """Do the quickstart, and leave the cluster running. The Makefile has checked that `PROGRAMS` are installed."""
     shell, name, folder = Shell(), "sigward", ROOT / ".build" / "cluster"
     delete = f"kind delete cluster --name {name}; docker rm --force --volumes {name}-registry"
-    if absent := missing(*PROGRAMS):
-        _say(f"Not on PATH: {', '.join(absent)}. docs/tutorial/quickstart.md lists the programs that this command needs.")
-        return 2
     try:
         if name in shell.run("kind", "get", "clusters").split():
             raise CommandError(f"The kind cluster {name} exists already.")  # noqa: TRY301 - reported like a failed step
@@ -85,11 +103,15 @@ def main() -> int:
         build(shell)
         _say("Loading the image into the nodes.")
         load(shell, name)
+        _say(f"Downloading {cluster.registry.busybox}, and creating a signing key.")
         publisher = Publisher(cluster)
         quickstart.run(cluster, publisher, _say)
     except (CommandError, subprocess.TimeoutExpired) as error:
         _say(f"{error}\nTo start again, delete the cluster: {delete}")
         return 1
+    except KeyboardInterrupt:
+        _say(f"\nStopped. To delete what was created: {delete}")
+        return 130
     _say(f"Context:     {cluster.context}, namespace {quickstart.SHOP}")
     _say(f"Registry:    push to {cluster.registry.push}, and name the image {cluster.registry.pull}/… in a Pod")
     _say(f"Signing key: {publisher.key.relative_to(ROOT)}, without a password")

@@ -1,6 +1,8 @@
-"""Pushes small images with crane and files with oras, describes them with Syft, and signs them with cosign."""
+"""Pushes and signs small images with cosign. Only tests also need oras, for files, and Syft, which finds packages."""
 
 import io
+import json
+import shutil
 import tarfile
 import tempfile
 import uuid
@@ -10,8 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.nodes.cluster import Cluster
+from tests.nodes.cluster import Cluster, Object
 from tests.nodes.commands import Shell, program
+from tests.nodes.layout_images import Layout, sbom_of
 
 _ENVIRONMENT: Final = {"COSIGN_PASSWORD": "", "SYFT_CHECK_FOR_APP_UPDATE": "false"}
 _WITHOUT_PUBLIC_SERVICES: Final = ("--tlog-upload=false", "--use-signing-config=false")
@@ -59,19 +62,26 @@ class Publisher:
     def __init__(self, cluster: Cluster) -> None:
         self._registry, self._folder = cluster.registry, cluster.folder
         self._shell = Shell(cluster.shell.prefix, {**cluster.shell.environment, **_ENVIRONMENT})
-        self._platform = f"--platform=linux/{cluster.items('nodes')[0]['status']['nodeInfo']['architecture']}"
+        self._sboms: dict[str, Object] = {}
         self.key, self.public_key = self._folder / "cosign.key", self._folder / "cosign.pub"
         self.key.unlink(missing_ok=True)
         self._shell.run("cosign", "generate-key-pair", f"--output-key-prefix={self._folder / 'cosign'}")
+        base = self._folder / "base-image"
+        shutil.rmtree(base, ignore_errors=True)
+        self._shell.run("cosign", "save", f"--dir={base}", self._registry.busybox)
+        self._layout = Layout(base, cluster.items("nodes")[0]["status"]["nodeInfo"]["architecture"])
 
     def push(self, path: str, files: Mapping[str, bytes] | None = None) -> Image:
         """Push a new, unsigned image with these further files as `repository:tag`. An existing tag moves."""
         greeting = f"{path} {uuid.uuid4()}"
         script = f"#!/bin/sh\ntrap exit TERM\necho {greeting}\nsleep 86400 &\nwait\n"
-        with layer(self._folder, {"start": script.encode(), **(files or {})}) as start:
-            change = (f"--append={start}", "--cmd=/start", f"--tag={self._registry.push}/{path}")
-            source = self._shell.run("crane", "mutate", self._platform, *change, self._registry.busybox)
-        return Image(f"{self._registry.pull}/{path}", source, source.partition("@")[2], greeting)
+        added = {"start": script.encode(), **(files or {})}
+        with layer(self._folder, added) as content:
+            digest = self._layout.build(content.read_bytes(), "/start")
+        self._shell.run("cosign", "load", f"--dir={self._layout.directory}", f"{self._registry.push}/{path}")
+        name, repository = f"{self._registry.pull}/{path}", path.partition(":")[0]
+        self._sboms[digest] = sbom_of(name, digest, self._registry.busybox, self._layout.base_digest, added)
+        return Image(name, f"{self._registry.push}/{repository}@{digest}", digest, greeting)
 
     def push_file(self, path: str, file: Path, artifact_type: str) -> Image:
         """Push a file as an unsigned artifact."""
@@ -84,8 +94,15 @@ class Publisher:
         self._shell.run("cosign", "sign", "--yes", f"--key={self.key}", *_WITHOUT_PUBLIC_SERVICES, image.source)
 
     def attest_sbom(self, image: Image) -> None:
+        """Attest the base image and the files from which `push` has built the image."""
         sbom = self._folder / "sbom.json"
-        self._shell.run("syft", self._platform, f"registry:{image.source}", f"--output=cyclonedx-json={sbom}")
+        sbom.write_text(json.dumps(self._sboms[image.digest]), encoding="utf-8")
+        self.attest(image, sbom)
+
+    def attest_packages(self, image: Image) -> None:
+        """Attest the packages that Syft finds in the image."""
+        sbom = self._folder / "sbom.json"
+        self._shell.run("syft", f"registry:{image.source}", f"--output=cyclonedx-json={sbom}")
         self.attest(image, sbom)
 
     def attest(self, image: Image, sbom: Path) -> None:
@@ -94,9 +111,9 @@ class Publisher:
             "cosign", "attest", "--yes", f"--key={self.key}", *_WITHOUT_PUBLIC_SERVICES, *predicate, image.source
         )
 
-    def release(self, path: str, files: Mapping[str, bytes] | None = None) -> Image:
+    def release(self, path: str) -> Image:
         """Push an image with a signature and an SBOM."""
-        image = self.push(path, files)
+        image = self.push(path)
         self.sign(image)
         self.attest_sbom(image)
         return image

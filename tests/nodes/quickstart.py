@@ -9,6 +9,7 @@ from typing import Final
 
 import yaml
 
+from tests.nodes import rollouts
 from tests.nodes.cluster import ROOT, TIMEOUT, Cluster, Object
 from tests.nodes.commands import CommandError, wait_until
 from tests.nodes.publisher import Image, Publisher
@@ -46,13 +47,14 @@ def run(cluster: Cluster, publisher: Publisher, say: Callable[[str], None]) -> O
     Raises:
         CommandError: A step failed, or the unsigned image was admitted.
     """
-    say("Pushing two images. One gets a signature by cosign and an SBOM by Syft.")
+    say("Pushing two images. One gets a signature and an SBOM.")
     unsigned, signed = publisher.push("shop/unsigned:1"), publisher.release("shop/web:1")
     create_shop(cluster)
 
     say("Installing the chart and a policy.")
     start = time.monotonic()
-    install(cluster)
+    with rollouts.watching(cluster, NAMESPACE, say):
+        install(cluster)
     apply_policy(cluster, publisher, unsigned)
     refused = cluster.attempt("create", "deployment", "unsigned", f"--namespace={SHOP}", f"--image={unsigned.name}")
     seconds = time.monotonic() - start
@@ -60,9 +62,8 @@ def run(cluster: Cluster, publisher: Publisher, say: Callable[[str], None]) -> O
         raise CommandError(f"Expected a refusal of {unsigned.name}, found: {refused.stdout}{refused.stderr}")
     say(f"\nThe unsigned image is refused, {seconds:.0f} s after the start of `helm install`:\n\n{refused.stderr}")
 
-    cluster.kubectl("create", "deployment", "web", f"--namespace={SHOP}", f"--image={signed.name}")
-    cluster.kubectl("rollout", "status", "deployment/web", f"--namespace={SHOP}", TIMEOUT)
-    (pod,) = cluster.items("pods", f"--namespace={SHOP}", "--selector=app=web")
+    say("Deploying the signed image.")
+    pod = rollouts.deploy(cluster, SHOP, "web", signed.name, say)
     log = wait_until("the Pod has printed a line", lambda: cluster.kubectl("logs", "deployment/web", f"--namespace={SHOP}"))
     say(f"The signed image runs, with the digest that Sigward verified:\n\n{pod['spec']['containers'][0]['image']}\n")
     return Outcome(unsigned, signed, refused.stderr, seconds, pod, log)

@@ -1,11 +1,16 @@
 """The built image, installed by the chart, decides which containers start."""
 
 import json
+import re
 
-from tests.nodes.cluster import TIMEOUT
-from tests.nodes.commands import wait_until
-from tests.nodes.installation import Installation, is_ready, pod_with
-from tests.nodes.quickstart import DENIED, NAMESPACE, SHOP, Outcome
+import pytest
+
+from tests.nodes import page, rollouts
+from tests.nodes.cluster import TIMEOUT, Cluster
+from tests.nodes.commands import CommandError, wait_until
+from tests.nodes.installation import Installation, pod_with
+from tests.nodes.quickstart import DENIED, NAMESPACE, Outcome
+from tests.nodes.rollouts import is_ready
 
 
 def test_an_image_with_a_signature_and_an_sbom_runs_and_an_unsigned_one_is_refused(outcome: Outcome) -> None:
@@ -33,11 +38,21 @@ def test_all_pods_of_the_chart_run_under_pod_security_restricted(sigward: Instal
     cluster.helm("test", "sigward", f"--namespace={NAMESPACE}", TIMEOUT)
 
 
-def test_explain_runs_in_a_replica_as_in_the_quickstart(sigward: Installation) -> None:
-    explain = ("sigward", "explain", sigward.unsigned.name, "-n", SHOP, "--config", "/etc/sigward/config.yaml")
-    done = sigward.cluster.attempt("exec", f"--namespace={NAMESPACE}", "deployment/sigward", "--", *explain)
-    assert done.returncode == 1, done.stdout + done.stderr
-    assert "policy quickstart (ClusterTrustPolicy, Enforce): refused" in done.stdout
+def test_the_page_shows_the_real_refusal(cluster: Cluster, outcome: Outcome) -> None:
+    assert page.blocks("text") == [page.as_shown(outcome.refusal, cluster.registry.pull)]
+
+
+def test_the_commands_of_the_page_print_no_error(sigward: Installation) -> None:
+    pods, explain = (sigward.cluster.attempt(*each) for each in page.kubectl_arguments(sigward.cluster.registry.pull))
+    assert (pods.stdout, pods.stderr) == (sigward.signed.pinned, "")
+    assert (explain.returncode, explain.stderr) == (0, ""), explain.stdout
+    assert "policy quickstart (ClusterTrustPolicy, Enforce)" in explain.stdout
+    assert not re.search("Enforcement:|Left out:|forbidden", explain.stdout), explain.stdout
+
+
+def test_a_failed_rollout_shows_the_events_of_its_pod(sigward: Installation, namespace: str) -> None:
+    with pytest.raises(CommandError, match=r"(?s)does not start: ImagePullBackOff.*Failed to pull image"):
+        rollouts.deploy(sigward.cluster, namespace, "lost", f"{sigward.cluster.registry.pull}/other/missing:1", print)
 
 
 def test_status_finds_no_problem(sigward: Installation) -> None:

@@ -8,8 +8,9 @@ import pytest
 from tests.nodes import quickstart
 from tests.nodes.cluster import TIMEOUT, Object
 from tests.nodes.commands import missing, wait_until
-from tests.nodes.installation import Installation, is_ready, pod_with
+from tests.nodes.installation import Installation, pod_with
 from tests.nodes.publisher import Image
+from tests.nodes.rollouts import is_ready
 from tests.support.advisories import osv_record
 
 _PACKAGE = {"app/node_modules/left-pad/package.json": json.dumps({"name": "left-pad", "version": "1.3.0"}).encode()}
@@ -35,10 +36,12 @@ def resources(sigward: Installation, feed: Image) -> tuple[Object, Object]:
 
 
 def test_a_new_feed_reports_a_running_workload_and_refuses_its_next_pod(sigward: Installation, namespace: str) -> None:
-    if missing("oras"):
-        pytest.skip("neither in .build/tools nor on PATH: oras (see tests/nodes/README.md)")
+    if absent := missing("oras", "syft"):
+        pytest.skip(f"neither in .build/tools nor on PATH: {', '.join(absent)} (see tests/nodes/README.md)")
     cluster, place = sigward.cluster, f"--namespace={namespace}"
-    image = sigward.publisher.release("tools/padded:1", _PACKAGE)
+    image = sigward.publisher.push("tools/padded:1", _PACKAGE)
+    sigward.publisher.sign(image)
+    sigward.publisher.attest_packages(image)
     cluster.apply(*resources(sigward, publish_feed(sigward, "1.2.0")))
     try:
         cluster.kubectl("wait", "advisoryfeed/daily", "--for=condition=Ready", TIMEOUT)

@@ -21,7 +21,9 @@ def push_basics(cluster: Cluster) -> None:
     """Push the images that a real cluster pulls from public registries."""
     busybox = {"bin/busybox": (UNPACKED / "bin" / "busybox").read_bytes()}
     tini = {"bin/tini": (UNPACKED / "bin" / "tini-static").read_bytes()}
-    _push(cluster, BUSYBOX, busybox, "--cmd=/bin/sh")
+    _push(cluster, f"{BUSYBOX}-{_ARCHITECTURE}", busybox, "--cmd=/bin/sh")
+    # The public busybox is an index, too.
+    cluster.shell.run("crane", "index", "append", f"--manifest={BUSYBOX}-{_ARCHITECTURE}", f"--tag={BUSYBOX}")
     _push(cluster, PAUSE, busybox | tini, "--entrypoint=/bin/tini,-s,--,/bin/sleep,86400")
     _push(cluster, f"{REGISTRY}/lab/coredns:1", {"coredns": program("coredns").read_bytes()}, "--entrypoint=/coredns")
 

@@ -1,6 +1,14 @@
-"""docs/tutorial/quickstart.md describes the steps of `make cluster`. `tests/nodes` runs it."""
+"""docs/tutorial/quickstart.md describes the steps of `make cluster`. `tests/nodes` runs it.
 
+`SIGWARD_SNAPSHOTS=write` writes the current refusal into the page.
+"""
+
+import asyncio
+import os
 import re
+import shutil
+import signal
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -10,9 +18,16 @@ from controller.base.settings import Limits
 from controller.policy.api.files import Document
 from controller.policy.compile.policy import compile_new_policy
 from controller.policy.compile.roots import Roots
+from controller.tools.demo.images import ImageBuilder
+from controller.tools.demo.registry import EmbeddedRegistry
 from tests.interop import tools
-from tests.nodes import kind, quickstart
+from tests.nodes import kind, page, quickstart
+from tests.support.builders.policies import config_map
+from tests.support.builders.reviews import review, workload
 from tests.support.drivers import chart
+from tests.support.drivers.gates import local
+from tests.support.drivers.webhook import Webhook
+from tests.support.signers.keys import signing_key
 
 ROOT = Path(__file__).parents[3]
 GUIDE = (ROOT / "docs/tutorial/quickstart.md").read_text(encoding="utf-8")
@@ -24,13 +39,55 @@ def test_the_guide_starts_with_the_command_and_names_what_it_needs() -> None:
     assert [name for name in kind.PROGRAMS if name not in introduction] == []
 
 
-def test_a_missing_program_is_named_before_anything_is_created(
+def test_missing_programs_are_named_before_anything_is_installed(tmp_path: Path) -> None:
+    shutil.copy(ROOT / "Makefile", tmp_path)
+    make = [str(shutil.which("make")), "cluster"]
+    done = subprocess.run(make, cwd=tmp_path, env={"PATH": str(tmp_path)}, capture_output=True, text=True, check=False)
+    assert f"Not on PATH: {' '.join(name for name in kind.PROGRAMS if name != 'make')}." in done.stderr
+    assert (done.returncode, [path.name for path in tmp_path.iterdir()]) == (2, ["Makefile"])
+
+
+def test_ctrl_c_prints_the_cleanup_command(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setenv("PATH", str(tmp_path))
+    (tmp_path / "kind").write_text("#!/bin/sh\nkill -INT $PPID\nexec sleep 10\n")
+    (tmp_path / "kind").chmod(0o755)
     monkeypatch.setattr(tools, "BUILT", tmp_path)
-    assert kind.main() == 2
-    assert capsys.readouterr().out.startswith(f"Not on PATH: {', '.join(kind.PROGRAMS)}.")
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores the signal
+    try:
+        assert kind.main() == 130
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    (command,) = re.findall(r"`(kind delete .*?)`", GUIDE)
+    assert capsys.readouterr().out.endswith(f"{command}\n")
+
+
+@pytest.mark.parametrize(
+    ("environment", "hosts"),
+    [({}, None), ({"http_proxy": "p"}, "registry"), ({"HTTPS_PROXY": "p", "no_proxy": ".corp"}, ".corp,registry")],
+)
+def test_the_nodes_reach_the_registry_without_a_proxy(environment: dict[str, str], hosts: str | None) -> None:
+    assert kind.without_proxy_for("registry", environment).get("NO_PROXY") == hosts
+
+
+async def test_the_command_notices_when_the_registry_responds() -> None:
+    async with EmbeddedRegistry() as registry:
+        host = registry.host
+        assert await asyncio.to_thread(kind.responds, host)
+    assert not kind.responds(host)
+
+
+async def test_the_guide_shows_the_real_refusal(tmp_path: Path, registry: EmbeddedRegistry) -> None:
+    policy = quickstart.POLICY.read_text(encoding="utf-8").replace(page.REGISTRY, registry.host)
+    keys = config_map("keys", quickstart.NAMESPACE, **{"cosign.pub": signing_key("me").public_pem})
+    container = {"name": "unsigned", "image": str(ImageBuilder(registry).image("shop/unsigned", "1").reference)}
+    request = review(workload("Deployment", {"containers": [container]}))
+    async with Webhook(tmp_path, {"policy": policy, "keys": dict(keys.value)}, local(registry.host)) as webhook:
+        message = (await webhook.validate(request)).message
+    real = page.as_shown(f"error: failed to create deployment: {quickstart.DENIED}: {message}", registry.host)
+    if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
+        page.PATH.write_text(GUIDE.replace(page.blocks("text")[0], real), encoding="utf-8")
+    assert page.blocks("text") == [real]
 
 
 def test_the_command_builds_the_image_that_the_chart_runs() -> None:
@@ -42,7 +99,8 @@ def test_the_command_builds_the_image_that_the_chart_runs() -> None:
 def test_the_files_in_the_guide_exist() -> None:
     cluster = yaml.safe_load(kind.CONFIG.read_text(encoding="utf-8"))
     assert cluster["name"] == "sigward"
-    assert [node["role"] for node in cluster["nodes"]] == ["control-plane", "worker", "worker"]
+    assert cluster["nodes"] == [{"role": "control-plane"}]
+    assert 'config_path = "/etc/containerd/certs.d"' in cluster["containerdConfigPatches"][0]
     for name in re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", GUIDE):
         assert (ROOT / "docs/tutorial" / name).exists(), name
 

@@ -1,0 +1,26 @@
+"""The commands and the output on the quickstart's page."""
+
+import re
+import shlex
+from typing import Final
+
+from tests.nodes.cluster import ROOT
+
+PATH: Final = ROOT / "docs/tutorial/quickstart.md"
+REGISTRY: Final = "sigward-registry:5000"
+
+
+def blocks(language: str) -> list[str]:
+    return re.findall(rf"(?s)```{language}\n(.*?)\n```", PATH.read_text(encoding="utf-8"))
+
+
+def kubectl_arguments(registry: str) -> list[list[str]]:
+    """Return the arguments of the blocks that are a kubectl command, for a cluster with this registry."""
+    commands = (block.replace("\\\n", "").replace(REGISTRY, registry) for block in blocks("sh"))
+    return [shlex.split(command)[1:] for command in commands if command.startswith("kubectl ")]
+
+
+def as_shown(output: str, registry: str) -> str:
+    """Return the output of a cluster with this registry as the page shows it."""
+    shown = re.sub(r"sha256:[0-9a-f]{64}", "sha256:…", output.replace(registry, REGISTRY))
+    return "\n".join(line.rstrip() for line in shown.strip().splitlines())
