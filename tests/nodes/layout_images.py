@@ -38,10 +38,6 @@ class Layout:
             base = platforms[architecture]
         self._base: Object = base
 
-    @property
-    def base_digest(self) -> str:
-        return str(self._base["digest"])
-
     def build(self, layer: bytes, command: str) -> str:
         """Make the base with this tar file and command the only image of the layout, and return its digest."""
         media_type, manifest = self._base["mediaType"], self._read(self._base)
@@ -72,8 +68,8 @@ class Layout:
         return {"mediaType": media_type, "digest": _digest(content), "size": len(content)}
 
 
-def sbom_of(name: str, digest: str, base: str, base_digest: str, files: Mapping[str, bytes]) -> Object:
-    """Return a CycloneDX document of what an image was built from. It says that it does not list the base's contents."""
+def sbom_of(name: str, digest: str, files: Mapping[str, bytes]) -> Object:
+    """Return a CycloneDX document for busybox with these files. It says that it omits the base image's libraries."""
     added = [
         {"type": "file", "name": f"/{path}", "hashes": [{"alg": "SHA-256", "content": hashlib.sha256(content).hexdigest()}]}
         for path, content in files.items()
@@ -83,7 +79,7 @@ def sbom_of(name: str, digest: str, base: str, base_digest: str, files: Mapping[
         "specVersion": "1.6",
         "version": 1,
         "metadata": {"component": {"type": "container", "name": name, "version": digest}},
-        "components": [{"bom-ref": "base", "type": "container", "name": base, "version": base_digest}, *added],
+        "components": [{"bom-ref": "base", "type": "application", "name": "busybox", "purl": "pkg:generic/busybox"}, *added],
         "compositions": [{"aggregate": "incomplete", "assemblies": ["base"]}],
     }
 

@@ -80,7 +80,7 @@ class Publisher:
             digest = self._layout.build(content.read_bytes(), "/start")
         self._shell.run("cosign", "load", f"--dir={self._layout.directory}", f"{self._registry.push}/{path}")
         name, repository = f"{self._registry.pull}/{path}", path.partition(":")[0]
-        self._sboms[digest] = sbom_of(name, digest, self._registry.busybox, self._layout.base_digest, added)
+        self._sboms[digest] = sbom_of(name, digest, added)
         return Image(name, f"{self._registry.push}/{repository}@{digest}", digest, greeting)
 
     def push_file(self, path: str, file: Path, artifact_type: str) -> Image:
@@ -94,7 +94,7 @@ class Publisher:
         self._shell.run("cosign", "sign", "--yes", f"--key={self.key}", *_WITHOUT_PUBLIC_SERVICES, image.source)
 
     def attest_sbom(self, image: Image) -> None:
-        """Attest the base image and the files from which `push` has built the image."""
+        """Attest what `push` has put into the image."""
         sbom = self._folder / "sbom.json"
         sbom.write_text(json.dumps(self._sboms[image.digest]), encoding="utf-8")
         self.attest(image, sbom)

@@ -24,7 +24,7 @@ def watching(cluster: Cluster, namespace: str, say: Callable[[str], None]) -> It
         events_at, last = time.monotonic() + _SHOW_EVENTS_AFTER, ""
         while not ended.wait(_POLL_SECONDS):
             with suppress(CommandError):
-                pods = cluster.items("pods", f"--namespace={namespace}")
+                pods = cluster.items("pods", f"--namespace={namespace}", "--selector=!job-name")
                 line = f"  {sum(map(is_ready, pods))} of {len(pods)} Pods in {namespace} are ready"
                 if line != last:
                     say(last := line)
