@@ -7,8 +7,8 @@ import asyncio
 import os
 import re
 import shutil
-import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -20,7 +20,6 @@ from controller.policy.compile.policy import compile_new_policy
 from controller.policy.compile.roots import Roots
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
-from tests.interop import tools
 from tests.nodes import kind, page, quickstart
 from tests.support.builders.policies import config_map
 from tests.support.builders.reviews import review, workload
@@ -47,19 +46,24 @@ def test_missing_programs_are_named_before_anything_is_installed(tmp_path: Path)
     assert (done.returncode, [path.name for path in tmp_path.iterdir()]) == (2, ["Makefile"])
 
 
-def test_ctrl_c_prints_the_cleanup_command(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    (tmp_path / "kind").write_text("#!/bin/sh\nkill -INT $PPID\nexec sleep 10\n")
+_INTERRUPTIBLE = """
+import pathlib, signal, sys
+signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores the signal
+sys.modules["pytest"] = None  # `make cluster` installs only what Sigward needs
+from tests.interop import tools
+from tests.nodes import kind
+tools.BUILT = pathlib.Path(sys.argv[1])
+sys.exit(kind.main())
+"""
+
+
+def test_ctrl_c_prints_the_cleanup_command(tmp_path: Path) -> None:
+    (tmp_path / "kind").write_text("#!/bin/sh\nkill -INT $PPID\n")
     (tmp_path / "kind").chmod(0o755)
-    monkeypatch.setattr(tools, "BUILT", tmp_path)
-    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores the signal
-    try:
-        assert kind.main() == 130
-    finally:
-        signal.signal(signal.SIGINT, handler)
+    python = [sys.executable, "-W", "ignore", "-c", _INTERRUPTIBLE, str(tmp_path)]
+    done = subprocess.run(python, cwd=ROOT, capture_output=True, text=True, check=False)
     (command,) = re.findall(r"`(kind delete .*?)`", GUIDE)
-    assert capsys.readouterr().out.endswith(f"{command}\n")
+    assert (done.returncode, done.stdout.endswith(f"{command}\n"), done.stderr) == (130, True, "")
 
 
 @pytest.mark.parametrize(
