@@ -263,6 +263,8 @@ class Clue(Enum):
     UNKNOWN_BUILD_TYPE = auto()
     UNRECOGNIZED_LICENSE = auto()
     """A licence is objected to only because it is not recognised."""
+    MISSING_LICENSE = auto()
+    """An `allow` list refuses a package only because the SBOM states no license for it."""
     MISPLACED_SBOM = auto()
     """A statement of another predicate type holds an SBOM. The value is its format."""
     UNREAD_SBOM_FORMAT = auto()

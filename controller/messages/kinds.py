@@ -332,6 +332,16 @@ class Kind(Enum):
         denies_content=True,
         when_failed=(Clue.UNRECOGNIZED_LICENSE,),
     )
+    MISSING_LICENSE = Definition(
+        "its SBOM states no license for {items}",
+        Fix.NEW_IMAGE,
+        addition=", and the policy allows only listed licenses",
+        step="add the license to the package's metadata or use another SBOM generator, and run your pipeline again; "
+        "or ask the platform team to exempt the package",
+        owner_hint="to exempt a package whose license you have reviewed, add it to sbom.licenses.ignore",
+        denies_content=True,
+        when_failed=(Clue.MISSING_LICENSE,),
+    )
     ADVISORY = Definition(
         "it contains {items}",
         Fix.NEW_IMAGE,

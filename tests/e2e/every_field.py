@@ -253,7 +253,8 @@ def _requirements() -> list[dict[str, Any]]:
     strict, warns, age = {"onMissing": "Deny", "onFailure": "Deny"}, {"mode": "Warn"}, {"maxAge": "87600h"}
     signers = ["release", "ci", "key-0", "x509-0", "ring-0"]
     review = {**_OF, "predicateType": _REVIEW, "select": "All"}
-    licenses = {"deny": ["AGPL-*"], "allow": ["MIT"], "onUnrecognized": "Deny"}
+    exempted = [{"package": "pkg:pypi/jinja2@3.1.*", "reason": "reviewed"}]
+    licenses = {"deny": ["AGPL-*"], "allow": ["MIT"], "onUnrecognized": "Deny", "ignore": exempted}
     packages = {"formats": ["CycloneDX"], "packages": {"deny": ["pkg:npm/event-stream@3.3.6"]}, "licenses": licenses}
     strict_bill = {"requireSupplier": True, "allowEmpty": True, "select": "All", "advisories": ["daily"]}
     source = {"repository": provenances.SHOP, "refs": [provenances.MAIN]}

@@ -135,6 +135,17 @@ class PackageRules(Part):
     )
 
 
+class IgnoredPackage(Part):
+    """A package that is exempt from the license rules."""
+
+    package: Text = Field(
+        description=(
+            "Package URL, written as in `packages.deny`. It exempts a component whose own package URL certainly matches."
+        )
+    )
+    reason: Text = Field(description="Reason for the entry, for readers of the policy.")
+
+
 class LicenseRules(Part):
     """Rules for the licences in an SBOM."""
 
@@ -160,6 +171,9 @@ class LicenseRules(Part):
             "Effect of a licence that Sigward does not recognise, so that `deny` may miss it. By default it is ignored, and "
             "the result of `deny` contains the number of such licences."
         ),
+    )
+    ignore: Annotated[tuple[IgnoredPackage, ...], Field(max_length=256)] | None = Field(
+        default=None, description="Packages to which `allow`, `deny` and `onUnrecognized` do not apply. By default none."
     )
 
 

@@ -41,6 +41,7 @@ from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance import check as provenance
 from controller.policy.predicates.provenance.check import ProvenanceRule
 from controller.policy.predicates.sbom.check import SbomRule
+from controller.policy.predicates.sbom.license_exemptions import parse_exemption
 from controller.policy.predicates.sbom.misplaced import misplaced_sbom_reason
 from controller.policy.predicates.sbom.packages import DeniedPackage
 from controller.policy.predicates.scans import check as vulnerabilities
@@ -124,6 +125,10 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
     allowed_licenses = _parse_licenses(rule.licenses.allow, f"{field}.licenses.allow")
     denied_licenses = _parse_licenses(rule.licenses.deny, f"{field}.licenses.deny")
     license_lists = LicenseLists(allowed_licenses, denied_licenses, rule.licenses.on_unrecognized)
+    license_exemptions = tuple(
+        parse_exemption(entry.package, f"{field}.licenses.ignore[{index}].package")
+        for index, entry in enumerate(rule.licenses.ignore or ())
+    )
     sbom_rule = SbomRule(
         denied_packages,
         license_lists,
@@ -131,6 +136,7 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
         context.limits.sbom_components,
         rule.allow_empty,
         lists_packages=bool(rule.advisories),
+        license_exemptions=license_exemptions,
     )
     stored_as = _stored_as_or_default(rule.stored_as)
     verifiers = _add_content_checks(

@@ -66,7 +66,7 @@ def authority_warnings(
 ) -> Iterator[PolicyWarning]:
     """Return the warnings about a valid policy, in the order of its authorities."""
     used_indexes = _find_used_authorities(requirements)
-    first_index_by_signer: dict[Hashable, int] = {}
+    indexes_by_signer: dict[Hashable, dict[int, None]] = {}  # the values are ordered sets
     for index, (authority, compiled_authority) in enumerate(zip(spec.authorities, compiled, strict=True)):
         field = f"spec.authorities[{index}]"
         if index not in used_indexes:
@@ -75,12 +75,28 @@ def authority_warnings(
         reported: set[tuple[str, int]] = set()
         for signer in _list_signers(authority, compiled_authority.verifier):
             rule = signer.lint_rule
-            first_index = first_index_by_signer.setdefault((rule, signer.identity), index)
+            indexes = indexes_by_signer.setdefault((rule, signer.identity), {})
+            indexes[index] = None
+            first_index = next(each for each in indexes if not _are_alternatives(spec, requirements, each, index))
             is_shared_with_earlier_authority = first_index < index
             if is_shared_with_earlier_authority and (rule, first_index) not in reported:
                 reported.add((rule, first_index))
                 description = signer.description[:_MAX_DESCRIPTION_LENGTH]
                 yield PolicyWarning(rule, WHY[rule], field, f"{description}, also in {spec.authorities[first_index].name}")
+
+
+def _are_alternatives(spec: Spec, requirements: Sequence[CompiledRequirement], first: int, second: int) -> bool:
+    """Whether two keyless authorities differ by their trusted root, and no threshold counts both.
+
+    GitHub has one Sigstore instance for public and one for private repositories, so an identity needs two authorities.
+    """
+    one, other = spec.authorities[first].keyless, spec.authorities[second].keyless
+    if one is None or other is None or one.trust_root == other.trust_root:
+        return False
+    signatures = (requirement.rule for requirement in requirements if isinstance(requirement.rule, CompiledSignature))
+    return not any(
+        {first, second} <= set(rule.of) and max(rule.threshold, sum(rule.per_role.values())) > 1 for rule in signatures
+    )
 
 
 def disabled_key_warnings(spec: Spec, data: ReferencedObjects) -> Iterator[PolicyWarning]:

@@ -89,6 +89,8 @@ def _check_identity(policy: LintedPolicy, identity: Identity, field: str) -> Ite
             yield policy.finding("any-caller", subject_field)
         if not has_ref_claim and identities.matches_any_branch(subject):
             yield policy.finding("any-branch", subject_field, subject.text)
+        elif not has_ref_claim and identities.matches_any_commit(subject):
+            yield policy.finding("any-commit", subject_field, subject.text)
     if identities.is_impossible_subject(subject, issuer):
         yield policy.finding("nobodys-identity", subject_field, subject.text)
     if identities.is_impossible_issuer(issuer):

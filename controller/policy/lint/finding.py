@@ -238,6 +238,12 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "the subject matches every branch, so a person who may push any branch can change the workflow and sign",
             "end the subject with @refs/heads/main or @refs/tags/…",
         ),
+        "any-commit": LintRule(
+            _WARNING,
+            "the subject matches a workflow that is called by any commit, and no branch or tag, because its wildcard stops "
+            "at a slash",
+            "end the subject with @refs/heads/main or @refs/tags/…",
+        ),
         "wide-issuer": LintRule(
             _ERROR,
             "the issuer also matches hosts of other people, who can then sign as any subject",
@@ -347,6 +353,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             _INFO,
             "a GNU licence without a version permits every version, and passes this list",
             "deny the pattern GPL-*, LGPL-* or AGPL-*",
+        ),
+        "ecosystem-exempted": LintRule(
+            _WARNING,
+            "the pattern exempts a whole ecosystem from the license rules, including packages that nobody has reviewed",
+            "name each package, or your own scope or group: pkg:npm/@acme/*",
         ),
         "denied-package-passes": LintRule(
             _WARNING,

@@ -82,7 +82,8 @@ _SAME_LETTER: Final = re.compile(r"\[([A-Za-z])(?!\1)(?i:\1)\]")
 _PUBLIC_MAIL: Final = ("gmail.com", "googlemail.com", "outlook.com", "hotmail.com", "yahoo.com", "icloud.com", "proton.me")
 _USUAL_REFS: Final = ("refs/heads/main", "refs/heads/master", "refs/tags/v1.0.0")
 _MADE_UP_REF: Final = "refs/heads/zq-branch"
-_MADE_UP_BRANCHES: Final = (_MADE_UP_REF, "zq-branch")
+_MADE_UP_COMMIT: Final = "zq-commit"
+"""A caller may name a reusable workflow by a commit, which the subject then has in place of a ref."""
 _FIXED_WORDS: Final = frozenset(
     {"https", "http", "github.com", "gitlab.com", "kubernetes.io", ".github", "refs", "heads", "tags"}
 )
@@ -127,8 +128,8 @@ def limits_ref(claim: str, pattern: IdentityPattern) -> bool:
     if claim not in REF_CLAIMS:
         return False
     if claim.endswith("URI"):  # the value has the form of a subject
-        return not matches_any_branch(pattern) and "@" in pattern.text
-    return not any(map(pattern.matches, _MADE_UP_BRANCHES))
+        return not (matches_any_branch(pattern) or matches_any_commit(pattern)) and "@" in pattern.text
+    return not any(map(pattern.matches, (_MADE_UP_REF, _MADE_UP_COMMIT)))
 
 
 def _glob_has_wildcard_owner(text: str) -> bool:
@@ -272,11 +273,18 @@ def matches_any_branch(subject: IdentityPattern) -> bool:
         return False
     # First try the part after an `@` alone on a made-up branch. Then try whole example subjects, for a wildcard that
     # spans the `@`.
-    if any(ref.matches(branch) for ref, branch in product(_ref_patterns(subject), _MADE_UP_BRANCHES)):
+    if any(ref.matches(_MADE_UP_REF) for ref in _ref_patterns(subject)):
         return True
     words = _extract_names(subject)
     heads = _example_heads(subject, owners=["zq-owner", *words], repositories=["zq-repo", *words])
     return any(subject.matches(f"{head}@{_MADE_UP_REF}") for head in heads)
+
+
+def matches_any_commit(subject: IdentityPattern) -> bool:
+    """Whether the pattern matches any text without a slash after the `@`, as the glob `release.yml@*` does."""
+    if subject.kind == "exact" or "/" not in subject.text:
+        return False
+    return any(ref.matches(_MADE_UP_COMMIT) for ref in _ref_patterns(subject))
 
 
 def _ref_patterns(subject: IdentityPattern) -> Iterator[IdentityPattern]:

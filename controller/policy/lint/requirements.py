@@ -22,7 +22,7 @@ from controller.policy.lint.patterns import overlap
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.provenance.check import LEVELS
-from controller.policy.predicates.sbom import entry_mistakes
+from controller.policy.predicates.sbom import entry_mistakes, license_exemptions
 from controller.policy.predicates.sbom.packages import DeniedPackage
 from controller.policy.predicates.sbom.version_ranges import RangeMistake
 from controller.policy.quorum import maximum_matching
@@ -46,6 +46,7 @@ def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
         yield from _check_expired_ignores(policy, requirement, field, now)
         yield from _check_unrecognized_licenses(policy, requirement, field)
         yield from _check_versionless_licenses(policy, requirement, field)
+        yield from _check_license_exemptions(policy, requirement, field)
         yield from _check_denied_packages(policy, requirement, field)
         yield from _check_slsa_level(policy, requirement, field)
         yield from _check_stored_as(policy, requirement, field)
@@ -153,6 +154,15 @@ def _check_versionless_licenses(policy: LintedPolicy, requirement: Requirement, 
         if not is_bare_name_denied:
             found = f"{', '.join(denied_versions)[:120]}, but not {family}-*"
             yield policy.finding("license-without-version-passes", f"{field}.sbom.licenses.deny", found)
+
+
+def _check_license_exemptions(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
+    """Report entries of `licenses.ignore` that exempt every package of a type or distribution."""
+    entries = requirement.sbom.licenses.ignore if requirement.sbom else None
+    for number, entry in enumerate(entries or ()):
+        entry_field = f"{field}.sbom.licenses.ignore[{number}].package"
+        if license_exemptions.covers_ecosystem(DeniedPackage.parse(entry.package, entry_field)):
+            yield policy.finding("ecosystem-exempted", entry_field, entry.package[:MAX_FOUND_LENGTH])
 
 
 def _check_denied_packages(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

@@ -115,6 +115,8 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
     "require[].sbom.licenses.deny": '["AGPL-*"]',
     "require[].sbom.licenses.allow": '["MIT", "Apache-2.0", "BSD-*"]',
     "require[].sbom.licenses.onUnrecognized": "Warn",
+    "require[].sbom.licenses.ignore[].package": "pkg:pypi/jinja2@3.1.*",
+    "require[].sbom.licenses.ignore[].reason": "its LICENSE.txt is BSD-3-Clause",
     "require[].sbom.requireSupplier": "true",
     "require[].sbom.allowEmpty": "true",
     "require[].sbom.maxAge": "720h",

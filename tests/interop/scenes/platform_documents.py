@@ -35,16 +35,22 @@ _NUMBERS: Final = count()
 
 def push_platform(repository: Repository, architecture: str) -> dict[str, Any]:
     """Push an image with an npm package, and return its entry for an index."""
+    package = json.dumps({"name": PACKAGES[architecture], "version": "1.3.0", "license": "MIT"}).encode()
+    return push_files(repository, {f"app/node_modules/{PACKAGES[architecture]}/package.json": package}, architecture)
+
+
+def push_files(repository: Repository, files: dict[str, bytes], architecture: str = "amd64") -> dict[str, Any]:
+    """Push an image with these files, and return its entry for an index."""
 
     def blob(media_type: str, content: bytes) -> dict[str, Any]:
         return {"mediaType": media_type, "size": len(content), "digest": repository.put_blob(content)}
 
-    package = json.dumps({"name": PACKAGES[architecture], "version": "1.3.0", "license": "MIT"}).encode()
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w") as archive:
-        entry = tarfile.TarInfo(f"app/node_modules/{PACKAGES[architecture]}/package.json")
-        entry.size = len(package)
-        archive.addfile(entry, io.BytesIO(package))
+        for path, content in files.items():
+            entry = tarfile.TarInfo(path)
+            entry.size = len(content)
+            archive.addfile(entry, io.BytesIO(content))
     platform = {"os": "linux", "architecture": architecture}
     config = {**platform, "config": {}, "rootfs": {"type": "layers", "diff_ids": [sha256(layer.getvalue())]}}
     parts = {

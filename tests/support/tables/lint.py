@@ -89,6 +89,10 @@ def without(package: str) -> dict[str, Any]:
     return {"name": "sbom", "onMissing": "Deny", "sbom": {"packages": {"deny": [package]}}}
 
 
+def exempting(package: str) -> dict[str, Any]:
+    return {"name": "bill", "sbom": {"licenses": {"allow": ["MIT"], "ignore": [{"package": package, "reason": "reviewed"}]}}}
+
+
 def denying(*licences: str) -> dict[str, Any]:
     return {"name": "bill", "sbom": {"licenses": {"deny": list(licences)}}}
 
@@ -156,6 +160,7 @@ CASES: list[tuple[str, Documents, Documents]] = [
      keyless({"exact": MAIN.replace("release", "reusable-release")},
              claims={"sourceRepositoryURI": "https://github.com/acme/shop"})),
     ("any-branch", keyless({"glob": MAIN.replace("main", "*")}), keyless({"glob": MAIN.replace("release.yml", "*")})),
+    ("any-commit", keyless({"glob": MAIN.replace("refs/heads/main", "*")}), keyless({"glob": MAIN})),
     ("any-caller", keyless({"exact": MAIN.replace("release", "reusable-release")},
                            claimPatterns=[{"name": "sourceRepositoryURI", "glob": "https://github.com/acme*/shop"}]),
      keyless({"exact": MAIN.replace("release", "reusable-release")},
@@ -197,6 +202,9 @@ CASES: list[tuple[str, Documents, Documents]] = [
     ("license-without-version-passes", require(denying("GPL-2.0-only", "GPL-3.0-only")),
      require(denying("GPL-*", "GPL-3.0-only"))),
     ("license-without-version-passes", require(denying("AGPL-3.0-only")), require(denying("AGPL-3.0-or-later", "MIT"))),
+    ("ecosystem-exempted", require(exempting("pkg:npm/*")), require(exempting("pkg:npm/@acme/*"))),
+    ("ecosystem-exempted", require(exempting("pkg:maven/*/*@<9")), require(exempting("pkg:maven/*/guava"))),
+    ("ecosystem-exempted", require(exempting("pkg:deb/debian/*")), require(exempting("pkg:deb/debian/libssl*"))),
     ("denied-package-passes", require(without("pkg:maven/log4j-core")), require(without("pkg:maven/*/log4j-core"))),
     ("denied-package-passes", require(without("pkg:mvn/org.acme/web")), require(without("pkg:maven/org.acme*"))),
     ("denied-package-passes", require(without("pkg:golang/x/net")), require(without("pkg:golang/stdlib"))),
@@ -310,6 +318,15 @@ def rings(*keys: str) -> dict[str, Any]:
     return pair(corp(authorities=[both[0]]), corp(authorities=[both[1]]))
 
 
+def under_two_roots(threshold: int) -> dict[str, Any]:
+    """One identity at the public Sigstore instance and at GitHub's, as for public and private repositories."""
+    identities = keyless({"exact": MAIN})["spec"]["authorities"][0]["keyless"]["identities"]
+    roots = [{"name": name, "keyless": {"trustRoot": name, "identities": identities}} for name in ("public-good", "github")]
+    return require(
+        {"name": "signed", "signature": {"of": ["public-good", "github"], "threshold": threshold}}, authorities=roots
+    )
+
+
 HOSTED = {"runnerEnvironment": "github-hosted"}
 REF = {"secretKeyRef": {"namespace": "sec", "name": "keys", "key": "one.pem"}}
 REFERRED = corp(authorities=[{"name": "one", "keys": [REF]}])
@@ -324,6 +341,7 @@ CASES += [
      pair(keyless({"glob": MAIN}), keyless({"glob": MAIN}, claims=HOSTED))),
     ("shared-identity", pair(keyless({"exact": MAIN}), keyless({"exact": MAIN}, transparencyLog="Optional")),
      pair(keyless({"exact": MAIN}), keyless({"exact": MAIN}, {"exact": "https://gitlab.com"}))),
+    ("shared-identity", under_two_roots(threshold=2), under_two_roots(threshold=1)),
     ("shared-identity", pair(x509(), x509(identities=["x509.subject: O=Acme, C=DE, ST=Berlin"])),
      pair(x509(), x509(identities=["C=DE, ST=Berlin, O=Other"]))),
     ("shared-identity", pair(x509(), x509()), pair(x509(), x509(stores={"ca": {"pem": root("Other").pem.decode()}}))),

@@ -48,6 +48,7 @@ SAME: Final[dict[str, Any]] = {
     "source.repository": SHOP,
     "ignore.id": "CVE-2026-1",
     "ignore.until": ALWAYS,
+    "ignore.package": "pkg:npm/express",
     "vex.of": ["security"],
     "knownSigners.signer": SUBJECT,
     "knownSigners.issuer": ISSUER,

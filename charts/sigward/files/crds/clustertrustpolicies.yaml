@@ -1405,6 +1405,33 @@ spec:
                               - Warn
                               - Ignore
                               maxLength: 6
+                            ignore:
+                              description: Packages to which `allow`, `deny` and `onUnrecognized` do not apply. By default
+                                none. At most 256 entries.
+                              type: array
+                              maxItems: 256
+                              items:
+                                description: A package that is exempt from the license rules.
+                                type: object
+                                required:
+                                - package
+                                - reason
+                                properties:
+                                  package:
+                                    description: Package URL, written as in `packages.deny`. It exempts only a component whose
+                                      own package URL certainly matches.
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 1024
+                                    pattern: ^[^\x00-\x08\x0b-\x1f\x7f]*$
+                                  reason:
+                                    description: Reason for the entry, for readers of the policy.
+                                    type: string
+                                    minLength: 1
+                                    maxLength: 1024
+                                    pattern: ^[^\x00-\x08\x0b-\x1f\x7f]*$
+                                x-kubernetes-preserve-unknown-fields: true
+                              x-kubernetes-list-type: atomic
                           x-kubernetes-preserve-unknown-fields: true
                         requireSupplier:
                           description: Require that every component has a supplier.

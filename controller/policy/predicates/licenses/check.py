@@ -38,6 +38,9 @@ from controller.policy.predicates.licenses.texts import licences_in_text
 from controller.policy.predicates.patterns import matches_wildcard
 
 ONLY_RECOGNIZED: Final = "only recognised licences"
+NO_LICENSE: Final = "no licence"
+"""The problem of a component that states no license."""
+_MAX_EXEMPTED_NAMES: Final = 50
 _IDENTIFIER: Final = re.compile(r"[A-Za-z0-9.-]+\+?(:[A-Za-z0-9.-]+)?", re.ASCII)
 _IDENTIFIER_ENTRY: Final = re.compile(r"[a-z0-9.*+:-]+")
 """An entry of a list (in lower case) that can only mean identifiers."""
@@ -128,7 +131,7 @@ class LicenseLists(Struct, frozen=True):
         """Return the problem of an expression or a name in words. `references` describes its `LicenseRef-…`."""
         text = " ".join(name.split())
         if text.lower() in NO_LICENSE_VALUES:
-            return "no licence" if self.allow else ""
+            return NO_LICENSE if self.allow else ""
         try:
             return self._expression_problem(text, references)
         except NoExpressionError:
@@ -258,33 +261,45 @@ class LicenseEvaluation:
     """Evaluation of the licences of a document.
 
     A document has thousands of components with few different licences, so every licence is evaluated only once.
-    `unrecognized` has the licences that pass although they are not recognised.
+    `unrecognized` has the licences that pass although they are not recognised. `exempted` has the components that
+    needed `licenses.ignore`.
     """
 
     def __init__(self, lists: LicenseLists) -> None:
         self.lists = lists
         self.unrecognized: dict[str, None] = {}  # an ordered set
-        self._problems: dict[License, str] = {}
+        self.exempted: list[str] = []
+        self._results: dict[License, _LicenseResult] = {}
 
     def problem(self, licence: License) -> str:
         """Return the licence that is not accepted; empty if there is no problem."""
         if not self.lists:
             return ""
-        if licence not in self._problems:
+        result = self._result(licence)
+        if result.unrecognized_name:
+            self.unrecognized[result.unrecognized_name] = None
+        return result.problem
+
+    def is_flawless(self, licence: License) -> bool:
+        """Whether a license is accepted without a warning or note. Unlike `problem`, this records nothing."""
+        return not self.lists or self._result(licence) == _LicenseResult()
+
+    def _result(self, licence: License) -> "_LicenseResult":
+        if licence not in self._results:
             is_short = isinstance(licence, str) and len(licence) <= _MAX_CACHED_LENGTH
-            result = _evaluate_cached(self.lists, licence) if is_short else _evaluate(self.lists, licence)
-            self._problems[licence] = result.problem
-            if result.unrecognized_name:
-                self.unrecognized[result.unrecognized_name] = None
-        return self._problems[licence]
+            self._results[licence] = _evaluate_cached(self.lists, licence) if is_short else _evaluate(self.lists, licence)
+        return self._results[licence]
 
     @property
     def note(self) -> str:
-        """The number of licences that are not recognised, if the policy has no setting for them; else empty."""
-        if self.lists.unrecognized or not self.unrecognized:
-            return ""
-        pronoun = "it" if len(self.unrecognized) == 1 else "them"
-        return f"{self._unrecognized_summary}: `licenses.deny` may not cover {pronoun}"
+        """The exempted components, and the number of unrecognized licenses if the policy has no setting for them."""
+        notes = []
+        if self.exempted:
+            notes.append(f"`licenses.ignore` exempts {first_few(self.exempted, _MAX_EXEMPTED_NAMES)}")
+        if self.unrecognized and not self.lists.unrecognized:
+            pronoun = "it" if len(self.unrecognized) == 1 else "them"
+            notes.append(f"{self._unrecognized_summary}: `licenses.deny` may not cover {pronoun}")
+        return "; ".join(notes)
 
     @property
     def warnings(self) -> tuple[Reason, ...]:

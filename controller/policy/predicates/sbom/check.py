@@ -20,7 +20,7 @@ from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.fields import read_document, unwrapped
-from controller.policy.predicates.licenses.check import ONLY_RECOGNIZED, LicenseEvaluation, LicenseLists
+from controller.policy.predicates.licenses.check import NO_LICENSE, ONLY_RECOGNIZED, LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.stated import License
 from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 from controller.policy.predicates.reading import ReadContext, ReadResult
@@ -28,6 +28,7 @@ from controller.policy.predicates.sbom import cyclonedx, generators, package_url
 from controller.policy.predicates.sbom.component_table import ComponentFilter, PackageRows
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.image_lists import lists_only_images
+from controller.policy.predicates.sbom.license_exemptions import is_exempt
 from controller.policy.predicates.sbom.package_lists import LISTED_KINDS, PackageList
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
@@ -47,7 +48,7 @@ _SPDX_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
 _WITHOUT_LICENCE: Final = ("",)
 """The licences to evaluate for a component that states none. An `allow` list refuses the empty licence."""
 _FIELDS_IN_FILTER: Final = frozenset(
-    {"denied", "licences", "requires_supplier", "max_components", "allow_empty", "lists_packages"}
+    {"denied", "licences", "requires_supplier", "max_components", "allow_empty", "lists_packages", "license_exemptions"}
 )
 """The fields of `SbomRule` that `ComponentFilter` takes into account. If a policy sets another field, nothing is skipped."""
 
@@ -63,6 +64,7 @@ class SbomRule(Fingerprinted, frozen=True):
         allow_empty: Whether a document may have no components.
         lists_packages: Whether `listed` in the result has the data of a `PackageList`. The rule itself knows no feed, so its
             cached results serve every later feed.
+        license_exemptions: The packages to which `licences` does not apply.
     """
 
     denied: tuple[DeniedPackage, ...]
@@ -71,6 +73,7 @@ class SbomRule(Fingerprinted, frozen=True):
     max_components: int
     allow_empty: bool = False
     lists_packages: bool = False
+    license_exemptions: tuple[DeniedPackage, ...] = ()
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Evaluate the rules. The result also has the digests that the SBOM states for its image.
@@ -125,11 +128,13 @@ class SbomRule(Fingerprinted, frozen=True):
         further_fields = _fields_outside_filter(type(self))
         if any(getattr(self, field.name) != field.default for field in further_fields):
             return ComponentFilter.skipping_nothing()
-        licence_problem = (evaluation or LicenseEvaluation(self.licences)).problem
+        licence_evaluation = evaluation or LicenseEvaluation(self.licences)
 
         def accepts_licences(licences: Sequence[License]) -> bool:
+            if self.license_exemptions:  # only reading a component shows whether its unrecognized license is reported
+                return _are_flawless(licences, licence_evaluation)
             # With `map`, a stray StopIteration would end the loop and accept the licences.
-            return not any(licence_problem(licence) for licence in licences or _WITHOUT_LICENCE)
+            return not any(licence_evaluation.problem(licence) for licence in licences or _WITHOUT_LICENCE)
 
         return ComponentFilter(
             denied=DeniedPackages(self.denied) if self.denied else None,
@@ -215,8 +220,13 @@ class SbomRule(Fingerprinted, frozen=True):
     ) -> Iterator[Reason | None]:
         """Apply every rule for components. `packages` are the `candidates` that need a licence and a supplier."""
         yield self._denied_package_problem(candidates, sbom)
-        yield self._licence_problem(packages, evaluation)
-        yield self._non_package_licence_problem(candidates, sbom)
+        unlicensed: list[Component] = []
+        others: list[Component] = []
+        for package in self._without_exempted(packages, evaluation):
+            (unlicensed if _only_lacks_license(package, evaluation) else others).append(package)
+        yield self._licence_problem(others, evaluation)
+        yield self._non_package_licence_problem(candidates, sbom, evaluation)
+        yield self._missing_license_problem(unlicensed)
         yield self._supplier_problem(packages)
 
     def _denied_package_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
@@ -245,6 +255,25 @@ class SbomRule(Fingerprinted, frozen=True):
         message = f"{_LABEL} has package URLs that cannot be read"
         return Reason(Code.SBOM_INCOMPLETE, message, found=first_few(unreadable)[:200])
 
+    def _without_exempted(self, candidates: Sequence[Component], evaluation: LicenseEvaluation) -> Sequence[Component]:
+        """Return the components to which the license rules apply. Note in `evaluation` which ones need their exemption."""
+        if not self.license_exemptions:
+            return candidates
+        remaining = []
+        for component in candidates:
+            if not _are_flawless(component.licences, evaluation) and is_exempt(component, self.license_exemptions):
+                evaluation.exempted.append(_name_and_version(component))
+            else:
+                remaining.append(component)
+        return remaining
+
+    def _missing_license_problem(self, unlicensed: Sequence[Component]) -> Reason | None:
+        if not unlicensed:
+            return None
+        found = first_few([f"{NO_LICENSE} ({package})" for package in unlicensed])
+        reason = Reason(Code.LICENSE_DENIED, f"{_LABEL} states no license for a package", str(self.licences), found)
+        return reason.listing(map(_name_and_version, unlicensed)).noting(Clue.MISSING_LICENSE)
+
     def _licence_problem(self, candidates: Iterable[Component], evaluation: LicenseEvaluation) -> Reason | None:
         """Find components with a licence that `evaluation` does not accept."""
         descriptions: list[str] = []
@@ -255,9 +284,7 @@ class SbomRule(Fingerprinted, frozen=True):
             for licence in licences:
                 if problem := evaluation.problem(licence):
                     descriptions.append(f"{problem} ({component})")
-                    items.append(
-                        f"{f'{component.name} {component.version}'.strip()[:_MAX_NAME_LENGTH] or component} ({problem})"
-                    )
+                    items.append(f"{_name_and_version(component)} ({problem})")
                     licences_of_refused_components += licences
                     break
         if not descriptions:
@@ -272,7 +299,9 @@ class SbomRule(Fingerprinted, frozen=True):
         reason = Reason(Code.LICENSE_DENIED, "a licence in the image is not recognised", ONLY_RECOGNIZED, found)
         return reason.listing(items).noting(Clue.UNRECOGNIZED_LICENSE)
 
-    def _non_package_licence_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
+    def _non_package_licence_problem(
+        self, candidates: Iterable[Component], sbom: Mapping[str, Any], evaluation: LicenseEvaluation
+    ) -> Reason | None:
         """Find a denied licence of a file, or of the program that the document describes.
 
         Only `deny` applies, and neither `allow` nor `onUnrecognized`: files need no licence, and a company's own program
@@ -284,7 +313,10 @@ class SbomRule(Fingerprinted, frozen=True):
         non_packages = [component for component in (*candidates, *files) if not component.is_package and component.licences]
         if len(non_packages) > self.max_components:
             raise _over_limit(self.max_components)
-        return self._licence_problem(non_packages, LicenseEvaluation(LicenseLists(deny=self.licences.deny)))
+        deny_only = LicenseEvaluation(LicenseLists(deny=self.licences.deny))
+        checked = self._without_exempted(non_packages, deny_only)
+        evaluation.exempted += deny_only.exempted
+        return self._licence_problem(checked, deny_only)
 
     def _supplier_problem(self, packages: Iterable[Component]) -> Reason | None:
         if not self.requires_supplier:
@@ -296,6 +328,21 @@ class SbomRule(Fingerprinted, frozen=True):
         return Reason(
             Code.SUPPLIER_MISSING, "a component has no supplier", "a supplier for each", found, trait=Trait.LACKS_DETAIL
         ).listing(without_supplier)
+
+
+def _are_flawless(licences: Sequence[License], evaluation: LicenseEvaluation) -> bool:
+    return all(evaluation.is_flawless(licence) for licence in licences or _WITHOUT_LICENCE)
+
+
+def _only_lacks_license(package: Component, evaluation: LicenseEvaluation) -> bool:
+    """Whether an `allow` list refuses a package for no other reason than that the document states no license."""
+    if not evaluation.lists.allow:
+        return False
+    return {evaluation.problem(licence) for licence in package.licences or _WITHOUT_LICENCE} - {""} == {NO_LICENSE}
+
+
+def _name_and_version(component: Component) -> str:
+    return f"{component.name} {component.version}".strip()[:_MAX_NAME_LENGTH] or str(component)
 
 
 def _plain_names(component: Component) -> dict[str, str]:
@@ -325,8 +372,11 @@ def read_sbom(predicate: Any) -> Mapping[str, Any]:
     sbom = read_document(predicate, _LABEL, members=("bomFormat", "spdxVersion", "@context"))
     if spdx3.is_spdx3(sbom):
         return spdx3.as_spdx2(sbom, _LABEL)
-    if "artifacts" in sbom and "bomFormat" not in sbom and "spdxVersion" not in sbom:
-        raise _unsupported_format("Syft's own JSON")
+    if "bomFormat" not in sbom and "spdxVersion" not in sbom:
+        if "artifacts" in sbom:
+            raise _unsupported_format("Syft's own JSON")
+        if sbom.get("specFormat") == "CycloneDX":  # from version 2.0, this field replaces `bomFormat`
+            cyclonedx.check(sbom, _LABEL)
     return sbom
 
 

@@ -40,7 +40,9 @@ def check(document: Mapping[str, Any], label: str) -> None:
     version = text(document.get("specVersion"))
     if document.get("bomFormat") != "CycloneDX" or version not in _VERSIONS:
         expected = "CycloneDX 1.2 to 1.7"
-        raise Refused(Code.MALFORMED, f"{label} has an unsupported version", expected=expected, found=version[:40])
+        raise Refused(
+            Code.MALFORMED, f"{label} has an unsupported version of CycloneDX", expected=expected, found=version[:40]
+        )
 
 
 def components(document: Mapping[str, Any], label: str, choose: ChooseComponents = choose_all) -> Iterator[Component]:

@@ -114,6 +114,29 @@ class DeniedPackage(Struct, frozen=True):
             return DenialMatch(doubt=f"its version is also given as {component_version[:40]}")
         return None
 
+    def certainly_matches(self, package: PackageUrl, component_version: str) -> bool:
+        """Whether the package is this entry's beyond doubt: no name is guessed, and each stated version is in the range."""
+        is_for_any_vendor = self.has_vendor_namespace and "/" not in self.name
+        name = package.short_name if is_for_any_vendor else _name_with_go_subpath(package)
+        if package.kind != self.kind or not matches_wildcard(self.name, name):
+            return False
+        if self.versions.has_all_versions:
+            return True
+
+        def is_in_range(version: str, with_epoch: str = "") -> bool:
+            matches = (self._match_bounds(each, version, with_epoch, package.name) for each in self.versions.alternatives)
+            return not is_unknown_version(version) and _CERTAIN_MATCH in matches
+
+        has_second_version = component_version not in {"", package.version, package.version_with_epoch}
+        if has_second_version and not is_in_range(component_version):
+            return False
+        return is_in_range(package.version, package.version_with_epoch)
+
+    @property
+    def has_vendor_namespace(self) -> bool:
+        """Whether the namespace of this type is a vendor, such as `debian`."""
+        return self.kind in _TYPES_WITH_VENDOR
+
     def _matches_name(self, package: PackageUrl, *, is_group_certain: bool) -> bool:
         """Whether the names are equal, or differ only by a namespace that a generator left out or guessed."""
         if matches_wildcard(self.name, package.name):

@@ -196,6 +196,23 @@ def denied_licence(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
+@TABLE.row(Code.LICENSE_DENIED)
+def missing_license(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"licenses": {"allow": ["MIT"]}})
+    attest_sbom(scenario, DemoComponent("templates", "3.1.6", license="NOASSERTION"))
+    yield
+    scenario.rebuild()
+    attest_sbom(scenario, DemoComponent("templates", "3.1.7", license="MIT"))
+
+
+@TABLE.row(Code.MALFORMED)
+def newer_cyclonedx(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={})
+    scenario.attest(CYCLONEDX, {"specFormat": "CycloneDX", "specVersion": "2.0", "components": []})
+    yield
+    attest_sbom(scenario)
+
+
 @TABLE.row(Code.SUPPLIER_MISSING)
 def no_supplier(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"requireSupplier": True})

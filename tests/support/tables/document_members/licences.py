@@ -11,6 +11,9 @@ _SPDX: Final = "https://spdx.dev/Document"
 _DENIED: Final = {"sbom": {"licenses": {"deny": ["AGPL-*"]}}}
 _ONLY_APACHE: Final = {"sbom": {"licenses": {"allow": ["Apache-2.0"]}}}
 _RECOGNIZED: Final = {"sbom": {"licenses": {"onUnrecognized": "Deny"}}}
+_EXEMPTED: Final = {
+    "sbom": {"licenses": {"allow": ["MIT"], "ignore": [{"package": "pkg:npm/express", "reason": "reviewed"}]}}
+}
 _REFUSED: Final = "LicenseDenied"
 _DOCUMENTATION: Final = "https://cyclonedx.org/docs/1.7/json/#"
 _SYFT: Final = "https://github.com/anchore/syft/blob/main/syft/format/internal/spdxutil/helpers/license.go"
@@ -168,6 +171,36 @@ ROWS: Final[tuple[Row, ...]] = (
         bad_code=_REFUSED,
         without=_cyclonedx(_named('"Acme"')),
         without_code="",
+    ),
+    Row(
+        field="sbom.licenses.ignore",
+        tool="CycloneDX",
+        member="`components[].purl`",
+        meaning="the package that the component is",
+        link=f"{_DOCUMENTATION}components_items_purl",
+        absent="the component is not exempt, whatever its name is",
+        require=_EXEMPTED,
+        predicate_type=_CYCLONEDX,
+        good=bill(_CYCLONEDX),
+        bad=bill(_CYCLONEDX, purl="pkg:npm/other@4.21.2"),
+        bad_code=_REFUSED,
+        without=bill(_CYCLONEDX, purl=""),
+        without_code=_REFUSED,
+    ),
+    Row(
+        field="sbom.licenses.ignore",
+        tool="SPDX",
+        member="`packages[].externalRefs[]` of the type `purl`",
+        meaning="the package that the component is",
+        link="https://spdx.github.io/spdx-spec/v2.3/external-repository-identifiers/",
+        absent="the component is not exempt, whatever its name is",
+        require=_EXEMPTED,
+        predicate_type=_SPDX,
+        good=bill(_SPDX),
+        bad=bill(_SPDX, externalRefs=[{"referenceType": "purl", "referenceLocator": "pkg:npm/other@4.21.2"}]),
+        bad_code=_REFUSED,
+        without=bill(_SPDX, externalRefs=[]),
+        without_code=_REFUSED,
     ),
     Row(
         field="sbom.licenses.deny",

@@ -25,6 +25,7 @@ WITHOUT_CASE = {
     "match": "is tested through its fields",
     "require.sbom.packages": "is tested through its fields",
     "require.sbom.licenses": "is tested through its fields",
+    "require.sbom.licenses.ignore.reason": "is a note for people",
     "require.vulnerabilities.ignore.reason": "is a note for people",
 }
 """The fields that cannot change a verdict alone, with the reasons."""

@@ -64,6 +64,15 @@ MIT = {"licenseConcluded": "MIT OR GPL-3.0-only"}
 CASES |= about_bill("licenses.deny", ["GPL-*"], ["GPL-*", "MIT"], "LicenseDenied", MIT)
 CASES |= about_bill("licenses.allow", ["Apache-2.0", "MIT"], ["Apache-2.0"], "LicenseDenied", MIT)
 CASES |= about_bill("licenses.onUnrecognized", "Ignore", "Deny", "LicenseDenied", {"licenseConcluded": "LicenseRef-acme"})
+
+
+def exempting(package: str) -> dict[str, Any]:
+    return billed(licenses={"allow": ["Apache-2.0"], "ignore": [{"package": package, "reason": "reviewed"}]})[0]
+
+
+CASES["require.sbom.licenses.ignore.package"] = FieldCase(
+    exempting("pkg:npm/express"), exempting("pkg:npm/other"), ("Allow", "Deny"), "LicenseDenied", (billed(package=MIT)[1],)
+)
 CASES |= about_bill("requireSupplier", *(False, True), "SupplierMissing")
 EMPTY_BILL = attestation(statement(SPDX, {**bill(SPDX), "packages": []}), signing_key())
 CASES["require.platforms"] = FieldCase(

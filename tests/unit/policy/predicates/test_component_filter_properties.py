@@ -169,6 +169,9 @@ RULES = st.builds(
     st.booleans(),
     st.sampled_from([1, 5, 9, *[10_000] * 6]),
     lists_packages=st.booleans(),
+    license_exemptions=st.sampled_from(
+        [(), (), *((DeniedPackage.parse(f"pkg:{text}", ""),) for text in ("npm/*", "deb/*"))]
+    ),
 )
 
 

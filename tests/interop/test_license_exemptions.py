@@ -1,0 +1,57 @@
+"""Real Syft states no license for jinja2, which Flask needs. An entry in `licenses.ignore` exempts it, and nothing else."""
+
+from importlib.metadata import distribution
+from typing import Any, Final
+
+import pytest
+
+from tests.interop.cosign import Storage
+from tests.interop.registry_client import Repository
+from tests.interop.scenes.platform_documents import TYPES, Bench, bench, push_files
+from tests.interop.test_printed_document_commands import advice
+
+__all__ = ["bench"]
+pytestmark = pytest.mark.interop
+
+ALLOWED: Final = {"allow": ["MIT", "Apache-2.0", "BSD-*", "MPL-2.0"]}
+EXEMPTED: Final = {**ALLOWED, "ignore": [{"package": "pkg:pypi/jinja2@3.1.*", "reason": "its LICENSE.txt is BSD-3-Clause"}]}
+_SITE_PACKAGES: Final = "usr/lib/python3/site-packages"
+
+
+def package(name: str, version: str, license_expression: str) -> dict[str, bytes]:
+    metadata = f"Metadata-Version: 2.4\nName: {name}\nVersion: {version}\nLicense-Expression: {license_expression}\n"
+    return {f"{_SITE_PACKAGES}/{name}-{version}.dist-info/METADATA": metadata.encode()}
+
+
+def flask() -> dict[str, bytes]:
+    """Flask's name and license, and the real metadata and license files of those dependencies that Sigward has, too."""
+    installed = [file for name in ("jinja2", "markupsafe", "click") for file in distribution(name).files or ()]
+    dependencies = {f"{_SITE_PACKAGES}/{file}": file.read_binary() for file in installed if ".dist-info/" in str(file)}
+    return package("flask", "3.1.3", "BSD-3-Clause") | dependencies
+
+
+def attested(bench: Bench, form: str, files: dict[str, bytes]) -> str:
+    """Push an image with these files, and attest Syft's SBOM of it."""
+    repository = Repository(bench.host, f"licenses/{form}")
+    image = repository.named(push_files(repository, files)["digest"])
+    scanner = Bench(bench.folder, bench.host, bench.cosign, bench.key, (("image", image),))
+    bench.cosign.attest(image, bench.key, Storage.BUNDLE, TYPES[form], scanner.document("syft", form, "image", "amd64"))
+    return image
+
+
+@pytest.mark.parametrize("form", ["cyclonedx-json", "spdx-json"])
+def test_an_entry_admits_flask_and_no_agpl_package_beside_it(bench: Bench, form: str) -> None:
+    def result(image: str, licenses: dict[str, Any], command: str = "verify") -> tuple[str, str]:
+        rule = {"sbom": {"licenses": licenses}}
+        return bench.verify(image, "Index", rule)[0], " ".join(advice(bench, image, "Index", rule, command).split())
+
+    image = attested(bench, form, flask())
+    verdict, output = result(image, ALLOWED)
+    assert (verdict, "its SBOM states no license for jinja2 3.1" in output) == ("Deny", True), output
+    assert "ask the platform team to exempt the package" in output
+
+    verdict, output = result(image, EXEMPTED, "explain")
+    assert (verdict, "`licenses.ignore` exempts jinja2 3.1" in output) == ("Allow", True), output
+
+    verdict, output = result(attested(bench, form, flask() | package("copyleft", "1.0", "AGPL-3.0-only")), EXEMPTED)
+    assert (verdict, "copyleft 1.0 (AGPL-3.0-only)" in output, "jinja2" in output) == ("Deny", True, False), output
