@@ -1387,7 +1387,7 @@ spec:
                                 - reason
                                 properties:
                                   package:
-                                    description: Package URL, written as in `packages.deny`. It exempts only a component whose
+                                    description: Package URL, written as in `packages.deny`. It exempts a component whose
                                       own package URL certainly matches.
                                     type: string
                                     minLength: 1

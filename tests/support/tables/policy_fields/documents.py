@@ -70,6 +70,13 @@ def exempting(package: str) -> dict[str, Any]:
     return billed(licenses={"allow": ["Apache-2.0"], "ignore": [{"package": package, "reason": "reviewed"}]})[0]
 
 
+CASES["require.sbom.licenses.ignore"] = FieldCase(
+    exempting("pkg:npm/express"),
+    billed(licenses={"allow": ["Apache-2.0"]})[0],
+    ("Allow", "Deny"),
+    "LicenseDenied",
+    (billed(package=MIT)[1],),
+)
 CASES["require.sbom.licenses.ignore.package"] = FieldCase(
     exempting("pkg:npm/express"), exempting("pkg:npm/other"), ("Allow", "Deny"), "LicenseDenied", (billed(package=MIT)[1],)
 )
