@@ -50,7 +50,7 @@ KINDS: dict[str, dict[str, Any]] = {
 RULES: dict[str, dict[str, Any]] = {
     "signature": {"of": ["release"]},
     "attestation": {"predicateType": "slsaprovenance1", "of": ["release"]},
-    "sbom": {"of": ["release"]},
+    "sbom": {"of": ["release"], "licenses": {"ignore": [{"package": "pkg:npm/x", "reason": "x"}]}},
     "provenance": {"of": ["release"], "builders": ["https://b.example.com"], "source": {"repository": "https://x.example"}},
     "vulnerabilities": {
         "of": ["release"],
