@@ -252,6 +252,17 @@ async def test_a_refused_image_stays_refused_until_a_trusted_sbom_replaces_the_o
     assert await site.result() == ("Allow", [])
 
 
+async def test_a_thief_cannot_bury_the_trusted_sbom_under_bad_ones(faulty_registry: FaultyRegistry) -> None:
+    async with RunningGate(local(faulty_registry.host, limits=Limits(attestations_per_image=1))) as gate:
+        site = Site(faulty_registry, gate, "revoked")
+        site.rule = {"sbom": {**DENY, "select": "All"}, "platforms": "Each"}
+        for signer, package in ((NEW, CLEAN), (OLD, DENIED)):
+            predicate = platform_cyclonedx(package, site.image.digest)
+            site.signer.attest(site.image, signer, predicate_type=CYCLONEDX, predicate=predicate, style=Style.TAG)
+        site.distrust_old_key()
+        assert await site.result() == ("Allow", [])
+
+
 async def test_a_new_advisory_applies_to_a_distrusted_sbom_without_a_download(site: Site) -> None:
     site.rule = {"sbom": {"advisories": ["daily"]}}
     site.feed = loaded_feed(osv_record("MAL-2026-2", "npm", "another"), built_at=START)

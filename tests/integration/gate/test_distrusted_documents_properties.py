@@ -9,6 +9,7 @@ import pytest
 
 from controller.base.errors import Trait
 from controller.base.model.validity import format_time
+from controller.base.settings import Limits
 from controller.gate.decision import policy_results
 from controller.gate.decision.report import STRICTNESS, Outcome, Report, Verdict
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
@@ -171,7 +172,10 @@ async def test_a_distrusted_document_fails_a_requirement_exactly_when_the_model_
     registry: EmbeddedRegistry, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
     random, counted = Random(seed), Counter[bool]()
-    async with RunningGate(local(registry.host)) as gate, RunningGate(local(registry.host)) as gate_without_rule:
+    # With an odd seed, each round reads a single attestation, so the deciding document is often unread at first.
+    limits = Limits(attestations_per_image=1, referrers_per_image=1) if seed % 2 else Limits()
+    settings = local(registry.host, limits=limits)
+    async with RunningGate(settings) as gate, RunningGate(settings) as gate_without_rule:
         for number in range(1, 81 if seed else 21):
             world = generate(random)
             image, policies = (

@@ -17,7 +17,7 @@ when it does so before a round. This module does no I/O.
 
 from collections.abc import Callable, Iterator
 
-from controller.base.errors import UNANSWERED, UNAVAILABLE, Code
+from controller.base.errors import UNANSWERED, UNAVAILABLE, Code, Trait
 from controller.base.model.document_places import StoredAs
 from controller.base.model.locations import Location
 from controller.base.structs import replace
@@ -174,6 +174,8 @@ def _may_change(requirement: CompiledRequirement, result: RequirementResult) -> 
         return True
     if isinstance(rule, CompiledVulnerabilities) and rule.vex:
         return True  # an unread OpenVEX statement may suppress the vulnerabilities
+    if result.reason and result.reason.trait is Trait.DISTRUSTED_VIOLATION:
+        return True  # an unread trusted document would replace the distrusted one
     # `select: All` requires every statement to pass, so a single failing statement is final. `LIMIT_EXCEEDED` can merely
     # mean that entries are unread, so it does not count as a failing statement.
     has_failing_statement = (
