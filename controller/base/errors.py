@@ -17,6 +17,7 @@ from typing import Final, Self
 
 from msgspec import Struct
 
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 
 STOP_EXCEPTIONS: Final = (KeyboardInterrupt, SystemExit, GeneratorExit, CancelledError)
@@ -190,10 +191,6 @@ class Clue(Enum):
     """The registry has no evidence for the requirement."""
     FOUND_UNUSED_DOCUMENT = auto()
     """`found` names a document that exists and does not count."""
-    NEEDS_NEW_EVIDENCE = auto()
-    """`advice` corrects the pipeline, which must then sign or attest again."""
-    EXTENDS_TRUST = auto()
-    """`advice` would trust another signer, so it is only for an administrator (ADR 0047)."""
     REMARK = auto()
     """The value is a clause that follows the sentence of the cause, if there is room."""
     SHORT_PHRASE = auto()
@@ -271,8 +268,8 @@ class Clue(Enum):
     """The SBOM can be converted to a supported format."""
 
 
-Clues = tuple[tuple[Clue, str], ...]
-"""Clues with their values."""
+Clues = tuple[tuple[Clue | Remedy, str], ...]
+"""Clues and remedies with their values."""
 MAX_ITEMS: Final = 250
 """The packages or vulnerabilities that a reason keeps. Reasons are cached, and a document may have any number of them."""
 
@@ -283,9 +280,11 @@ class Reason(Struct, frozen=True, gc=False):
     `expected` and `found` are short phrases without a full stop. `found` may quote the response of a foreign server, so
     `messages/sanitize.py` cleans it before it is shown.
 
-    `advice` replaces the usual step for a rare cause (`messages/steps.py`). If the reason is a summary, `cause` is the
-    underlying reason. `items` are the first of the `item_count` things that were found, such as packages, and `also` has the
-    other problems of the same document. No outcome depends on these fields, or on `clues`.
+    `advice` is only for a command's own flags and input. Any other rare cause notes a `Remedy` among its `clues`.
+
+    If the reason is a summary, `cause` is the underlying reason. `items` are the first of the `item_count` things that were
+    found, such as packages, and `also` has the other problems of the same document. No outcome depends on these fields, or
+    on `clues`.
     """
 
     code: Code
@@ -305,17 +304,22 @@ class Reason(Struct, frozen=True, gc=False):
         distinct = tuple(dict.fromkeys(items))
         return replace(self, items=distinct[:MAX_ITEMS], item_count=len(distinct))
 
-    def noting(self, clue: Clue, value: str = "") -> "Reason":
+    def noting(self, clue: Clue | Remedy, value: str = "") -> "Reason":
         """Return the reason with a further clue."""
         return replace(self, clues=(*self.clues, (clue, value)))
 
-    def has(self, clue: Clue) -> bool:
+    def has(self, clue: Clue | Remedy) -> bool:
         """Whether the reason has this clue."""
         return any(each is clue for each, _ in self.clues)
 
-    def value_of(self, clue: Clue) -> str:
+    def value_of(self, clue: Clue | Remedy) -> str:
         """Return the value of a clue; empty if the reason lacks the clue."""
         return next((value for each, value in self.clues if each is clue), "")
+
+    @property
+    def remedy(self) -> Remedy | None:
+        """The remedy that was noted last."""
+        return next((each for each, _ in reversed(self.clues) if isinstance(each, Remedy)), None)
 
     def __str__(self) -> str:
         text = self.message
@@ -355,7 +359,7 @@ class SigwardError(Exception):
         self.reason = replace(self.reason, trait=trait)
         return self
 
-    def noting(self, clue: Clue, value: str = "") -> Self:
+    def noting(self, clue: Clue | Remedy, value: str = "") -> Self:
         """Add a clue to the reason, and return this error."""
         self.reason = self.reason.noting(clue, value)
         return self

@@ -10,6 +10,7 @@ from controller.gate.decision.report import Outcome, Report
 from controller.messages.causes import Cause, deciding_causes, in_full, is_accepted_elsewhere, results_of
 from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Fix, Kind
+from controller.messages.remedies import trust_remedy
 from controller.messages.steps import stays_failing
 from controller.policy.api.field_types import Platforms
 from controller.policy.compile.requirements import SignerKind
@@ -31,7 +32,7 @@ def hints_for(report: Report, *, for_owner: bool) -> list[str]:
 def _about_pipeline(cause: Cause) -> Iterator[str]:
     result, demand = cause.result, cause.result.demand
     if cause.kind is Kind.OTHER_INSTANCE:  # with flags instead of a policy, the user has only forgotten --root
-        yield cause.root.advice
+        yield trust_remedy(cause.root)
     if result.kind == "provenance" and cause.is_definite:
         yield "BuildKit needs a builder-id and a Git URL as its context; cosign drops fields unless --type is the full URI"
     if cause.kind is Kind.MISSING and demand.predicate_types and any(each.is_github_workflow for each in demand.signers):
@@ -71,8 +72,8 @@ def _about_trust(report: Report, cause: Cause) -> Iterator[str]:
     result, root = cause.result, cause.root
     if is_accepted_elsewhere(report, cause):  # trusting its signer here, too, would remove a second approval
         return
-    if root.has(Clue.EXTENDS_TRUST) and root.advice:
-        yield f"{root.advice}; everything that it signs then counts for this authority"
+    if remedy := trust_remedy(root):
+        yield f"{remedy}; everything that it signs then counts for this authority"
     has_certificates = any(signer.kind is SignerKind.CERTIFICATE for signer in result.demand.signers)
     has_bundle = any(check.format == Format.BUNDLE for check in result.checks)
     if root.code is Code.CERTIFICATE_UNTRUSTED and has_certificates and has_bundle:

@@ -10,8 +10,9 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from controller.base.errors import Clue, Code, Reason, Trait
+from controller.base.remedy import Remedy
 
-Sign = Code | Clue | Trait | str
+Sign = Code | Clue | Remedy | Trait | str
 """Something that a reason has. A string is the field of its requirement, such as `signature`."""
 Pattern = Sign | tuple[Sign, ...]
 """A reason matches a tuple if it has all of its signs."""
@@ -475,6 +476,7 @@ class Kind(Enum):
 
 REVOKED_SIGNER: Final = frozenset(kind for kind in Kind if kind.definition.fix is Fix.NEW_IMAGE_UNLESS_SIGNED)
 DENIED_CONTENT: Final = frozenset(kind for kind in Kind if kind.definition.denies_content)
+_NO_VALUES: Final = {clue.name.lower(): "" for clue in Clue}
 _Patterns = Literal["when_failed", "when_passed", "when_unknown"]
 
 
@@ -492,6 +494,11 @@ def kind_of_failure(reason: Reason, field: str) -> Kind:
     """Return the kind of a reason for which a requirement, such as a `signature`, certainly fails."""
     kind = _best_match("when_failed", _signs(reason) | {field}) or Kind.UNUSABLE_EVIDENCE
     return Kind.OTHER_REF if kind is Kind.OTHER_IDENTITY and _differs_only_in_ref(reason) else kind
+
+
+def clue_values(reason: Reason) -> dict[str, str]:
+    """Return the value of every clue by its name in lower case, which sentences and steps may put in braces."""
+    return _NO_VALUES | {clue.name.lower(): value for clue, value in reversed(reason.clues)}
 
 
 def _differs_only_in_ref(reason: Reason) -> bool:
@@ -517,4 +524,4 @@ def _best_match(patterns: _Patterns, signs: frozenset[Sign | None]) -> Kind | No
 
 def _specificity(pattern: tuple[Sign, ...]) -> tuple[bool, bool, int]:
     types = set(map(type, pattern))
-    return Clue in types, Trait in types, len(pattern)
+    return Clue in types or Remedy in types, Trait in types, len(pattern)

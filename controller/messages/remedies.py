@@ -1,10 +1,12 @@
-"""What to do about a cause that neither new evidence nor a new image ends, such as an outage or a wrong setting."""
+"""The steps that no kind determines: those for an outage or a wrong setting, and for rare causes that note a `Remedy`."""
 
 import re
 from collections.abc import Mapping
 from typing import Final
 
 from controller.base.errors import Clue, Code, Reason
+from controller.base.remedy import Remedy
+from controller.messages.kinds import clue_values
 
 _TRY_AGAIN: Final = "try again; if it fails again, contact the operators of"
 _ADD_REGISTRY: Final = "ask the platform team to add this registry to the settings"
@@ -66,6 +68,73 @@ _BY_CLUE: Final[Mapping[Clue, str]] = {
 }
 """`{0}` is the value of the clue."""
 
+_CHANGE_CONFIG: Final = "build the image again with {0} that the rule requires"
+_OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
+    Remedy.SPLIT_WORKLOAD: "split the workload, or ask the platform team whether this limit can be raised",
+    Remedy.PIN_STATIC_POD: "name the image by its digest in the manifest on the node",
+    Remedy.PIN_AND_RESTART: "name the image by its digest, or let Sigward pin new Pods, and restart the workload",
+    Remedy.MATCH_ORIGINAL_NAMES: "a policy names the original {0}: ask the platform team for `matchOriginalNames: true`",
+    Remedy.ADD_MIRROR: "ask the platform team to mirror {0}",
+    Remedy.ADD_REVOCATION_HOST: "ask the platform team to add this host to the setting revocationHosts",
+    Remedy.SIMPLIFY_RULE: "ask the platform team to make the rule cheaper to evaluate, or to raise the limit",
+    Remedy.NO_MIN_AGE_FOR_OPENPGP: (
+        "tell the platform team that no OpenPGP signature can meet minAge, because it has no proven time"
+    ),
+    Remedy.CREATE_TRUST_ROOT: "ask the platform team to create this TrustRoot, or to correct trustRoot in the policy",
+    Remedy.CORRECT_TRUST_ROOT: "ask the platform team to correct this TrustRoot",
+    Remedy.CREATE_KEY_OBJECT: "ask the policy's owner to create this {0}, or to correct its name",
+    Remedy.CHECK_FEED: "check the feed, and the credentials for its repository",
+    Remedy.AWAIT_KEY: "try again in a moment",
+    Remedy.CORRECT_KMS_KEY: "ask the platform team to correct keys[].kms in the policy",
+    Remedy.ALLOW_READING_KEY: "ask the platform team to let Sigward read this key",
+    Remedy.REACH_KEY_SERVICE: (
+        "try again; if it fails again, ask the platform team whether Sigward can reach the key's service"
+    ),
+    Remedy.TRIM_VAULT_KEY: "ask the platform team to raise limits.vaultKeyBytes, or to trim the key's old versions in Vault",
+    Remedy.ASK_ABOUT_DISABLED_KEY: "ask the platform team why this key is disabled, and which key signs new builds",
+    Remedy.ALLOW_AWS_SIGNER: "ask the platform team for an AWS identity with signer:GetRevocationStatus",
+    Remedy.REACH_AWS_SIGNER: "try again; if it fails again, ask the platform team whether Sigward can reach AWS Signer",
+    Remedy.SET_EXTERNAL_URL: "ask the operators of the registry to set its external URL, or to write relative links",
+    Remedy.STORE_BUNDLES: (
+        "the registry applies its rule to the tag .att as if it were an image, as Harbor does: have the pipeline store its "
+        "attestations as bundles, which is the default of cosign 3"
+    ),
+    Remedy.CHANGE_CONFIG: _CHANGE_CONFIG,
+    Remedy.SET_BUILD_TIME: (
+        _CHANGE_CONFIG + "; it states {time}, as reproducible builds do, so building alone does not change it: "
+        "set the real build time (often SOURCE_DATE_EPOCH)"
+    ),
+    Remedy.ATTEST_PROVENANCE: "build with a builder that signs its provenance as an attestation (storedAs: Attestation)",
+    Remedy.REPORT_OTHER_RUN: (
+        "tell the platform team that a workflow has signed provenance of another run, and build a new image"
+    ),
+    Remedy.CHANGE_SIGNING_SETUP: "ask the platform team for the current signing setup, and then build the image again",
+    Remedy.CHANGE_VAULT_KEY_TYPE: "tell the platform team that cosign needs an ECDSA or RSA key of Vault",
+    Remedy.UPDATE_COSIGN: "give the pipeline a cosign that has the fix for RSA keys in Azure (sigstore/sigstore#2355)",
+    Remedy.NAME_SUBJECT: (
+        "write the statement with the image as its subject; with BuildKit, name the image (--tag), or add "
+        "oci-artifact=true to --output. Then run the pipeline again"
+    ),
+}
+"""These replace the usual step. `{0}` is the value of the remedy, and a name in braces is the value of that clue."""
+_OF_PIPELINE: Final[Mapping[Remedy, str]] = {
+    Remedy.UPDATE_DATABASE: "update the scanner's database",
+    Remedy.WRAP_REPORT: "cosign drops a plain report: put it into scanner.result (Trivy: --format cosign-vuln)",
+    Remedy.SCAN_PACKAGES: "scan with --scanners vuln; only if the image really has no packages, scan it with Grype",
+    Remedy.UNWRAP_DOCUMENT: "take the document out of its wrapper",
+}
+"""These come before the step that asks for new evidence."""
+_MATCH_WHOLE: Final = "unlike in cosign, a regular expression must match the whole"
+_FOR_OWNER: Final[Mapping[Remedy, str]] = {
+    Remedy.TRUST_ISSUER: _MATCH_WHOLE + " issuer: only if this signer is correct, have the policy trust issuer: {0}",
+    Remedy.TRUST_SUBJECT: _MATCH_WHOLE + " subject: only if this signer is correct, have the policy trust subject: {0}",
+    Remedy.TRUST_INSTANCE: (
+        "the certificate names {other_instance}: if this is intended, ask the platform team for an authority with "
+        "keyless.trustRoot: {0} (as a flag: --root {0})"
+    ),
+    Remedy.TRUST_SIGNING_PROFILE: "name the signing profile in x509.signingProfiles of the policy",
+}
+
 _COMMAND_BY_CODE: Final[Mapping[Code, str]] = {
     Code.UNMATCHED: "correct match.images or the other match fields of the policy, or write a policy for this image",
     Code.UNAUTHORIZED: "log in to this registry with an account that may pull the image: docker login",
@@ -103,8 +172,24 @@ _CLUSTER_BY_CODE: Final = {
 
 
 def own_advice(reason: Reason) -> str:
-    """Return the advice of the code that knows a rare cause, unless it is only for an administrator."""
-    return "" if reason.has(Clue.EXTENDS_TRUST) else reason.advice
+    """Return the step for a rare cause; empty if the reason has none, or if it would trust another signer."""
+    return reason.advice or _worded(reason, _OF_RARE_CAUSE) or preparation(reason)
+
+
+def preparation(reason: Reason) -> str:
+    """Return how to correct the pipeline before it attests again; empty if running it again is enough."""
+    return _worded(reason, _OF_PIPELINE)
+
+
+def trust_remedy(reason: Reason) -> str:
+    """Return how the owner of a policy could trust the rejected signer. No refusal or warning says this (ADR 0047)."""
+    return _worded(reason, _FOR_OWNER)
+
+
+def _worded(reason: Reason, texts: Mapping[Remedy, str]) -> str:
+    if reason.remedy is None or reason.remedy not in texts:
+        return ""
+    return texts[reason.remedy].format(reason.value_of(reason.remedy), **clue_values(reason))
 
 
 def remedy(reason: Reason, *, for_command: bool) -> str:

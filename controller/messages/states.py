@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from controller.base.errors import Code, Reason
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, Verdict
 from controller.json_models.cluster_report_models import ReportState, WorkloadsByState
@@ -56,8 +57,7 @@ def _with_missing_feeds(result: PolicyResult) -> PolicyResult:
     missing = [feed.name for feed in result.feeds if not feed.digest]
     if not missing or result.enforced is Effect.DENY or result.is_undecided or result.reason:
         return result
-    advice = "check the feed, and the credentials for its repository"
-    reason = Reason(Code.FEED_STALE, f"feed {missing[0]} has not been fetched", advice=advice)
+    reason = Reason(Code.FEED_STALE, f"feed {missing[0]} has not been fetched").noting(Remedy.CHECK_FEED)
     requirements = tuple(each for each in result.requirements if not (each.reason and each.reason.code is Code.FEED_STALE))
     return replace(result, outcome=Outcome.UNDECIDED, reason=reason, requirements=requirements)
 

@@ -211,15 +211,15 @@ def _lacks_evidence(cause: Cause, target: Target) -> bool:
         # The pipeline of a new image signs it anyway, so only additional signers can be missing.
         needs_several_signers = demand.threshold > 1 or bool(demand.per_role)
         return target is Target.IMAGE or needs_several_signers
-    has_other_remedy = bool(remedies.own_advice(root)) and not root.has(Clue.NEEDS_NEW_EVIDENCE)
+    has_other_remedy = bool(remedies.own_advice(root)) and not remedies.preparation(root)
     return cause.fix is Fix.NEW_IMAGE_UNLESS_SIGNED or not has_other_remedy
 
 
 def _preparations(cause: Cause) -> Iterator[str]:
     """Yield what must be corrected before new evidence can pass."""
     demand = cause.result.demand
-    if cause.root.has(Clue.NEEDS_NEW_EVIDENCE):
-        yield cause.root.advice
+    if preparation := remedies.preparation(cause.root):
+        yield preparation
     without_root = [each.authority for each in demand.signers if each.kind is SignerKind.KEY and not each.trust_root]
     if cause.kind is Kind.AGE_UNPROVEN and len(without_root) == len(demand.signers):
         yield f"tell the platform team that {quoted(without_root, 'and')} has no trustRoot, so no signing time can be proven"

@@ -19,6 +19,7 @@ from controller.base.errors import Clue, Code, Undecided
 from controller.base.model.verified import AwsSignerRequest, StatusRequest
 from controller.base.net.proxies import Proxies
 from controller.base.net.tls import client_context
+from controller.base.remedy import Remedy
 from controller.base.settings import Settings
 from controller.base.settings.registries import ProxySettings
 from controller.registry.http.addresses import SystemResolver, TimedResolver
@@ -84,7 +85,7 @@ class StatusClient:
                 source=host,
                 expected="a host listed in settings.revocationHosts",
                 found=host,
-            ).advising("ask the platform team to add this host to the setting revocationHosts")
+            ).noting(Remedy.ADD_REVOCATION_HOST)
         # The server's time begins after the queue. Otherwise a tenant could fill the queue, and make a status unknown.
         with await self._slots.reserve(1, f"host {host}", current_requesters()):
             return await self._ask_server(request, url, host)

@@ -23,6 +23,7 @@ from controller.base.model.evidence import Origin
 from controller.base.model.locations import REFERRERS, Listed, OnListing, Place
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.structs import replace, shared
 from controller.base.units import KIB
@@ -43,10 +44,6 @@ Findings = list[UnreadEntry | Attachment | Gap]
 
 _SIGNATURE_TAG: Final = "sig"
 _ATTESTATION_TAG: Final = "att"
-_BLOCKED_ATTESTATION_TAG: Final = (
-    "the registry applies its rule to the tag .att as if it were an image, as Harbor does: have the pipeline store its "
-    "attestations as bundles, which is the default of cosign 3"
-)
 _ENTRY_BYTES: Final = KIB
 """The memory of an unread entry without its annotations."""
 _ONLY: Final[Mapping[Place, frozenset[Place | DocumentPlace]]] = {place: frozenset({place}) for place in Place}
@@ -198,7 +195,7 @@ class Search:
             if isinstance(error, Refused) and not is_too_long:
                 self._on_listing(Listed(repository, self._digest, suffix, {}))
             if is_attestation_tag and is_block(error):
-                error.advising(_BLOCKED_ATTESTATION_TAG)
+                error.noting(Remedy.STORE_BUNDLES)
             may_hide_layers = is_too_long or is_block(error)
             return [gap_for_error(f"{repository} {what}", error, hides_attestations=is_attestation_tag and may_hide_layers)]
         self._round_bytes += len(manifest.raw)

@@ -10,6 +10,7 @@ from yarl import URL
 
 from controller.base.errors import Code, Refused
 from controller.base.model.reference import Repository
+from controller.base.remedy import Remedy
 from controller.registry.http.calls import read_url
 
 # `; name=value`, and `<address>` with its parameters. `*+` and `++` never backtrack, because the registry chooses the text.
@@ -41,7 +42,7 @@ def next_page(header: str, url: URL, repository: Repository) -> str:
     ):
         message = "the listing links to a next page outside the referrers of the repository"
         error = Refused(Code.MALFORMED, message, expected=f"{url.authority}{prefix}referrers/…", found=link[:120])
-        raise error.advising("ask the operators of the registry to set its external URL, or to write relative links")
+        raise error.noting(Remedy.SET_EXTERNAL_URL)
     return page.raw_path_qs.removeprefix(prefix)
 
 

@@ -268,7 +268,7 @@ def _read_malformed_statement(payload: bytes, digest: Digest, problem: Reason) -
 def _refusal(reason: Reason, predicate_type: str) -> Refused:
     """Return the error for a statement of a trusted signer. Its `predicate_type` is empty if it is unknown."""
     error = Refused(reason.code, reason.message, expected=reason.expected, found=reason.found, predicate_type=predicate_type)
-    return error.keeping(reason.clues).advising(reason.advice)
+    return error.keeping(reason.clues)
 
 
 class OtherImage(Struct, frozen=True):

@@ -168,7 +168,7 @@ controller/gate/decision/reasons.py:
     checks: ["unreadable_reason"]
     reason: It adds a clue for the message.
   - function: _most_helpful
-    checks: ["reason.advice"]
+    checks: ["reason.remedy"]
     reason: It chooses among reasons with the same code.
 controller/gate/decision/unused_documents.py:
   - function: mention_unused_documents

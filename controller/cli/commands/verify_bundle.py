@@ -26,6 +26,7 @@ from controller.inspection.inputs.files import file_errors, read_file, read_root
 from controller.inspection.inputs.flag_policy import IDENTITY, ISSUER, read_keys
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.json_models import output_models
+from controller.messages.remedies import own_advice, trust_remedy
 from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output.notes import note
@@ -254,8 +255,8 @@ def _print_refusals(
     if arguments.output == "text":
         note(f"the trusted signer is {authority.description}")
         for refusal in refusals_by_line.values():
-            if refusal.advice:
-                note(f"next: {refusal.advice}")
+            if advice := own_advice(refusal) or trust_remedy(refusal):
+                note(f"next: {advice}")
                 break
         trust_flags.print_regexp_rule(arguments, {refusal.code for refusal in refusals_by_line.values()})
     return exit_codes.REFUSED

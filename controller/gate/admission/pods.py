@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from controller.base.errors import Code, Invalid, Refused
 from controller.base.parsing.strict_json import json_type
+from controller.base.remedy import Remedy
 from controller.base.settings import ImagePath, Limits
 from controller.gate.admission.image_paths import FieldPath
 from controller.gate.admission.review import GroupKind, Operation, Review, describe_kind
@@ -150,9 +151,9 @@ class ImageTable:
         for subject in _fields_at_paths(kind, self._paths_of(kind), document, namespace, request):
             if len(subjects) >= self._limit:
                 expected = f"at most {self._limit} (limits.imagesPerObject)"
-                raise Refused(
-                    Code.LIMIT_EXCEEDED, f"{describe_kind(kind)} names too many images", expected=expected
-                ).advising("split the workload, or ask the platform team whether this limit can be raised")
+                raise Refused(Code.LIMIT_EXCEEDED, f"{describe_kind(kind)} names too many images", expected=expected).noting(
+                    Remedy.SPLIT_WORKLOAD
+                )
             subjects.append(subject)
         return tuple(subjects)
 

@@ -2,6 +2,7 @@
 
 from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Reference, registry_name
+from controller.base.remedy import Remedy
 from controller.base.settings import Settings
 from controller.base.settings.mirrors import Mirror
 from controller.base.structs import replace
@@ -21,8 +22,7 @@ def explain_copy(report: Report, settings: Settings, index: PolicyIndex) -> Repo
     if reason and reason.code is Code.UNMATCHED and origin != reference and not settings.match_original_names:
         candidates = index.match_reference(origin, report.container_image.namespace)
         if any(policy.counts_as_match for policy in candidates):
-            advice = f"a policy names the original {origin.repository}: ask the platform team for `matchOriginalNames: true`"
-            report = replace(report, reason=replace(reason, advice=advice))
+            report = replace(report, reason=reason.noting(Remedy.MATCH_ORIGINAL_NAMES, str(origin.repository)))
     if report.digest and (places := _evidence_places(reference, origin, settings)):
         return replace(report, places=places)
     return report

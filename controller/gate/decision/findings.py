@@ -17,6 +17,7 @@ from controller.base.model.evidence import Claim, Evidence
 from controller.base.model.locations import Location
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.verified import Agreement, DistrustedSigner, EvidenceVerifier, Opinion, Verified
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Depth
 from controller.gate.decision.revoked_signers import RevokedSigners, revoking_policy
@@ -378,7 +379,7 @@ def _revocation_error(fact: Verified, revoked: RevokedSigners) -> Refused:
     part_id = min(revoked.keys() & fact.depends_on)
     message = f"{revoking_policy(revoked, part_id)} revokes its timestamp authority, its log or a part of its chain"
     error = Refused(Code.REVOKED, message, found=part_id)
-    return error.advising("ask the platform team for the current signing setup, and then build the image again")
+    return error.noting(Remedy.CHANGE_SIGNING_SETUP)
 
 
 def explain_results(results: Iterable[AuthorityResult], is_required_kind: Callable[[Verified], bool]) -> list[Check]:

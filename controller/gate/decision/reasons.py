@@ -129,12 +129,12 @@ def no_valid_evidence_reason(results: Sequence[AuthorityResult], findings: Findi
 
 
 def _most_helpful(refusals: Sequence[Reason]) -> Reason:
-    """Choose the first code that says more than "untrusted key", and prefer a refusal with advice among that code."""
+    """Choose the first code that says more than "untrusted key", and prefer a refusal with a remedy among that code."""
     specific_codes = [reason.code for reason in refusals if reason.code is not Code.WRONG_KEY]
     code = specific_codes[0] if specific_codes else Code.WRONG_KEY
     with_code = [reason for reason in refusals if reason.code is code]
     for reason in with_code:
-        if reason.advice:
+        if reason.remedy:
             return reason
     return with_code[0]
 

@@ -17,6 +17,7 @@ from controller.base.model.evidence import Claim, Format
 from controller.base.model.reference import Reference
 from controller.base.model.validity import format_time
 from controller.base.model.verified import Verified
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.decision import reasons
 from controller.gate.decision.findings import AuthorityResult, Findings
@@ -25,7 +26,6 @@ from controller.policy.compile.requirements import CompiledSignature
 
 _TOO_NEW: Final = "the signature is too new"
 _NO_TIME: Final = "nothing proves the age of the signature"
-_NO_OPENPGP_TIME: Final = "tell the platform team that no OpenPGP signature can meet minAge, because it has no proven time"
 _HOUR: Final = 3600
 _MINUTE: Final = 60
 
@@ -59,7 +59,7 @@ def check_validations(result: AuthorityResult) -> AuthorityResult:
         return replace(result, verification=accepted)
     error = Refused(problem.code, problem.message, expected=problem.expected, found=problem.found).keeping(problem.clues)
     if problem.code is Code.LIMIT_EXCEEDED:  # the usual advice is about too much evidence
-        error.advising("ask the platform team to make the rule cheaper to evaluate, or to raise the limit")
+        error.noting(Remedy.SIMPLIFY_RULE)
     return replace(result, verification=error)
 
 
@@ -162,10 +162,8 @@ def age_reason(
     without_time = [fact for fact in signatures if fact.signed_at is None]
     authorities = reasons.shorten(sorted({fact.authority for fact in without_time}))
     is_openpgp = all(fact.format is Format.SIMPLE_SIGNING for fact in without_time)
-    advice = _NO_OPENPGP_TIME if is_openpgp else ""
-    return Reason(Code.TIME_NOT_PROVEN, _NO_TIME, expected, f"no proven time for {authorities}", advice).noting(
-        Clue.AGE_UNPROVEN
-    )
+    reason = Reason(Code.TIME_NOT_PROVEN, _NO_TIME, expected, f"no proven time for {authorities}").noting(Clue.AGE_UNPROVEN)
+    return reason.noting(Remedy.NO_MIN_AGE_FOR_OPENPGP) if is_openpgp else reason
 
 
 def next_change_by_age(policies: Iterable[CompiledPolicy], findings: Findings) -> float:

@@ -13,6 +13,7 @@ from typing import Final
 
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Outcome, Report
@@ -28,13 +29,11 @@ Evaluate = Callable[[Sequence[Subject]], Awaitable[Sequence[Report]]]
 _STATIC_POD_NOT_CONFIRMED: Final = Reason(
     Code.AMBIGUOUS,
     "the image of this static Pod passes, but its node has not reported that it runs this digest",
-    advice="name the image by its digest in the manifest on the node",
-)
+).noting(Remedy.PIN_STATIC_POD)
 _NOT_CONFIRMED: Final = Reason(
     Code.AMBIGUOUS,
     "the current image of the tag passes, but the node has not reported that it runs this digest",
-    advice="name the image by its digest, or let Sigward pin new Pods, and restart the workload",
-)
+).noting(Remedy.PIN_AND_RESTART)
 
 
 class RunningDigests:

@@ -22,6 +22,7 @@ from msgspec import Struct
 from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.model.kms import KmsAnswer, KmsKeyName
 from controller.base.parsing.strict_json import kubernetes_bytes
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.settings.policy_limits import STORE_BYTES
 from controller.base.structs import replace
@@ -298,7 +299,7 @@ class ReferencedObjects:
         """Return the last answer of the key's service, and record the read."""
         answer = self._kms_keys.get(name.uri)
         if answer is None:
-            answer = Reason(Code.KEY_UNAVAILABLE, "it was not fetched yet", advice="try again in a moment")
+            answer = Reason(Code.KEY_UNAVAILABLE, "it was not fetched yet").noting(Remedy.AWAIT_KEY)
         self._hash_by_source[name.uri] = hashlib.sha256(str(answer).encode()).hexdigest()
         self.record_input(name, answer)
         return answer
@@ -333,8 +334,8 @@ class ReferencedObjects:
     def _read(self, object_ref: ObjectRef, key: str) -> bytes | Reason:
         value = self._objects.get(object_ref)
         if value is None:
-            advice = f"ask the policy's owner to create this {object_ref.kind} with the key {key}, or to correct its name"
-            return Reason(Code.KEY_UNAVAILABLE, f"{object_ref} not found", advice=advice).noting(Clue.NAMES_OBJECT)
+            missing = Reason(Code.KEY_UNAVAILABLE, f"{object_ref} not found").noting(Clue.NAMES_OBJECT)
+            return missing.noting(Remedy.CREATE_KEY_OBJECT, f"{object_ref.kind} with the key {key}")
         content = _decode_text(value, key, secret=object_ref.kind == SECRET)
         if isinstance(content, Reason):
             return replace(content, message=f"{object_ref} {content.message}").noting(Clue.NAMES_OBJECT)

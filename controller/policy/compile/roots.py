@@ -22,6 +22,7 @@ from pydantic import ValidationError
 from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problem, Problems
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.policy.api import authorities, trust_root
@@ -165,8 +166,8 @@ class Roots:
         expected = ", ".join(existing_names[:_MAX_NAMES_IN_MESSAGE])
         if len(existing_names) > _MAX_NAMES_IN_MESSAGE:
             expected += ", …"
-        advice = "ask the platform team to create this TrustRoot, or to correct trustRoot in the policy"
-        return Reason(Code.ROOT_UNAVAILABLE, "this TrustRoot does not exist", expected=expected, found=name, advice=advice)
+        missing = Reason(Code.ROOT_UNAVAILABLE, "this TrustRoot does not exist", expected=expected, found=name)
+        return missing.noting(Remedy.CREATE_TRUST_ROOT, name)
 
 
 @lru_cache(maxsize=2 * len(BUILT_IN))

@@ -19,6 +19,7 @@ from controller.base.fingerprints import fingerprint_of
 from controller.base.model.reference import Digest
 from controller.base.model.validity import format_time
 from controller.base.parsing.strict_json import object_member, optional_string_member, read_object, string_map_member
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.policy.cel import StepBudget, Timestamp
@@ -36,10 +37,6 @@ _CHANGES: Final = {
 }
 _FIXED_TIMES_END: Final = 315_619_200
 """2 January 1980. Reproducible builds state a fixed time before it: 1970 by ko, Jib and Bazel, and 1980 by Buildpacks."""
-_FIXED_TIME: Final = (
-    "it states {time}, as reproducible builds do, so building alone does not change it: set the real build time "
-    "(often SOURCE_DATE_EPOCH)"
-)
 _MAX_USER_LENGTH: Final = 64
 _LABEL_BYTES: Final = 160
 """The memory that Python needs for a label in addition to the characters of its name and value."""
@@ -183,7 +180,7 @@ class ConfigRules(Struct, frozen=True):
             problem = _check_config_rule(rule, values, budget)
             if problem:
                 if problem.code is Code.WRONG_CONFIG:
-                    problem = replace(problem, advice=_advice(rule, config))
+                    problem = _with_remedy(problem, rule, config)
                 break
         reads_now = any("now" in rule.expression.variables for rule in self.validations)
         valid_until = now + limits.expression_now if reads_now else math.inf
@@ -206,16 +203,16 @@ def _check_config_rule(rule: CompiledValidation, values: Mapping[str, Any], budg
     return problem
 
 
-def _advice(rule: CompiledValidation, config: ImageConfig) -> str:
-    """Return how to change the members that a violated rule reads; empty if it reads none."""
+def _with_remedy(problem: Reason, rule: CompiledValidation, config: ImageConfig) -> Reason:
+    """Note which parts of the build set the fields that a violated rule reads."""
     variables = rule.expression.variables
-    changes = [change for variable, change in _CHANGES.items() if variable in variables]
+    changes = " and ".join(change for variable, change in _CHANGES.items() if variable in variables)
     if not changes:
-        return ""
-    advice = f"build the image again with {' and '.join(changes)} that the rule requires"
+        return problem
     if "config.created" in variables and config.created and config.created.nanoseconds < _FIXED_TIMES_END * SECOND:
-        return f"{advice}; {_FIXED_TIME.format(time=format_time(config.created.nanoseconds // SECOND))}"
-    return advice
+        time = format_time(config.created.nanoseconds // SECOND)
+        return problem.noting(Remedy.SET_BUILD_TIME, changes).noting(Clue.TIME, time)
+    return problem.noting(Remedy.CHANGE_CONFIG, changes)
 
 
 def _hash(*parts: object) -> str:

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Refused
+from controller.base.errors import Code, Refused
+from controller.base.remedy import Remedy
 
 _MAX_DEPTH: Final = 3
 _MAX_ENTRIES: Final = 16
@@ -16,7 +17,6 @@ _MAX_ENTRIES: Final = 16
 _SEARCHED_CHARACTERS: Final = 4096
 """Characters of a text in which a document's members are searched."""
 _MAX_NAME_LENGTH: Final = 80
-_ADVICE: Final = "take the document out of its wrapper"
 
 
 def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: str = "predicate") -> None:
@@ -43,7 +43,7 @@ def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: 
         content = f"the document in {document_path}"
     message = f"{label} is inside a wrapper that Sigward does not expect"
     error = Refused(Code.MALFORMED, message, expected=f"the document itself in {path}", found=content)
-    raise error.advising(_ADVICE).noting(Clue.NEEDS_NEW_EVIDENCE)
+    raise error.noting(Remedy.UNWRAP_DOCUMENT)
 
 
 def _is_document(value: Any, members: Sequence[str]) -> bool:

@@ -16,6 +16,7 @@ from yarl import URL
 from controller.base.errors import Code, Invalid, Undecided
 from controller.base.model.reference import DEFAULT_REGISTRY, Repository, registry_name
 from controller.base.net.tls import client_context
+from controller.base.remedy import Remedy
 from controller.base.settings import RegistrySettings
 from controller.base.settings.mirrors import Mirror
 from controller.base.structs import replace
@@ -107,7 +108,7 @@ class Endpoints:
         endpoints = [endpoint for endpoint in self.of(name) if not endpoint.mirror or endpoint.mirror.is_for(repository)]
         if not endpoints:
             message = f"no mirror is for {repository}, and registries.{name}.mirrorsComplete forbids asking the registry"
-            raise Undecided(Code.ADDRESS_NOT_ALLOWED, message).advising(f"ask the platform team to mirror {repository}")
+            raise Undecided(Code.ADDRESS_NOT_ALLOWED, message).noting(Remedy.ADD_MIRROR, str(repository))
         return endpoints
 
     def lookasides(self, name: str) -> tuple[Endpoint, ...]:

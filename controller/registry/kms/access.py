@@ -8,15 +8,17 @@ from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from controller.base.errors import Code, Reason
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.settings.kms import KmsSettings
 from controller.registry.auth.cloud.services import IdentityServices
 from controller.registry.auth.cloud.tokens import Tokens
 
 WHAT: Final = "reading the key"
-_CORRECT_NAME: Final = "ask the platform team to correct keys[].kms in the policy"
-NO_SUCH_KEY: Final = Reason(Code.KEY_UNAVAILABLE, "its service has no such key", advice=_CORRECT_NAME)
-NOT_FOR_SIGNING: Final = Reason(Code.KEY_UNAVAILABLE, "it is not an asymmetric key for signatures", advice=_CORRECT_NAME)
+NO_SUCH_KEY: Final = Reason(Code.KEY_UNAVAILABLE, "its service has no such key").noting(Remedy.CORRECT_KMS_KEY)
+NOT_FOR_SIGNING: Final = Reason(Code.KEY_UNAVAILABLE, "it is not an asymmetric key for signatures").noting(
+    Remedy.CORRECT_KMS_KEY
+)
 
 
 @dataclass(frozen=True, slots=True, repr=False)

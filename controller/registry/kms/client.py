@@ -8,6 +8,7 @@ from cryptography.exceptions import UnsupportedAlgorithm
 
 from controller.base.errors import Code, Undecided
 from controller.base.model.kms import KmsAnswer, KmsKeyName
+from controller.base.remedy import Remedy
 from controller.base.settings import Settings
 from controller.registry.auth.cloud.services import IdentityServices
 from controller.registry.auth.cloud.tokens import Tokens
@@ -25,8 +26,6 @@ _FETCHERS_BY_SCHEME: Final = {
     "openbao": fetch_from_vault,
 }
 _MAX_CONCURRENT_FETCHES: Final = 8
-_GIVE_ACCESS: Final = "ask the platform team to let Sigward read this key"
-_TRY_AGAIN: Final = "try again; if it fails again, ask the platform team whether Sigward can reach the key's service"
 
 
 class KmsClient:
@@ -54,11 +53,13 @@ class KmsClient:
             if reason.code is Code.LIMIT_EXCEEDED:
                 raise
             failure = Undecided(Code.KEY_UNAVAILABLE, reason.message, expected=reason.expected, found=reason.found)
-            raise failure.advising(_GIVE_ACCESS if reason.code is Code.UNAUTHORIZED else _TRY_AGAIN) from None
+            raise failure.noting(
+                Remedy.ALLOW_READING_KEY if reason.code is Code.UNAUTHORIZED else Remedy.REACH_KEY_SERVICE
+            ) from None
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError, UnsupportedAlgorithm):
             # The functions in `_FETCHERS_BY_SCHEME` read the JSON of an answer without checking its form.
             failure = Undecided(Code.KEY_UNAVAILABLE, "the answer of its service has no valid key")
-            raise failure.advising(_TRY_AGAIN) from None
+            raise failure.noting(Remedy.REACH_KEY_SERVICE) from None
 
     async def close(self) -> None:
         """Cancel all logins, and close the connections."""

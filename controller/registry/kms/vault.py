@@ -13,19 +13,18 @@ from contextlib import suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from yarl import URL
 
 from controller.base.errors import Code, Undecided
 from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName
+from controller.base.remedy import Remedy
 from controller.base.settings.kms import VaultSettings
 from controller.registry.auth.cloud.services import IdentityServices, check, secret, service_url
 from controller.registry.http.calls import Answer
 from controller.registry.kms.access import NO_SUCH_KEY, NOT_FOR_SIGNING, WHAT, KmsAccess, to_pem
-
-_TRIM_KEY: Final = "ask the platform team to raise limits.vaultKeyBytes, or to trim the key's old versions in Vault"
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -110,8 +109,8 @@ async def _fetch_key(name: KmsKeyName, server: _VaultServer, mount: str, token: 
     answer = await server.ask(path, token, max_bytes=max_bytes)  # the answer lists all versions, whichever is wanted
     if len(answer.body) > max_bytes:
         expected = f"at most {max_bytes} bytes (limits.vaultKeyBytes)"
-        raise Undecided(Code.LIMIT_EXCEEDED, "Vault lists too many versions of the key", expected=expected).advising(
-            _TRIM_KEY
+        raise Undecided(Code.LIMIT_EXCEEDED, "Vault lists too many versions of the key", expected=expected).noting(
+            Remedy.TRIM_VAULT_KEY
         )
     if answer.status == HTTPStatus.NOT_FOUND:
         return NO_SUCH_KEY

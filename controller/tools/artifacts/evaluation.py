@@ -21,6 +21,7 @@ from controller.gate.decision.findings import Findings, VerificationResult, Veri
 from controller.gate.decision.report import Outcome, RequirementResult
 from controller.gate.decision.requirements import evaluate_requirement
 from controller.gate.decision.revoked_signers import revoked_by
+from controller.messages.remedies import trust_remedy
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAllowUnsigned, CompiledConfig, CompiledSignature, Rule
 from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, SignedArtifact
@@ -178,7 +179,7 @@ def _requirement_error(result: RequirementResult, signed: SignedArtifact) -> Ref
     # certificate of another Sigstore instance, which helps for files too.
     cause = reason.cause or reason
     if cause.has(Clue.OTHER_INSTANCE):
-        hints.append(cause.advice)
+        hints.append(trust_remedy(cause))
     message = "; ".join(dict.fromkeys([message, *hints]))
     error_type = Undecided if result.outcome is Outcome.UNDECIDED else Refused
     return error_type(reason.code, f"{result.name}: {message}", expected=reason.expected, found=found)

@@ -21,6 +21,7 @@ import re2
 from msgspec import Struct
 
 from controller.base.errors import Clue, Code, Invalid, Refused
+from controller.base.remedy import Remedy
 from controller.verify.certificates import FULCIO_CLAIMS, AlternativeName, Certificate
 
 Kind = Literal["exact", "glob", "regex"]
@@ -101,12 +102,11 @@ class IdentityPattern:
                 return bool(lowest <= start <= highest)
         return True
 
-    def advice(self, name: str, value: str) -> str:
-        """Return advice for an error message if a regular expression matches only a part of `value`; else "".
+    def whole_match_for(self, value: str) -> str:
+        """Return a pattern in YAML that matches all of `value`, if this regular expression matches only a part; else "".
 
-        Cosign accepts a partial match, so patterns that are copied from it often fail here. The advice proposes a pattern
-        for the policy field `name` that matches all of `value`: `…/acme/` becomes `…/acme/.*`. If no wildcard is safe,
-        it proposes the exact value.
+        Cosign accepts a partial match, so patterns that are copied from it often fail here. `…/acme/` becomes `…/acme/.*`.
+        If no wildcard is safe, the result is the exact value.
         """
         if self.kind != "regex" or self._expression is None:
             return ""
@@ -118,10 +118,7 @@ class IdentityPattern:
         else:
             kind, text = "exact", value
         quoted = text.replace("'", "''")  # YAML doubles a quote inside single quotes
-        return (
-            f"unlike in cosign, a regular expression must match the whole {name}: only if this signer is correct, "
-            f"have the policy trust {name}: {{{kind}: '{quoted}'}}"
-        )
+        return f"{{{kind}: '{quoted}'}}"
 
     @property
     def matches_everything(self) -> bool:
@@ -183,7 +180,9 @@ class TrustedIdentity:
             error = Refused(
                 Code.WRONG_ISSUER, message, expected=str(self.issuer), found=certified.issuer[:_MAX_CHARACTERS_IN_MESSAGE]
             )
-            raise error.advising(self.issuer.advice("issuer", certified.issuer)).noting(Clue.EXTENDS_TRUST)
+            if proposal := self.issuer.whole_match_for(certified.issuer):
+                error.noting(Remedy.TRUST_ISSUER, proposal)
+            raise error
         if not self.subject.matches(certified.name.value):
             found = f"{certified.name.kind} {certified.name.value[:_MAX_CHARACTERS_IN_MESSAGE]}"
             error = Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=str(self.subject), found=found)
@@ -191,7 +190,9 @@ class TrustedIdentity:
             error.noting(Clue.SUBJECT, certified.name.value[:_MAX_CHARACTERS_IN_MESSAGE])
             if self.subject.may_name_workflow(certified.name.value):
                 error.noting(Clue.SAME_WORKFLOW)
-            raise error.advising(self.subject.advice("subject", certified.name.value)).noting(Clue.EXTENDS_TRUST)
+            if proposal := self.subject.whole_match_for(certified.name.value):
+                error.noting(Remedy.TRUST_SUBJECT, proposal)
+            raise error
         for name, expected in self.claims.items():
             if claims.get(name) != expected:
                 raise _wrong_claim(name, expected, claims)
@@ -265,7 +266,7 @@ def check(identities: Sequence[TrustedIdentity], certified: CertifiedIdentity, c
 def _closeness(error: Refused) -> tuple[int, bool, bool]:
     """Rank a mismatch: a failure at a later check has matched more. In a tie, the same workflow wins, and then advice."""
     order_of_checks = (Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM)
-    return order_of_checks.index(error.reason.code), error.reason.has(Clue.SAME_WORKFLOW), bool(error.reason.advice)
+    return order_of_checks.index(error.reason.code), error.reason.has(Clue.SAME_WORKFLOW), bool(error.reason.remedy)
 
 
 def signer_id(certified: CertifiedIdentity) -> str:

@@ -20,6 +20,7 @@ from controller.base.model.evidence import Content, Envelope, Evidence, Format, 
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
 from controller.base.model.verified import Signer, UnreadableStatement, Verified, distrusted, fail_closed
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.base.wording import first_few
@@ -346,8 +347,5 @@ def _note_other_instance(error: Refused, leaf: Certificate, root: TrustedRoot) -
         return
     for instance in _KNOWN_INSTANCES:
         if leaf.issuer.endswith(instance.ca_name_suffix):
-            error.noting(Clue.OTHER_INSTANCE, instance.description).noting(Clue.EXTENDS_TRUST).advising(
-                f"the certificate names {instance.description}: if this is intended, ask the platform team for an "
-                f"authority with keyless.trustRoot: {instance.root_name} (as a flag: --root {instance.root_name})"
-            )
+            error.noting(Clue.OTHER_INSTANCE, instance.description).noting(Remedy.TRUST_INSTANCE, instance.root_name)
             return

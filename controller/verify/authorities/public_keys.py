@@ -24,6 +24,7 @@ from controller.base.model.evidence import Envelope, Evidence, Format, NotationE
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
 from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, distrusted, fail_closed
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.base.units import KIB
@@ -288,13 +289,11 @@ class KeyedAuthority:
                 f"key {vault_key.key.fingerprint} signed the SHA-256 of the content, as cosign does with Ed25519 in Vault"
             )
             error = Refused(Code.SIGNATURE_INVALID, reason, expected="an Ed25519 signature of the content itself")
-            return error.advising("tell the platform team that cosign needs an ECDSA or RSA key of Vault")
+            return error.noting(Remedy.CHANGE_VAULT_KEY_TYPE)
         if azure_key := self._find_signer_of_halves(evidence, message):
             reason = f"the signature of key {azure_key.key.fingerprint} is split in two, as by cosign with Azure Key Vault"
             error = Refused(Code.SIGNATURE_INVALID, reason, expected="a plain RSA signature")
-            return error.advising(
-                "give the pipeline a cosign that has the fix for RSA keys in Azure (sigstore/sigstore#2355)"
-            )
+            return error.noting(Remedy.UPDATE_COSIGN)
         for _, hint in _signatures_and_hints(evidence):
             hinted_key = self._by_hint.get(hint)
             if hinted_key:

@@ -40,15 +40,12 @@ from controller.base.model.verified import (
     distrusted,
 )
 from controller.base.parsing.strict_json import read_object
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.verify.formats import buildkit, statement, statement_head
 from controller.verify.signed_content import SignedContent
 
-_NAME_THE_IMAGE: Final = (
-    "write the statement with the image as its subject; with BuildKit, name the image (--tag), or add oci-artifact=true to "
-    "--output. Then run the pipeline again"
-)
 _OPENVEX_TYPE_PREFIX: Final = "https://openvex.dev/ns"
 
 
@@ -236,7 +233,7 @@ def _check_statement_subjects(parsed: statement.Statement, holder: Holder) -> No
             return
     digests = [f"{algorithm}:{value}" for subject in parsed.subjects for algorithm, value in subject.digests.items()]
     if not digests:
-        raise _no_subject("statement", holder, parsed.predicate_type).advising(_NAME_THE_IMAGE)
+        raise _no_subject("statement", holder, parsed.predicate_type).noting(Remedy.NAME_SUBJECT)
     raise _wrong_subject("statement", holder, digests[0], parsed.predicate_type)
 
 

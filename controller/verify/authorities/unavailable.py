@@ -8,15 +8,13 @@ Like all authorities, they have a `description` for messages, and a `fingerprint
 """
 
 from collections.abc import Sequence
-from typing import Final
 
 from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, HasTrustedKeys, TrustedKey, Verified
-
-_CORRECT_ROOT_ADVICE: Final = "ask the platform team to correct this TrustRoot"
+from controller.base.remedy import Remedy
 
 
 class UnavailableAuthority:
@@ -60,7 +58,8 @@ class UnavailableAuthority:
         names_object = reason.has(Clue.NAMES_OBJECT)
         message = reason.message if names_object else f"{self._missing_part} cannot be used: {reason.message}"
         error = Undecided(self._code, message, source=self._missing_part, expected=reason.expected, found=reason.found)
-        return error.keeping(reason.clues).advising(_CORRECT_ROOT_ADVICE if self.root_rejected else reason.advice)
+        error.keeping(reason.clues).advising(reason.advice)
+        return error.noting(Remedy.CORRECT_TRUST_ROOT) if self.root_rejected else error
 
 
 class DisabledAuthority:
@@ -80,7 +79,7 @@ class DisabledAuthority:
             Refused: Always: `Revoked`.
         """
         error = Refused(Code.REVOKED, "the trusted key is disabled in its KMS", found=self.description)
-        raise error.advising("ask the platform team why this key is disabled, and which key signs new builds")
+        raise error.noting(Remedy.ASK_ABOUT_DISABLED_KEY)
 
 
 class IncompleteAuthority:

@@ -10,10 +10,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Refused
+from controller.base.errors import Code, Refused
 from controller.base.model import media_types
 from controller.base.model.attachments import Attachment
 from controller.base.model.evidence import Evidence, Format, Material, NotationEnvelope
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 
 ARTIFACT: Final = media_types.NOTATION
@@ -152,7 +153,7 @@ def _refuse_plugin(headers: SignedHeaders, plugin_headers: frozenset[str]) -> No
         if label == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN:
             message = "a signature of AWS Signer counts only by its signing profile"
             error = Refused(Code.PLUGIN_REQUIRED, message, found=label)
-            raise error.noting(Clue.EXTENDS_TRUST).advising("name the signing profile in x509.signingProfiles of the policy")
+            raise error.noting(Remedy.TRUST_SIGNING_PROFILE)
         message = f"{WHAT} needs a verification plugin, and plugins are not supported"
         raise Refused(Code.PLUGIN_REQUIRED, message, found=label)
 

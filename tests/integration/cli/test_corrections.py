@@ -17,6 +17,7 @@ from controller.base.errors import Code, Invalid, Refused
 from controller.base.model.evidence import Evidence, Format, Material, Origin, SimpleSigning
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Digest, Reference, Repository
+from controller.messages.remedies import own_advice
 from controller.tools.demo.images import ImageBuilder
 from controller.verify.authorities.public_keys import KeyedAuthority
 from controller.verify.keys.public import NamedKey, from_library
@@ -83,4 +84,4 @@ def test_an_rsa_signature_in_halves_is_refused_with_its_cause() -> None:
         evidence = Evidence.create(Format.COSIGN_SIGNATURE, origin, SimpleSigning(payload, halves), Material())
         with pytest.raises(Refused) as caught:
             authority.verify(evidence, digest, 0)
-        assert (caught.value.reason.code, "Azure" in caught.value.reason.advice) == (code, payload == b"signed")
+        assert (caught.value.reason.code, "Azure" in own_advice(caught.value.reason)) == (code, payload == b"signed")

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from controller.base.errors import Clue, Code, Reason, Trait
 from controller.base.fingerprints import Fingerprinted
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.policy.predicates.patterns import UriPattern, any_matches, describe_patterns
 from controller.policy.predicates.provenance import buildkit, workflow_runs
@@ -31,7 +32,6 @@ A workflow (`_WORKFLOW`) may run anything, on any machine. It has its level only
 _GITHUB_BUILD_TYPE: Final = "https://actions.github.io/buildtypes/workflow/v1"
 """Build type in the provenance by GitHub's own action (actions/attest-build-provenance). Its builder is the job's workflow.
 """
-_ATTESTATION_ADVICE: Final = "build with a builder that signs its provenance as an attestation (storedAs: Attestation)"
 
 
 class ProvenanceRule(Fingerprinted, frozen=True):
@@ -77,8 +77,8 @@ class ProvenanceRule(Fingerprinted, frozen=True):
         # proves no more than level 1.
         if context.is_unsigned_document and self.level > 1:
             expected, found = f"SLSA build level {self.level}", "level 1, as all provenance without a signature of its own"
-            problem = Reason(
-                Code.LEVEL_NOT_MET, "the provenance is not an attestation", expected, found, _ATTESTATION_ADVICE
+            problem = Reason(Code.LEVEL_NOT_MET, "the provenance is not an attestation", expected, found).noting(
+                Remedy.ATTEST_PROVENANCE
             )
         note = buildkit.doubt_about_ref(build) if self.refs else ""
         return ReadResult(problem, content=(build.builder[:200],), note=note)

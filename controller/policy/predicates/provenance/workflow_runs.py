@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from controller.base.errors import Code, Reason
+from controller.base.remedy import Remedy
 from controller.policy.predicates.provenance.build_types import builds_own_repository, source_of
 from controller.policy.predicates.provenance.builds import (
     DOCUMENT_NAME,
@@ -26,7 +27,6 @@ _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _RUNNER_AS_BUILDER: Final = re.compile(r"https://github\.com/actions/runner/((?:github|self)-hosted)")
 """The builder in the provenance by npm."""
 _MAX_VALUE_LENGTH: Final = 200
-_ADVICE: Final = "tell the platform team that a workflow has signed provenance of another run, and build a new image"
 
 
 def find_contradiction(build: Build, claims: Mapping[str, str]) -> Reason | None:
@@ -87,5 +87,5 @@ def _runners(build: Build) -> list[str]:
 def _reason(code: Code, attribute: str, certified: str, stated: str) -> Reason:
     message = f"{DOCUMENT_NAME} names another {attribute} than the signer's certificate"
     return Reason(
-        code, message, f"{certified[:_MAX_VALUE_LENGTH]}, as in the certificate", stated[:_MAX_VALUE_LENGTH], _ADVICE
-    )
+        code, message, f"{certified[:_MAX_VALUE_LENGTH]}, as in the certificate", stated[:_MAX_VALUE_LENGTH]
+    ).noting(Remedy.REPORT_OTHER_RUN)

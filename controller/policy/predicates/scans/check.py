@@ -13,6 +13,7 @@ from typing import Any, Final
 from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.model.validity import format_time
+from controller.base.remedy import Remedy
 from controller.base.wording import first_few
 from controller.policy.api import predicate_types
 from controller.policy.predicates.reading import ReadContext, ReadResult
@@ -124,9 +125,8 @@ class ScanRule(Fingerprinted, frozen=True):
         if now <= old_at:
             return (), old_at
         message = f"the scanner's database is of {format_time(built)[:10]}, and older than maxAge"
-        advice = "update the scanner's database"
-        warning = Reason(Code.TOO_OLD, message, advice=advice, trait=Trait.REPLACEABLE)
-        return (warning.noting(Clue.NEEDS_NEW_EVIDENCE),), math.inf
+        warning = Reason(Code.TOO_OLD, message, trait=Trait.REPLACEABLE)
+        return (warning.noting(Remedy.UPDATE_DATABASE),), math.inf
 
     def _sort_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], list[ScanFinding], float]:
         """Return the blocking findings with the worst first, the minor ones, and when an ignored one becomes blocking."""

@@ -8,8 +8,9 @@ from collections.abc import Mapping
 from itertools import chain
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Refused
+from controller.base.errors import Code, Refused
 from controller.base.parsing.strict_json import json_type
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.policy.predicates import wrappers
 from controller.policy.predicates.fields import as_list, member, posix_time, read_document, text
@@ -45,9 +46,7 @@ def read_cosign(predicate: Any) -> Scan:
         error = Refused(
             Code.MALFORMED, f"{DOCUMENT_NAME} is empty", expected="the scanner's report in scanner.result", found="none"
         )
-        raise error.noting(Clue.NEEDS_NEW_EVIDENCE).advising(
-            "cosign drops a plain report: put it into scanner.result (Trivy: --format cosign-vuln)"
-        )
+        raise error.noting(Remedy.WRAP_REPORT)
     report = read_document(result, f"{DOCUMENT_NAME}: scanner.result")
     scan = replace(_read_report(report, _scan_times(document)), database_built=_database_built(document, report))
     return _require_vulnerability_scan(scan, document, report)

@@ -4,7 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Refused
+from controller.base.errors import Code, Refused
+from controller.base.remedy import Remedy
 from controller.policy.predicates.digests import sha256_in_text
 from controller.policy.predicates.fields import as_list, as_object, member, posix_time, text, texts
 from controller.policy.predicates.scans.model import (
@@ -52,9 +53,9 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
     if not classes & _PACKAGE_CLASSES:
         found = ", ".join(sorted(classes))[:MAX_VALUE_LENGTH] or "no results"
         raise (
-            Refused(Code.MALFORMED, f"{DOCUMENT_NAME} is not about packages", expected="os-pkgs or lang-pkgs", found=found)
-            .noting(Clue.NEEDS_NEW_EVIDENCE)
-            .advising("scan with --scanners vuln; only if the image really has no packages, scan it with Grype")
+            Refused(
+                Code.MALFORMED, f"{DOCUMENT_NAME} is not about packages", expected="os-pkgs or lang-pkgs", found=found
+            ).noting(Remedy.SCAN_PACKAGES)
         )
     return chain.from_iterable(map(_findings_of_result, results))
 

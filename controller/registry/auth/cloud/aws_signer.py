@@ -7,14 +7,13 @@ from yarl import URL
 
 from controller.base.errors import Code, Undecided
 from controller.base.model.verified import AwsSignerRequest
+from controller.base.remedy import Remedy
 from controller.base.settings import Settings
 from controller.registry.auth.cloud.aws_account import AwsAccount
 from controller.registry.auth.cloud.services import IdentityServices, check
 from controller.registry.auth.cloud.tokens import Tokens
 
 _WHAT: Final = "the revocation check of AWS Signer"
-_GIVE_ACCESS: Final = "ask the platform team for an AWS identity with signer:GetRevocationStatus"
-_TRY_AGAIN: Final = "try again; if it fails again, ask the platform team whether Sigward can reach AWS Signer"
 
 
 class AwsSignerClient:
@@ -58,7 +57,9 @@ class AwsSignerClient:
             unknown = Undecided(
                 Code.REVOCATION_UNKNOWN, reason.message, source="AWS Signer", expected=reason.expected, found=reason.found
             )
-            raise unknown.advising(_GIVE_ACCESS if reason.code is Code.UNAUTHORIZED else _TRY_AGAIN) from None
+            raise unknown.noting(
+                Remedy.ALLOW_AWS_SIGNER if reason.code is Code.UNAUTHORIZED else Remedy.REACH_AWS_SIGNER
+            ) from None
 
     async def close(self) -> None:
         """Cancel all logins, and close the connections."""

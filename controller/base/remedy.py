@@ -1,0 +1,53 @@
+"""Names for the remedies of rare causes. The code that knows the cause notes one, and `messages/remedies.py` words it."""
+
+from enum import Enum, auto
+
+
+class Remedy(Enum):
+    """What ends a cause whose reason code does not tell. No verdict depends on it."""
+
+    # Workloads
+    SPLIT_WORKLOAD = auto()
+    PIN_STATIC_POD = auto()
+    PIN_AND_RESTART = auto()
+    # Policies and settings
+    MATCH_ORIGINAL_NAMES = auto()
+    ADD_MIRROR = auto()
+    ADD_REVOCATION_HOST = auto()
+    SIMPLIFY_RULE = auto()
+    NO_MIN_AGE_FOR_OPENPGP = auto()
+    CREATE_TRUST_ROOT = auto()
+    CORRECT_TRUST_ROOT = auto()
+    CREATE_KEY_OBJECT = auto()
+    CHECK_FEED = auto()
+    # Key services
+    AWAIT_KEY = auto()
+    CORRECT_KMS_KEY = auto()
+    ALLOW_READING_KEY = auto()
+    REACH_KEY_SERVICE = auto()
+    TRIM_VAULT_KEY = auto()
+    ASK_ABOUT_DISABLED_KEY = auto()
+    ALLOW_AWS_SIGNER = auto()
+    REACH_AWS_SIGNER = auto()
+    # Registries
+    SET_EXTERNAL_URL = auto()
+    STORE_BUNDLES = auto()
+    # Builds and signers
+    CHANGE_CONFIG = auto()
+    SET_BUILD_TIME = auto()
+    ATTEST_PROVENANCE = auto()
+    REPORT_OTHER_RUN = auto()
+    CHANGE_SIGNING_SETUP = auto()
+    CHANGE_VAULT_KEY_TYPE = auto()
+    UPDATE_COSIGN = auto()
+    NAME_SUBJECT = auto()
+    # Documents
+    UPDATE_DATABASE = auto()
+    WRAP_REPORT = auto()
+    SCAN_PACKAGES = auto()
+    UNWRAP_DOCUMENT = auto()
+    # Trusting another signer, which only the owner of a policy may decide
+    TRUST_ISSUER = auto()
+    TRUST_SUBJECT = auto()
+    TRUST_INSTANCE = auto()
+    TRUST_SIGNING_PROFILE = auto()
