@@ -126,6 +126,7 @@ class ExampleBuilder:
     images: list[Image] = field(default_factory=list)
     files: list[Image] = field(default_factory=list)
     blocks: list[str] = field(default_factory=list)
+    keys: list[SigningKey] = field(default_factory=list)
     records_configs: bool = False
     kms_keys: dict[str, str | None] = field(default_factory=dict)
     statuses: dict[StatusRequest, bytes] = field(default_factory=dict)
@@ -143,6 +144,7 @@ class ExampleBuilder:
     def key(self, kind: KeyType = KeyType.P256) -> SigningKey:
         """Make a new key and put it into the policy's next key block."""
         made = SigningKey.generate(kind)
+        self.keys.append(made)
         self.blocks.append(made.public_pem)
         return made
 

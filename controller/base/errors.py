@@ -211,6 +211,23 @@ class Clue(Enum):
     """The subject of a keyless signer, and the authority's pattern that it does not match."""
     SAME_WORKFLOW = auto()
     """That pattern may accept the signer's workflow for another branch, tag or commit."""
+    TOKEN_ISSUER = auto()
+    CERTIFIED_SIGNER = auto()
+    """The values are the untrusted issuer of a keyless signer, and an untrusted subject or signing profile."""
+    CLAIM = auto()
+    """The value says what a certificate has in place of a required claim."""
+    EXPIRED = auto()
+    """The value names a key, certificate or log, and when it expired. The signature has no proven time."""
+    BUILT = auto()
+    """The value stands between "it was built" and `found`, such as "from"."""
+    OTHER_TYPES = auto()
+    """The value lists the predicate types that a trusted signer has attested in place of the required one."""
+    RULE_WITHOUT_MESSAGE = auto()
+    MISSING_FIELD = auto()
+    """The value is a field that a rule reads, and that the document or signature does not have."""
+    LISTS_NO_IMAGE = auto()
+    """A requirement `digests` has only the placeholder with which an imported policy refuses every image."""
+    CONNECTION_REFUSED = auto()
     DENIES_UNMATCHED = auto()
     """The setting `unmatchedImages` denies the image, whatever the results of its policies are."""
     REVOKED_BY = auto()

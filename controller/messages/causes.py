@@ -20,6 +20,7 @@ from controller.messages.kinds import (
     REVOKED_SIGNER,
     Fix,
     Kind,
+    kind_of_bare,
     kind_of_failure,
     kind_of_pass,
     kind_of_unknown,
@@ -150,7 +151,9 @@ def has_definite_refusal(report: Report) -> bool:
 def bare_cause(reason: Reason) -> Cause:
     """Return the cause for a reason that belongs to no policy."""
     is_definite = reason.code not in _UNDECIDED_CODES
-    return Cause(Kind.OTHER if is_definite else kind_of_unknown(reason.cause or reason), reason, is_definite=is_definite)
+    return Cause(
+        kind_of_bare(reason) if is_definite else kind_of_unknown(reason.cause or reason), reason, is_definite=is_definite
+    )
 
 
 def _each_cause(report: Report, selects: Callable[[_Part], object]) -> list[tuple[_Part, Cause]]:
@@ -162,6 +165,8 @@ def _each_cause(report: Report, selects: Callable[[_Part], object]) -> list[tupl
 def _cause_of(report: Report, policy: PolicyResult, part: _Part, makers: _Makers) -> Cause:
     """Return why a policy as a whole, or a requirement of it, does not simply pass. Exceptions are ignored."""
     reason, is_definite = part.reason or _NO_REASON, part.outcome is not Outcome.UNDECIDED
+    if reason.has(Clue.LISTS_NO_IMAGE) and policy.help.message:  # only the policy knows why it refuses every image
+        reason = replace(reason, message=policy.help.message.removesuffix("."))
     root = reason.cause or reason
     kind = Kind.OTHER if is_definite else kind_of_unknown(root)
     cause = Cause(

@@ -118,4 +118,5 @@ def _instance_flags(signer: DemandedSigner, demand: Demand, *, needs_time: bool)
         return (*timestamp, *ca, "--rekor-url", "URL") if demand.needs_name else OWN_INSTANCE
     if is_certificate and signer.trust_root != "public-good":
         return (*timestamp, "--tlog-upload=false", *(() if demand.needs_name else ("--use-signing-config=false",)))
-    return timestamp
+    # cosign 3 rejects the URL of a service beside its default signing config.
+    return (*timestamp, "--use-signing-config=false") if timestamp and not demand.needs_name else timestamp

@@ -1,7 +1,7 @@
 """The message of a denial, for a developer who has never heard of Sigward (ADR 0028).
 
     Sigward refused registry.example.com/shop/web:2@sha256:DIGEST (container web):
-    - it has no signature by "ci" (policy corp, requirement "signed")                      a line for each cause
+    - it has no signature by "ci" (policy corp, requirement "signed")        a line for each cause
     Next: use an image signed by "ci". If your pipeline signs as "ci", it needs this step for what it builds:
       cosign sign --key KEY IMAGE                                            the steps for all causes
     New signatures can take 20 s to be noticed.
@@ -18,9 +18,10 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Code
+from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
-from controller.gate.decision.report import ContainerImage, Report
+from controller.gate.decision.report import ContainerImage, PolicyResult, Report
 from controller.messages.causes import Cause, in_full, refusals
 from controller.messages.kinds import Kind
 from controller.messages.sanitize import clean, clip, clip_middle, short_digests
@@ -34,6 +35,7 @@ _MAX_PARAGRAPHS: Final = 2
 _MAX_POLICY_HELPS: Final = 2
 _CAUSES_LENGTH: Final = 1200
 """Characters of all causes of an image: enough for several complete identities."""
+_SHORT_CAUSE_LENGTH: Final = 160
 _STEP_LENGTH: Final = 800
 _MIN_LIST_LENGTH: Final = 400
 _LABELS_LENGTH: Final = 400
@@ -96,8 +98,14 @@ def helps(reports: Sequence[Report], general: Help, effect: Effect = Effect.DENY
     """Return the help of the policies with this effect, cluster policies first, and then `general`. Each appears once."""
     policies = (policy for report in reports for policy in report.policies if policy.effect is effect)
     ordered = sorted(policies, key=lambda policy: bool(policy.policy.namespace))
-    own = list(dict.fromkeys(policy.help for policy in ordered if policy.help not in {NO_HELP, general}))
+    own = list(dict.fromkeys(each for each in map(_own_help, ordered) if each not in {NO_HELP, general}))
     return [each for each in (*own[:_MAX_POLICY_HELPS], general) if each != NO_HELP]
+
+
+def _own_help(policy: PolicyResult) -> Help:
+    """Return the help of a policy, without its message if that is already the sentence of a cause."""
+    is_cause = any(result.reason and result.reason.has(Clue.LISTS_NO_IMAGE) for result in policy.requirements)
+    return replace(policy.help, message="") if is_cause else policy.help
 
 
 def help_texts(denied: Sequence[Report], general: Help = NO_HELP) -> list[str]:
@@ -196,12 +204,17 @@ def _causes(causes: Sequence[Cause], room: int) -> Iterator[str]:
 def _step_lines(step: Step, *, is_first: bool) -> list[str]:
     later = "Or" if step.action is Action.STATE_VEX else "Then"
     heading = f"{'Next' if is_first else later}: {clean(step.heading, _STEP_LENGTH)}"
-    return [heading, *(f"  {clean(str(each))}" for each in step.commands), *(f"  ({each})" for each in step.remarks)]
+    return [heading, *(f"  {clean(str(each))}" for each in step.commands), *(f"Note: {each}." for each in step.remarks)]
 
 
 def _list_images(reports: Sequence[Report], room: int) -> str:
-    """List the images with their containers, or only the pointers if that is too long."""
+    """List the images with their containers and first causes. If that is too long, leave out the causes, then the names."""
     names = [(short_digests(clean(report.container_image.image)), _location(report.container_image)) for report in reports]
+    if len(reports) * _SHORT_CAUSE_LENGTH <= room:
+        firsts = (sentence(in_full(report, refusals(report))[0], _SHORT_CAUSE_LENGTH) for report in reports)
+        listing = "; ".join(f"{name} ({location}): {first}" for (name, location), first in zip(names, firsts, strict=True))
+        if len(listing) <= room:
+            return listing
     for limit in _IMAGE_LENGTHS:
         listing = ", ".join(f"{clip_middle(name, limit)} ({location})" for name, location in names)
         if len(listing) <= room:

@@ -1,7 +1,6 @@
 """Hints that only commands print, because they are guesses, or decisions for the owner of the policy (ADR 0028)."""
 
 from collections.abc import Iterator
-from typing import Final
 
 from controller.base.errors import Clue, Code
 from controller.base.model.document_places import StoredAs
@@ -15,18 +14,24 @@ from controller.messages.steps import stays_failing
 from controller.policy.api.field_types import Platforms
 from controller.policy.compile.requirements import SignerKind
 
-_BAD_BUILD: Final = frozenset({Kind.BUILD, Kind.UNKNOWN_BUILD_TYPE})
-
 
 def hints_for(report: Report, *, for_owner: bool) -> list[str]:
     """Return the hints. `for_owner` adds those that change what a policy accepts, for `explain`. A bad image gets none."""
     causes = in_full(report, deciding_causes(report))
-    if any(cause.kind in (DENIED_CONTENT - _BAD_BUILD) | REVOKED_SIGNER | {Kind.REVOKED_IMAGE} for cause in causes):
+    rejections = [cause for cause in causes if cause.kind in DENIED_CONTENT | REVOKED_SIGNER | {Kind.REVOKED_IMAGE}]
+    if not all(map(_is_other_build, rejections)):
         return []
     hints = [hint for cause in causes for hint in (*_about_pipeline(cause), *_about_copies(report, cause))]
-    if for_owner and not any(cause.kind in _BAD_BUILD for cause in causes):
+    if for_owner and not rejections:
         hints += [hint for cause in causes for hint in (*_about_trust(report, cause), *_about_policy(cause))]
     return list(dict.fromkeys(hints))
+
+
+def _is_other_build(cause: Cause) -> bool:
+    """Whether provenance names a wrong builder or source. A mistake in the pipeline can cause that, so hints may help."""
+    return (
+        cause.kind in DENIED_CONTENT and cause.result.kind == "provenance" and cause.root.code is not Code.VALIDATION_FAILED
+    )
 
 
 def _about_pipeline(cause: Cause) -> Iterator[str]:
@@ -52,6 +57,13 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
             yield f"the setting remap gives the name {places.origin}"
     elif places and (cause.result.outcome is Outcome.MISSING or not cause.is_definite):
         yield f"evidence is searched in {', then '.join(map(str, places.searched))}"
+        has_mirror = any(place.registry != places.origin.registry for place in places.searched)
+        is_registry_silent = cause.kind is Kind.NO_ANSWER and cause.root.value_of(Clue.HOST) == places.origin.registry
+        if has_mirror and is_registry_silent:
+            yield (
+                f"if Sigward can never reach {places.origin.registry}, trying again does not help: see "
+                "\"If Sigward can reach only the cache\" ('Mirrors and copies' in the manual)"
+            )
         if places.missing_mirror:
             setting = f"`mirrors: [{places.missing_mirror}]` under registries.{places.origin.registry}"
             yield f"the evidence beside the copy needs {setting}"
@@ -85,8 +97,12 @@ def _about_policy(cause: Cause) -> Iterator[str]:
     if hint := cause.kind.definition.owner_hint:
         yield hint
     if (way := cause.reason.value_of(Clue.NEEDS_STORED_AS)) and way != StoredAs.ATTESTATION:
-        ways = ", ".join(sorted({*result.demand.stored_as, way}))
-        yield f"with storedAs: [{ways}], the document counts if a trusted signer has signed its index or manifest"
+        # The signatures of a document that does not count are not read, so it is unknown which of the two is signed.
+        holders = {StoredAs.SIGNED_INDEX: "the index", StoredAs.SIGNED_MANIFEST: "the manifest that holds it"}
+        for each, holder in holders.items():
+            if each not in result.demand.stored_as and (each == way or each is StoredAs.SIGNED_MANIFEST):
+                ways = ", ".join(sorted({*result.demand.stored_as, each}))
+                yield f"with storedAs: [{ways}], the document counts if a trusted signer has signed {holder}"
     may_be_index = not coverage.is_single and coverage.platforms in {None, Platforms.INDEX}
     if cause.kind is Kind.MISSING and may_be_index and not describes_one_platform(result.demand):
         yield "if only the platforms of an index have this evidence, it counts with platforms: IndexOrEach"

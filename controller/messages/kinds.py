@@ -41,7 +41,8 @@ class Definition(Struct, frozen=True):
     """All that messages know about a kind.
 
     Attributes:
-        sentence: What is wrong, never what to do. "It" is the image. `sentences.py` has the facts in braces.
+        sentence: What is wrong, never what to do. "It" is the image. In braces is a fact from `sentences.py`,
+            or the name of a clue in lower case. Name `found` and `expected` only if the reader needs them to act.
         fix: What ends the cause.
         addition: The end of the sentence, which a short line leaves out.
         step: What to do. For new evidence, it follows the step that asks for the evidence.
@@ -51,7 +52,8 @@ class Definition(Struct, frozen=True):
         is_shared: The cause is told once, however many requirements it affects.
         when_failed: The reasons of this kind, if a requirement fails.
         when_passed: The same if it passes with a warning.
-        when_unknown: The same if its result is unknown. `causes.py` assigns the kinds that have no patterns.
+        when_unknown: The same if its result is unknown.
+        when_bare: The same for a denial or warning that belongs to no policy. `causes.py` assigns all other kinds.
     """
 
     sentence: str
@@ -65,12 +67,16 @@ class Definition(Struct, frozen=True):
     when_failed: tuple[Pattern, ...] = ()
     when_passed: tuple[Pattern, ...] = ()
     when_unknown: tuple[Pattern, ...] = ()
+    when_bare: tuple[Pattern, ...] = ()
 
 
 _REMOVE: Final = "remove or update the affected packages, and run your pipeline again"
 _REBUILD: Final = "build a new image from its source, with the key that replaces the revoked one. Do not sign this one"
 _BY_PIPELINE: Final = "deploy a build by the pipeline that the policy names as {authorities}"
-_NOT_ACCEPTED: Final = "its {evidence} is not accepted: {message}{details}"
+_ASK_FOR_SETUP: Final = "If that is your pipeline, ask the platform team for the current key or signing setup"
+_NOT_ACCEPTED: Final = "its {evidence} is not accepted: {message}"
+_ONLY_EXPECTED: Final = ", but the policy accepts only {expected}"
+_OTHER_BUILD: Final = "deploy a build from the source and the builder that the policy expects"
 
 
 @unique
@@ -109,13 +115,13 @@ class Kind(Enum):
 
     # Missing evidence, or evidence of another signer
     MISSING = Definition(
-        "it has no {evidence} by {signers}{for_platforms}",
+        "it has no {typed_evidence} by {signers}{for_platforms}{only_other_types}",
         Fix.NEW_EVIDENCE,
         addition="{identity}",
         when_failed=(Code.NO_EVIDENCE, Code.WRONG_PREDICATE_TYPE),
     )
     OTHER_KEY = Definition(
-        "it has no {evidence} by {signers}{for_platforms}, only one by another key",
+        "it has no {typed_evidence} by {signers}{for_platforms}, only one by another key",
         Fix.NEW_EVIDENCE,
         when_failed=(Code.WRONG_KEY, Code.NO_CERTIFICATE),
     )
@@ -125,7 +131,7 @@ class Kind(Enum):
         when_failed=(Code.THRESHOLD_NOT_MET, Code.ROLE_NOT_MET),
     )
     OTHER_INSTANCE = Definition(
-        "its {evidence} is from {instance}, which the policy does not trust",
+        "its {evidence} is from {other_instance}, which the policy does not trust",
         Fix.CORRECTION,
         step="ask the platform team which Sigstore instance your pipeline must use",
         is_shared=True,
@@ -146,10 +152,33 @@ class Kind(Enum):
         step="deploy a build of the accepted branch or tag",
         is_shared=True,
     )
+    OTHER_ISSUER = Definition(
+        "{it} was signed with a token of {token_issuer}",
+        Fix.RIGHT_SIGNER,
+        addition=_ONLY_EXPECTED,
+        step=_BY_PIPELINE,
+        is_shared=True,
+        when_failed=(Clue.TOKEN_ISSUER,),
+    )
+    OTHER_CLAIM = Definition(
+        "{it} was signed with a certificate that has {claim}",
+        Fix.RIGHT_SIGNER,
+        addition=_ONLY_EXPECTED,
+        step=_BY_PIPELINE,
+        is_shared=True,
+        when_failed=(Clue.CLAIM,),
+    )
+    OTHER_CERTIFICATE = Definition(
+        "{it} was signed by {certified_signer}",
+        Fix.RIGHT_SIGNER,
+        addition=_ONLY_EXPECTED,
+        step=_BY_PIPELINE,
+        is_shared=True,
+        when_failed=(Clue.CERTIFIED_SIGNER,),
+    )
     OTHER_SIGNER = Definition(
         _NOT_ACCEPTED,
         Fix.RIGHT_SIGNER,
-        addition="{expectation}",
         step=_BY_PIPELINE,
         needed="a valid {}",
         when_failed=(Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM),
@@ -199,7 +228,7 @@ class Kind(Enum):
     OTHER_IMAGE = Definition(
         "its {evidence} was not made for this image",
         Fix.NEW_EVIDENCE,
-        addition=": {message}{details}",
+        addition=": {message}",
         needed="a valid {}",
         when_failed=(Code.WRONG_DIGEST,),
     )
@@ -211,30 +240,30 @@ class Kind(Enum):
         when_failed=(Code.WRONG_ANNOTATION,),
     )
     NAME_NOT_SIGNED = Definition(
-        _NOT_ACCEPTED,
+        "its signature names no image",
         Fix.NEW_EVIDENCE,
-        addition="{expectation}",
+        addition=", but the policy requires a signature for {expected}",
         needed="a {} of its name",
         when_failed=(Code.NAME_NOT_SIGNED,),
     )
     NOT_LOGGED = Definition(
         _NOT_ACCEPTED,
         Fix.NEW_EVIDENCE,
-        addition="{expectation}",
         needed="a logged {}",
         when_failed=(Code.LOG_REQUIRED,),
     )
     NO_TIMESTAMP = Definition(
         _NOT_ACCEPTED,
         Fix.NEW_EVIDENCE,
-        addition="{expectation}",
         needed="a timestamped {}",
         when_failed=(Code.TIME_NOT_PROVEN,),
     )
+    COUNTS_UNTIL = Definition(
+        "{message}", Fix.NEW_EVIDENCE, needed="a timestamped {}", when_passed=((Code.TIME_NOT_PROVEN, Trait.REPLACEABLE),)
+    )
     EXPIRED_SIGNATURE = Definition(
-        _NOT_ACCEPTED,
+        "its {evidence} expired at {found}",
         Fix.NEW_EVIDENCE,
-        addition="{expectation}",
         needed="an unexpired {}",
         when_failed=(Code.SIGNATURE_EXPIRED,),
     )
@@ -248,10 +277,10 @@ class Kind(Enum):
     OUTDATED = Definition(
         _NOT_ACCEPTED,
         Fix.NEW_EVIDENCE,
-        addition="{expectation}",
         needed="a new {}",
         when_failed=(Code.TOO_OLD,),
     )
+    OLD_DATABASE = Definition("{message}", Fix.NEW_EVIDENCE, needed="a new {}", when_passed=(Remedy.UPDATE_DATABASE,))
     AGE_UNPROVEN = Definition(
         "its {evidence} has no proven signing time",
         Fix.NEW_EVIDENCE,
@@ -267,14 +296,10 @@ class Kind(Enum):
         when_failed=(Trait.NO_COMPONENTS,),
     )
     INCOMPLETE_SBOM = Definition(
-        _NOT_ACCEPTED,
-        Fix.NEW_EVIDENCE,
-        addition="{expectation}",
-        needed="a complete {}",
-        when_failed=(Code.SBOM_INCOMPLETE,),
+        _NOT_ACCEPTED, Fix.NEW_EVIDENCE, addition="{details}", needed="a complete {}", when_failed=(Code.SBOM_INCOMPLETE,)
     )
     MISPLACED_SBOM = Definition(
-        "its SBOM in {format} was attested with the wrong --type",
+        "its SBOM in {misplaced_sbom} was attested with the wrong --type",
         Fix.NEW_EVIDENCE,
         addition=", instead of cyclonedx or spdxjson",
         needed="a valid {}",
@@ -286,11 +311,17 @@ class Kind(Enum):
         needed="an {} with every supplier",
         when_failed=(Code.SUPPLIER_MISSING,),
     )
+    EXPIRED_KEY = Definition(
+        "its {evidence} depends on {expired}, and nothing proves that the {evidence} is older",
+        Fix.NEW_EVIDENCE_WITHOUT_COMMAND,
+        step=_ASK_FOR_SETUP,
+        needed="a valid {}",
+        when_failed=((Clue.EXPIRED, Code.OUTSIDE_VALIDITY),),
+    )
     WRONG_SETUP = Definition(
         _NOT_ACCEPTED,
         Fix.NEW_EVIDENCE_WITHOUT_COMMAND,
-        addition="{expectation}",
-        step="If that is your pipeline, ask the platform team for the current key or signing setup",
+        step=_ASK_FOR_SETUP,
         needed="a valid {}",
         when_failed=(
             Code.OUTSIDE_VALIDITY,
@@ -308,7 +339,7 @@ class Kind(Enum):
             Code.PLUGIN_REQUIRED,
         ),
     )
-    UNUSABLE_EVIDENCE = Definition(_NOT_ACCEPTED, Fix.NEW_EVIDENCE, addition="{expectation}", needed="a valid {}")
+    UNUSABLE_EVIDENCE = Definition(_NOT_ACCEPTED, Fix.NEW_EVIDENCE, needed="a valid {}")
     """Every failure that matches no pattern."""
 
     # The content of the image, and its build
@@ -343,6 +374,12 @@ class Kind(Enum):
         denies_content=True,
         when_failed=(Clue.MISSING_LICENSE,),
     )
+    TOLERATED_LICENSE = Definition(
+        "it contains {items}, whose license Sigward does not recognize",
+        Fix.CORRECTION,
+        step="ask the platform team to review these licenses",
+        when_passed=(Clue.UNRECOGNIZED_LICENSE,),
+    )
     ADVISORY = Definition(
         "it contains {items}",
         Fix.NEW_IMAGE,
@@ -371,24 +408,33 @@ class Kind(Enum):
         step=_REMOVE,
         when_passed=(Code.OUTVOTED,),
     )
-    BUILD = Definition(
-        "its build is not accepted: {message}{details}",
+    OTHER_BUILD = Definition(
+        "it was built {built} {found}",
         Fix.NEW_IMAGE,
-        addition="{expectation}",
-        step="deploy a build from the source and the builder that the policy expects",
+        addition=_ONLY_EXPECTED,
+        step=_OTHER_BUILD,
         denies_content=True,
-        when_failed=(
-            Code.WRONG_BUILDER,
-            Code.WRONG_BUILD_TYPE,
-            Code.WRONG_SOURCE,
-            Code.LEVEL_NOT_MET,
-            ("provenance", Code.CONTENT_CONTRADICTS),
-        ),
+        when_failed=(Clue.BUILT,),
+    )
+    LOW_LEVEL = Definition(
+        "its provenance has {found}",
+        Fix.NEW_IMAGE,
+        addition=", but the policy requires {expected}",
+        step=_OTHER_BUILD,
+        denies_content=True,
+        when_failed=(Code.LEVEL_NOT_MET,),
+    )
+    BUILD = Definition(
+        "its build is not accepted: {message}",
+        Fix.NEW_IMAGE,
+        addition="{details}",
+        step=_OTHER_BUILD,
+        denies_content=True,
+        when_failed=(Code.WRONG_BUILDER, Code.WRONG_BUILD_TYPE, Code.WRONG_SOURCE, ("provenance", Code.CONTENT_CONTRADICTS)),
     )
     UNKNOWN_BUILD_TYPE = Definition(
         "its build is not accepted: {message}{details}",
         Fix.NEW_IMAGE,
-        addition="{expectation}",
         step="tell the platform team that Sigward cannot read the source in provenance of this build type",
         denies_content=True,
         when_failed=(Clue.UNKNOWN_BUILD_TYPE,),
@@ -400,12 +446,31 @@ class Kind(Enum):
         denies_content=True,
         when_failed=(Code.VALIDATION_FAILED, Code.WRONG_CONFIG),
     )
+    ATTESTATION_RULE = Definition(
+        "its {typed_evidence} violates a rule of the policy",
+        Fix.NEW_IMAGE,
+        step="deploy another build that meets this rule",
+        denies_content=True,
+        when_failed=((Clue.RULE_WITHOUT_MESSAGE, Code.VALIDATION_FAILED),),
+    )
+    MISSING_FIELD = Definition(
+        'its {evidence} has no field "{missing_field}", which a rule of the policy needs',
+        Fix.CORRECTION,
+        when_failed=((Clue.MISSING_FIELD, Code.EXPRESSION_FAILED),),
+    )
+    RULE_ERROR = Definition(_NOT_ACCEPTED, Fix.CORRECTION, addition="{details}", when_failed=(Code.EXPRESSION_FAILED,))
     NOT_LISTED = Definition(
         "its digest is not one of those that the policy lists",
         Fix.NEW_IMAGE,
         addition=", which are {expected}",
         step="deploy a digest that the policy lists",
         when_failed=(Code.DIGEST_NOT_LISTED,),
+    )
+    REFUSES_ALL = Definition(
+        "{message}",
+        Fix.CORRECTION,
+        step="if you cannot correct this yourself, ask the platform team about this policy",
+        when_failed=(Clue.LISTS_NO_IMAGE,),
     )
 
     # The image could not be checked
@@ -439,17 +504,39 @@ class Kind(Enum):
         addition="{details}",
         when_unknown=((Clue.HOST, Code.UNAUTHORIZED),),
     )
+    PRIVATE_ADDRESS = Definition(
+        "it could not be checked, because the address of {needs_private_address} is not public",
+        Fix.CORRECTION,
+        when_unknown=(Clue.NEEDS_PRIVATE_ADDRESS,),
+    )
+    PLAIN_HTTP = Definition(
+        "it could not be checked, because {needs_plain_http} responded without TLS",
+        Fix.CORRECTION,
+        when_unknown=(Clue.NEEDS_PLAIN_HTTP,),
+    )
+    MISSING_ROOT = Definition(
+        'it could not be checked, because the TrustRoot "{found}" does not exist',
+        Fix.CORRECTION,
+        when_unknown=(Remedy.CREATE_TRUST_ROOT,),
+    )
     UNCHECKED = Definition(
         "it could not be checked: {message}",
         Fix.CORRECTION,
-        addition="{details}{expectation}",
+        addition="{details}",
         when_failed=(Code.LIMIT_EXCEEDED, Code.BLOCKED, Code.DIGEST_MISMATCH, Code.NOT_FOUND, Code.FEED_STALE),
     )
     """Also every unknown result that matches no pattern."""
     INVALID_POLICY = Definition(
         "it could not be checked, because the policy is invalid",
         Fix.CORRECTION,
-        addition=": {message}{details}{expectation}",
+        addition=": {message}",
+    )
+
+    UNKNOWN_STATUS = Definition(
+        "it passed, although the revocation status of its certificate is unknown",
+        Fix.CORRECTION,
+        addition="{details}",
+        when_passed=(Code.REVOCATION_UNKNOWN,),
     )
 
     # Everything else
@@ -465,7 +552,9 @@ class Kind(Enum):
         is_shared=True,
     )
     EXCEPTION_EXPIRED = Definition("the exception {found}, which covered this image, expired at {time}", Fix.NOTHING)
-    OTHER = Definition("{message}", Fix.CORRECTION, addition="{details}{expectation}")
+    UNMATCHED = Definition("{message}", Fix.CORRECTION, addition="{details}{expectation}", when_bare=(Code.UNMATCHED,))
+    """Only commands have an expectation: the condition or pattern that comes closest."""
+    OTHER = Definition("{message}", Fix.CORRECTION, addition="{details}")
     """A cause that belongs to no requirement, and every warning of a pass that matches no pattern."""
 
     @property
@@ -477,7 +566,7 @@ class Kind(Enum):
 REVOKED_SIGNER: Final = frozenset(kind for kind in Kind if kind.definition.fix is Fix.NEW_IMAGE_UNLESS_SIGNED)
 DENIED_CONTENT: Final = frozenset(kind for kind in Kind if kind.definition.denies_content)
 _NO_VALUES: Final = {clue.name.lower(): "" for clue in Clue}
-_Patterns = Literal["when_failed", "when_passed", "when_unknown"]
+_Patterns = Literal["when_failed", "when_passed", "when_unknown", "when_bare"]
 
 
 def kind_of_pass(reason: Reason) -> Kind:
@@ -488,6 +577,11 @@ def kind_of_pass(reason: Reason) -> Kind:
 def kind_of_unknown(reason: Reason) -> Kind:
     """Return the kind of a reason for an unknown result."""
     return _best_match("when_unknown", _signs(reason)) or Kind.UNCHECKED
+
+
+def kind_of_bare(reason: Reason) -> Kind:
+    """Return the kind of a definite reason that belongs to no policy."""
+    return _best_match("when_bare", _signs(reason)) or Kind.OTHER
 
 
 def kind_of_failure(reason: Reason, field: str) -> Kind:

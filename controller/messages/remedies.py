@@ -9,7 +9,6 @@ from controller.base.remedy import Remedy
 from controller.messages.kinds import clue_values
 
 _TRY_AGAIN: Final = "try again; if it fails again, contact the operators of"
-_ADD_REGISTRY: Final = "ask the platform team to add this registry to the settings"
 _LOOPBACK: Final = re.compile(r"(?:localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?")
 
 BY_CODE: Final[Mapping[Code, str]] = {
@@ -57,16 +56,18 @@ BY_CODE: Final[Mapping[Code, str]] = {
     Code.NOT_RECORDED: "record the image again, with this policy: sigward record IMAGE --policy FILE -o DIR",
     Code.INTERNAL: "report this error, with the time and the image",
 }
+_OF_SETUP: Final = frozenset({Code.UNAUTHORIZED, Code.ADDRESS_NOT_ALLOWED, Code.UNREACHABLE, Code.KEY_UNAVAILABLE})
+"""With these codes, `expected` is a permission or a setting, as for a cloud identity or a proxy."""
 _BY_CLUE: Final[Mapping[Clue, str]] = {
     Clue.CERTIFICATE_STATUS: BY_CODE[Code.REVOCATION_UNKNOWN],
-    Clue.NEEDS_PLAIN_HTTP: _ADD_REGISTRY,
-    Clue.NEEDS_CA_FILE: _ADD_REGISTRY,
-    Clue.NEEDS_PROXY_SETTING: _ADD_REGISTRY,
-    Clue.NEEDS_TOKEN_REALM: "if it is the registry's token service, have it added to tokenRealms",
+    Clue.NEEDS_PLAIN_HTTP: "if {0} has no TLS, ask the platform team to set insecure: true for it in the settings",
+    Clue.NEEDS_CA_FILE: "ask the platform team to set caFile for {0} in the settings",
+    Clue.NEEDS_PROXY_SETTING: "ask the platform team to add this registry to the setting proxy.trustedRegistries",
+    Clue.NEEDS_TOKEN_REALM: "if it is the registry's token service, have it added to tokenRealms{need}",
     Clue.API_SERVER_FAILED: BY_CODE[Code.CLUSTER_ERROR],
     Clue.NEEDS_CHART_VALUE: "ask the platform team to let Sigward read it (chart value {0})",
 }
-"""`{0}` is the value of the clue."""
+"""`{0}` is the value of the clue, and `{need}` is what Sigward needs."""
 
 _CHANGE_CONFIG: Final = "build the image again with {0} that the rule requires"
 _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
@@ -86,14 +87,16 @@ _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     Remedy.CHECK_FEED: "check the feed, and the credentials for its repository",
     Remedy.AWAIT_KEY: "try again in a moment",
     Remedy.CORRECT_KMS_KEY: "ask the platform team to correct keys[].kms in the policy",
-    Remedy.ALLOW_READING_KEY: "ask the platform team to let Sigward read this key",
+    Remedy.ALLOW_READING_KEY: "ask the platform team to let Sigward read this key{need}",
     Remedy.REACH_KEY_SERVICE: (
-        "try again; if it fails again, ask the platform team whether Sigward can reach the key's service"
+        "try again; if it fails again, ask the platform team whether Sigward can reach the key's service{need}"
     ),
     Remedy.TRIM_VAULT_KEY: "ask the platform team to raise limits.vaultKeyBytes, or to trim the key's old versions in Vault",
     Remedy.ASK_ABOUT_DISABLED_KEY: "ask the platform team why this key is disabled, and which key signs new builds",
-    Remedy.ALLOW_AWS_SIGNER: "ask the platform team for an AWS identity with signer:GetRevocationStatus",
-    Remedy.REACH_AWS_SIGNER: "try again; if it fails again, ask the platform team whether Sigward can reach AWS Signer",
+    Remedy.ALLOW_AWS_SIGNER: "ask the platform team for an AWS identity with signer:GetRevocationStatus{need}",
+    Remedy.REACH_AWS_SIGNER: (
+        "try again; if it fails again, ask the platform team whether Sigward can reach AWS Signer{need}"
+    ),
     Remedy.SET_EXTERNAL_URL: "ask the operators of the registry to set its external URL, or to write relative links",
     Remedy.STORE_BUNDLES: (
         "the registry applies its rule to the tag .att as if it were an image, as Harbor does: have the pipeline store its "
@@ -164,6 +167,13 @@ _COMMAND_BY_VARIABLE: Final = {
     "object": "the rule reads the workload: check its manifest with -f",
     "request": "the rule reads the admission request: check the workload with kubectl apply --dry-run=server",
 }
+FOR_REPORT: Final[Mapping[str, str]] = {
+    Code.UNMATCHED: "the command 'sigward suggest' drafts the missing policies",
+    Code.EXCEPTED: "correct these images before their exceptions expire",
+    Code.UNSIGNED_ALLOWED: "use signed images, then remove unsafeAllowUnsigned",
+    Code.OUTVOTED: "rebuild these images, and set select to All or Newest",
+}
+"""What the platform team can do about all images that are admitted with one of these codes."""
 _CLUSTER_BY_CODE: Final = {
     Code.UNAUTHORIZED: "log in to the cluster: kubectl auth whoami",
     Code.NOT_FOUND: "check --context and --namespace, and whether Sigward is installed: kubectl sigward status",
@@ -189,23 +199,34 @@ def trust_remedy(reason: Reason) -> str:
 def _worded(reason: Reason, texts: Mapping[Remedy, str]) -> str:
     if reason.remedy is None or reason.remedy not in texts:
         return ""
-    return texts[reason.remedy].format(reason.value_of(reason.remedy), **clue_values(reason))
+    return texts[reason.remedy].format(reason.value_of(reason.remedy), need=_need(reason), **clue_values(reason))
 
 
-def remedy(reason: Reason, *, for_command: bool) -> str:
+def remedy(reason: Reason, *, for_command: bool, otherwise: str = "ask its publisher to create and push it again") -> str:
     """Return what to do, for the user of a command or for the author of a workload."""
     if advice := own_advice(reason):
         return advice
     if for_command and (text := _COMMAND_BY_VARIABLE.get(reason.value_of(Clue.UNKNOWN_VARIABLE))):
         return text
-    if not for_command and _LOOPBACK.fullmatch(host := reason.value_of(Clue.NEEDS_PRIVATE_ADDRESS)):  # Zarf, MicroK8s
+    # Zarf and MicroK8s name a registry on the node. If a policy names it too, Sigward calls its own Pod instead.
+    host = reason.value_of(Clue.HOST if reason.has(Clue.CONNECTION_REFUSED) else Clue.NEEDS_PRIVATE_ADDRESS)
+    is_registry = not reason.has(Clue.CERTIFICATE_STATUS)
+    if not for_command and is_registry and _LOOPBACK.fullmatch(host):
         setting = f'registries: {{"{host}": {{mirrors: [THE_REGISTRY_SERVICE], mirrorsComplete: true}}}}'
         return f"this is the node's own address, which Sigward's Pod cannot reach: ask the platform team to set {setting}"
     for clue, text in ({**_BY_CLUE, **_COMMAND_BY_CLUE} if for_command else _BY_CLUE).items():
         if reason.has(clue):
-            return text.format(reason.value_of(clue))
-    usual = BY_CODE.get(reason.code, "ask its publisher to create and push it again")
-    return _COMMAND_BY_CODE.get(reason.code, usual) if for_command else usual
+            return text.format(reason.value_of(clue), need=_need(reason))
+    usual = BY_CODE.get(reason.code, otherwise)
+    if for_command:  # commands print `expected` beside the cause
+        return _COMMAND_BY_CODE.get(reason.code, usual)
+    is_about_setup = reason.code in _OF_SETUP and not reason.has(Clue.HOST)
+    return usual + _need(reason) if is_about_setup else usual
+
+
+def _need(reason: Reason) -> str:
+    """Return the end of a step that names the permission or setting without which nobody could follow it."""
+    return f" (Sigward needs {reason.expected})" if reason.expected else ""
 
 
 def cluster_remedy(reason: Reason) -> str:

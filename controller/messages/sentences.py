@@ -7,7 +7,7 @@ from typing import Final
 from controller.base.errors import Clue
 from controller.base.wording import counted, joined, quoted
 from controller.messages.causes import Cause
-from controller.messages.kinds import Kind
+from controller.messages.kinds import clue_values
 from controller.messages.sanitize import clean, clip_words, short_digests
 from controller.messages.signers import Signers, missing_signers
 from controller.policy.compile.requirements import SignerKind
@@ -39,6 +39,8 @@ def forms(cause: Cause) -> Iterator[str]:
     if cause.platforms and "{for_platforms}" not in main:
         main = "on {platforms}, " + main
     facts, root = _facts(cause), cause.root
+    is_in_message = "{message}" in main and root.has(Clue.DISTRUSTED_KEY)
+    distrust = "" if is_in_message else _distrust(cause)
     remarks = dict.fromkeys(f"; {text}" for clue, text in root.clues + cause.reason.clues if clue is Clue.REMARK and text)
     for template, count, ending in (
         (main + addition, _FEW, "".join(remarks)),
@@ -48,14 +50,25 @@ def forms(cause: Cause) -> Iterator[str]:
     ):
         items = "; ".join(map(str, root.items[:count])) or root.found
         more = f" (and {root.item_count - count} more)" if root.item_count > count else ""
-        yield short_digests(clean(template.format(**facts, items=items + more) + ending))
+        yield short_digests(clean(template.format(**facts, items=items + more) + distrust + ending))
+
+
+def _distrust(cause: Cause) -> str:
+    """Return the clause for a violation in a document whose key is revoked or expired. Even a short line has it."""
+    reason = cause.root
+    if (first := cause.result.reason) and reason in first.also:  # only the first problem of a document has the clue
+        reason = first
+    if not (why := reason.value_of(Clue.DISTRUSTED_KEY)):
+        return ""
+    return f", according to a document whose key is no longer trusted (it {why})"
 
 
 def _facts(cause: Cause) -> dict[str, str]:
     root, result, signers = cause.root, cause.result, cause.result.demand.signers
     evidence = EVIDENCE.get(result.kind, "signature")
-    if result.kind == "attestation" and cause.kind in {Kind.MISSING, Kind.OTHER_KEY}:
-        evidence += f" of type {' or '.join(result.demand.predicate_types)}"
+    has_own_type = result.kind == "attestation"  # the other requirements are named after their type
+    other_types = root.value_of(Clue.OTHER_TYPES) if has_own_type else ""
+    names_identity = [each.kind for each in signers] == [SignerKind.IDENTITY] and not other_types
     subject, trusted_subject = root.value_of(Clue.SUBJECT), root.value_of(Clue.TRUSTED_SUBJECT)
     ages = [
         float(each.value_of(Clue.AGE))
@@ -63,35 +76,30 @@ def _facts(cause: Cause) -> dict[str, str]:
         if each and each.has(Clue.AGE)
     ]
     message, expected, found = (_HASH.sub(r"\1…", text) for text in (root.message, root.expected, root.found))
+    if root.has(Clue.SAYS_NOT_MET):  # a summary without an underlying reason has its facts in `found`
+        message = found or message
     max_age = float(root.value_of(Clue.MAX_AGE) or 0)
     age = duration(min(ages, default=0))
-    return {
+    return clue_values(root) | {
         "message": message,
         "expected": expected,
         "expectation": f"; expected {expected}" if expected else "",
         "found": found,
         "details": f" ({found})" if found else "",
         "evidence": evidence,
+        "typed_evidence": f"{evidence} of type {' or '.join(result.demand.predicate_types)}" if has_own_type else evidence,
+        "only_other_types": f", only one of type {other_types}" if other_types else "",
         "it": f"its {evidence}" if result.kind in EVIDENCE else "it",
         "signed": "attested" if result.kind in EVIDENCE else "signed",
         "signers": " and ".join(map(named, missing_signers(result))) or "a trusted signer",
-        "identity": f", which is the {signers[0].trusts}"
-        if [each.kind for each in signers] == [SignerKind.IDENTITY]
-        else "",
+        "identity": f", which is the {signers[0].trusts}" if names_identity else "",
         "platforms": joined(cause.platforms),
         "for_platforms": f" for {joined(cause.platforms)}" if cause.platforms else "",
         "signed_by": quoted(cause.signed_by, "and"),
-        "subject": subject,
-        "trusted_subject": trusted_subject,
         "workflow": subject.partition("@")[0],
         "ref": subject.partition("@")[2],
         "trusted_ref": trusted_subject.partition("@")[2],
-        "instance": root.value_of(Clue.OTHER_INSTANCE),
-        "revoked_by": root.value_of(Clue.REVOKED_BY),
-        "format": root.value_of(Clue.MISPLACED_SBOM),
-        "host": root.value_of(Clue.HOST),
         "secrets": f"; the workload uses the pull secret {quoted(cause.pull_secrets, 'and')}" if cause.pull_secrets else "",
-        "time": root.value_of(Clue.TIME),
         "age": f"over {age}" if age == duration(max_age) else age,
         "max_age": duration(max_age),
     }

@@ -12,9 +12,9 @@ from controller.base.errors import Clue, Code
 from controller.base.model.document_places import StoredAs
 from controller.base.structs import replace
 from controller.base.wording import quoted
-from controller.gate.decision.report import Outcome, Report, Verdict
+from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, Report, Verdict
 from controller.messages import remedies
-from controller.messages.causes import Cause, deciding_causes, in_full, is_signed, refusals, results_of
+from controller.messages.causes import Cause, deciding_causes, in_full, is_signed, refusals, results_of, warning_causes
 from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import Fix, Kind
 from controller.messages.pipeline_steps import pipeline_steps, storage
@@ -24,6 +24,7 @@ from controller.policy.api.field_types import Platforms, Select
 from controller.policy.compile.requirements import SignerKind
 from controller.registry.absence import image_of
 
+_ASK_ABOUT_WARNING: Final = "ask the platform team whether this signature or attestation must be replaced"
 _OF_POLICY: Final = frozenset({Code.KEY_UNAVAILABLE, Code.ROOT_UNAVAILABLE, Code.FEED_UNAVAILABLE, Code.FEED_STALE})
 
 
@@ -70,7 +71,17 @@ def _situation(report: Report, given: Sequence[Cause]) -> _Situation:
     # One fatal cause decides for all steps, because new evidence for a bad image could get it admitted.
     target = Target.NEW_IMAGE if fatal else Target.IMAGE
     # `in_full` joins the requirements that share a signer, but each of them needs its own command.
-    return _Situation(report, causes, fatal, _lacking((*given, *causes), target), target, signed)
+    lacking = _lacking((*given, *causes), target)
+    if report.verdict is Verdict.DENY and any(cause.denies and cause.result.kind == "signature" for cause in lacking):
+        lacking = _lacking((*lacking, *_tolerated_missing_documents(report)), target)
+    return _Situation(report, causes, fatal, lacking, target, signed)
+
+
+def _tolerated_missing_documents(report: Report) -> Iterator[Cause]:
+    """Yield the missing documents that only warn. With a signature alone, the image would be admitted unexamined."""
+    for cause in warning_causes(report):
+        if cause.result.kind in DOCUMENT_KINDS and cause.result.outcome is Outcome.MISSING and not cause.denies:
+            yield cause
 
 
 def _replace_the_image(situation: _Situation) -> Iterator[Step]:
@@ -241,6 +252,8 @@ def _remedy(cause: Cause, *, for_command: bool) -> str:
         return "correct the pull secret of its ServiceAccount; if there is none, tell the platform team"
     if cause.fix is Fix.CORRECTION and cause.kind.definition.step:
         return cause.kind.definition.step
+    if cause.result.outcome is Outcome.PASS:  # the evidence is accepted, so asking for it again would not help
+        return remedies.remedy(cause.root, for_command=for_command, otherwise=_ASK_ABOUT_WARNING)
     return remedies.remedy(cause.root, for_command=for_command)
 
 

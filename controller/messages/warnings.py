@@ -7,7 +7,8 @@
 Kubernetes may cut a warning after `MAX_WARNING` characters, so a longer line leaves out whole parts.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Final
 
 from controller.base.errors import Code
@@ -30,6 +31,7 @@ from controller.policy.compile.compiled import NO_HELP, Help
 from controller.policy.compile.effect import Effect
 
 _SHORT_NAME_LENGTH: Final = 48
+_MIN_NAME_LENGTH: Final = 20
 _DECISIONS: Final = frozenset({Code.EXCEPTED, Code.UNSIGNED_ALLOWED, Code.ANY_SUBJECT})
 """Warnings about a decision of the platform team. The author of the workload has no step to take."""
 
@@ -38,35 +40,42 @@ def warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, .
     """Return the warnings: the causes of all images, then their steps, and the help unless a refusal has it."""
     # These come first, so that a tenant cannot crowd them out.
     first = [line for report in reports for line in _unchecked_revocation(report)]
-    remarks = [line for report in reports for line in _remarks(report)]
+    remarks = (line for report in reports for line in _remarks(report))
     failing = [report for report in reports if report.verdict is Verdict.WARN or report.verdict is Verdict.DENY]
     if not failing:
-        return tuple(dict.fromkeys(first + remarks))
-    lines, steps, needs_help = [], [], False
-    for report in failing:
-        causes = warning_causes(report)
-        lines += [_cause_line(report, cause, _consequence(cause)) for cause in in_full(report, causes)]
-        lifted = in_full(report, causes_without_exceptions(report, lambda part: part.exception))
-        lines += [_cause_line(report, cause, "The exception lifts this refusal.") for cause in lifted]
-        needs_help |= bool(causes)
-        if report.verdict is Verdict.WARN:  # a refusal has its own steps
-            open_causes = [cause for cause in causes if cause.reason.code not in _DECISIONS]
-            steps += [_line(report, step.text, "next for ") for step in steps_for(report, open_causes)]
+        return tuple(dict.fromkeys((*first, *remarks)))
     denied = [report for report in failing if report.verdict is Verdict.DENY]
     shown = helps(denied, general) if denied else []
-    wanted = helps(failing, general, Effect.WARN) if needs_help else []
-    return _with_help([*first, *lines, *remarks, *steps], [each for each in wanted if each not in shown])
+    wanted = helps(failing, general, Effect.WARN) if any(map(warning_causes, failing)) else []
+    # These are generators, because a tenant can cause thousands of lines, and only about 20 of them fit.
+    causes = (line for report in failing for line in _cause_lines(report))
+    steps = (line for report in failing for line in _step_lines(report))
+    return _with_help(chain(first, causes, remarks, steps), [each for each in wanted if each not in shown])
 
 
 def restart_warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tuple[str, ...]:
     """Return the warnings for the denied images of a changed Pod template, whose new Pods would be refused."""
     denied = [report for report in reports if report.verdict is Verdict.DENY]
-    lines = [
+    lines = (
         _cause_line(report, cause, f"Its new Pods {'will' if has_definite_refusal(report) else 'may'} be refused.")
         for report in denied
         for cause in in_full(report, refusals(report))
-    ]
+    )
     return _with_help(lines, helps(denied, general)) if denied else ()
+
+
+def _cause_lines(report: Report) -> Iterator[str]:
+    for cause in in_full(report, warning_causes(report)):
+        yield _cause_line(report, cause, _consequence(cause))
+    for cause in in_full(report, causes_without_exceptions(report, lambda part: part.exception)):
+        yield _cause_line(report, cause, "The exception lifts this refusal.")
+
+
+def _step_lines(report: Report) -> Iterator[str]:
+    if report.verdict is Verdict.WARN:  # a refusal has its own steps
+        open_causes = [cause for cause in warning_causes(report) if cause.reason.code not in _DECISIONS]
+        for step in steps_for(report, open_causes):
+            yield _line(report, step.text, "next for ")
 
 
 def _consequence(cause: Cause) -> str:
@@ -108,28 +117,33 @@ def _line(report: Report, text: str, lead: str = "") -> str:
 
 
 def _cause_line(report: Report, cause: Cause, consequence: str) -> str:
-    """Leave out the image's registry, then parts of the sentence, then the policy, and at last all but what was found."""
+    """Leave out the image's registry, then parts of the sentence, and then the policy. At last, shorten names."""
     names, texts = _names(report), list(forms(cause))
     place = f" ({clean(cause.policy_and_requirement)})" if cause.policies else ""
     for text in (*(each + place for each in texts), *texts):
         for name in names:
             if len(line := f"Sigward: {name}: {text}. {consequence}") <= MAX_WARNING:
                 return line
-    start = f"Sigward: {names[-1]}: {texts[-1]}"
-    if len(start) <= MAX_WARNING:  # what was found stays whole
-        return start
-    return f"{clip_words(start, MAX_WARNING - len(consequence) - 1)} {consequence}"
+    # The consequence always stays. The image's name gives way first, and then the longest word of the sentence.
+    text = texts[-1]
+    space = MAX_WARNING - len(f"Sigward: : . {consequence}")
+    name = clip_middle(names[-1], max(space - len(text), _MIN_NAME_LENGTH))
+    longest, excess = max(text.split(" "), key=len), len(name) + len(text) - space
+    if 0 < excess <= len(longest) - _MIN_NAME_LENGTH:
+        text = text.replace(longest, clip_middle(longest, len(longest) - excess), 1)
+    return f"Sigward: {name}: {clip_words(text, space - len(name))}. {consequence}"
 
 
-def _with_help(lines: Sequence[str], wanted: Sequence[Help]) -> tuple[str, ...]:
-    """Return as many lines as leave room for the help, and count the others."""
+def _with_help(lines: Iterable[str], wanted: Sequence[Help]) -> tuple[str, ...]:
+    """Return as many lines as leave space for the help. The other lines are never worded."""
     ending = []
     for each in wanted:
         whole, *parts = (clean(f"Sigward: help: {text}") for text in (each, each.message, each.url) if text)
         ending += [whole] if len(whole) <= MAX_WARNING else parts
-    distinct = list(dict.fromkeys(lines))
-    room = MAX_WARNINGS - 2 * MAX_WARNING - sum(map(len, ending))  # this count and that of `fit_warnings` need a line each
-    for number, line in enumerate(distinct):
-        if (room := room - len(line)) < 0:
-            return (*distinct[:number], f"Sigward: {len(distinct) - number} more warnings do not fit here", *ending)
+    space = MAX_WARNINGS - 2 * MAX_WARNING - sum(map(len, ending))  # this notice and that of `fit_warnings` need a line each
+    distinct: dict[str, None] = {}
+    for line in lines:
+        if line not in distinct and (space := space - len(line)) < 0:
+            return (*distinct, "Sigward: more warnings do not fit here", *ending)
+        distinct[line] = None
     return (*distinct, *ending)

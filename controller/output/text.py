@@ -122,7 +122,7 @@ def _full_name(reference: Reference) -> str:
 def step_branch(step: Step) -> Branch:
     """Return a step. The lines of its commands can be copied into a shell."""
     fields = [Field("", line, no_wrap=True) for command in step.commands for line in shell_lines(command.words)]
-    return Branch(step.heading, Mark.NEXT, (*fields, *(Field("", f"({remark})") for remark in step.remarks)))
+    return Branch(step.heading, Mark.NEXT, tuple(fields), tuple(Branch(f"Note: {remark}.") for remark in step.remarks))
 
 
 def shell_lines(words: Sequence[str]) -> list[str]:

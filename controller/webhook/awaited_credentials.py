@@ -89,8 +89,9 @@ def admit(review: Review, reports: Sequence[Report], evaluator: Evaluator) -> tu
     """Return the reports with `Warn` in place of `Deny`, and the answer. The results of the policies stay undecided."""
     is_update = review.operation is Operation.UPDATE
     unchecked = dict.fromkeys(report.container_image.image for report in reports if report.verdict is Verdict.DENY)
-    warnings = [unchecked_warning(image, is_update=is_update) for image in unchecked]
-    warnings += evaluator.make_answer([report for report in reports if report.verdict is not Verdict.DENY]).warnings
+    # The other warnings come first, so that many unchecked images cannot crowd out the one about a revoked image.
+    warnings = list(evaluator.make_answer([report for report in reports if report.verdict is not Verdict.DENY]).warnings)
+    warnings += [unchecked_warning(image, is_update=is_update) for image in unchecked]
     admitted = [replace(report, verdict=Verdict.WARN) if report.verdict is Verdict.DENY else report for report in reports]
     answer = evaluator.make_answer(admitted)
     return admitted, replace(answer, warnings=tuple(warnings), audit={**answer.audit, LEFT_TO_PODS: "true"})

@@ -37,4 +37,3 @@ spec:
           deny: ["pkg:npm/event-stream@3.3.6", "pkg:maven/org.apache.logging.log4j/log4j-core@<2.17.1"]
         licenses:
           deny: ["AGPL-*", "SSPL-1.0"]
-          onUnrecognized: Warn

@@ -244,6 +244,7 @@ async def test_a_refused_image_stays_refused_until_a_trusted_sbom_replaces_the_o
     assert await site.result() == REFUSED
     refusal = message([await site.report()])
     assert DENIED in refusal
+    assert "no longer trusted" in refusal
     site.attest(CLEAN)  # by the thief
     site.gate.clock.pass_(60)
     assert await site.result() == REFUSED

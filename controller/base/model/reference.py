@@ -16,6 +16,8 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Refused
 
+NO_IMAGE_DIGEST: Final = "sha256:" + "0" * 64
+"""No image has this digest. An imported policy requires it in order to refuse every image."""
 DEFAULT_REGISTRY: Final = "docker.io"
 _MAX_REFERENCE_LENGTH: Final = 1024
 _MAX_PATH_LENGTH: Final = 255

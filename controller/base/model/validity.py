@@ -12,7 +12,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 
 
 class Window(Struct, frozen=True):
@@ -63,9 +63,9 @@ class Period(Struct, frozen=True):
     owner: str
 
     def __str__(self) -> str:
-        start = "ever" if self.window.start is None else format_time(self.window.start)
-        end = "further notice" if self.window.end is None else format_time(self.window.end)
-        return f"from {start} to {end}"
+        start, end = self.window.start, self.window.end
+        ends = [f"{word} {format_time(time)}" for word, time in (("from", start), ("until", end)) if time is not None]
+        return " ".join(ends) or "any time"
 
 
 def check(times: Iterable[Time], periods: Iterable[Period]) -> None:
@@ -102,8 +102,15 @@ def check_future(times: Iterable[Time], now: float, skew: float) -> None:
 
 
 def _outside_validity_error(period: Period, time: Time, until: float) -> Refused:
-    message = f"signed outside the validity of {period.owner[:160]}"
-    return Refused(Code.OUTSIDE_VALIDITY, message, expected=str(period), found=str(time), until=until)
+    owner, end = period.owner[:160], period.window.end
+    if time.is_now:  # the signing time is unknown, so no text may claim that it is outside the period
+        message = f"now is outside the validity of {owner} ({period}), and nothing proves another signing time"
+    else:
+        message = f"it was signed at {format_time(time.seconds)}, outside the validity of {owner} ({period})"
+    error = Refused(Code.OUTSIDE_VALIDITY, message, expected=str(period), found=str(time), until=until)
+    if time.is_now and end is not None and time.seconds > end:
+        error.noting(Clue.EXPIRED, f"{owner}, which expired at {format_time(end)}")
+    return error
 
 
 def earliest(times: Iterable[Time]) -> float | None:

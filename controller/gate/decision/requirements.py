@@ -14,7 +14,8 @@ import math
 from collections.abc import Sequence
 from typing import Final, assert_never
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
+from controller.base.model.reference import NO_IMAGE_DIGEST
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision import reasons
@@ -165,6 +166,9 @@ def _evaluate_rule(
 def _evaluate_digests(rule: CompiledDigests, findings: Findings) -> Evaluation:
     if findings.digest in rule.digests:
         return Evaluation("digests", Outcome.PASS, reason=None)
+    if set(map(str, rule.digests)) == {NO_IMAGE_DIGEST}:
+        reason = Reason(Code.DIGEST_NOT_LISTED, "the policy refuses every image that it matches")
+        return Evaluation("digests", Outcome.FAILED, reason.noting(Clue.LISTS_NO_IMAGE))
     expected = reasons.shorten(sorted(map(str, rule.digests)))
     message = "the image is not one of those listed"
     reason = Reason(Code.DIGEST_NOT_LISTED, message, expected=expected, found=str(findings.digest))

@@ -343,10 +343,9 @@ def _missing_reason(
             message = f"missing, because the SBOM in {sbom_format} has another predicate type"
             return replace(fact.problem, message=message, expected=expected, found=f"only {fact.predicate_type}")
     if reason.code is Code.NO_EVIDENCE and attestations:
-        other_types = sorted({_describe_type(fact) for fact in attestations})
-        reason = reasons.summary(
-            Clue.SAYS_MISSING, Code.WRONG_PREDICATE_TYPE, expected, f"only {reasons.shorten(other_types)}"
-        )
+        other_types = reasons.shorten(sorted({_describe_type(fact) for fact in attestations}))
+        reason = reasons.summary(Clue.SAYS_MISSING, Code.WRONG_PREDICATE_TYPE, expected, f"only {other_types}")
+        reason = reason.noting(Clue.OTHER_TYPES, other_types)
         # A plain SBOM has a type that scans may have, too. That is no mistake worth a remark.
         if isinstance(rule, CompiledSbom) and (unfit := next(filter(_is_other_content, attestations), None)):
             return reason.noting(Clue.REMARK, f"it has only {_describe_type(unfit)}")

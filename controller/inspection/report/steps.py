@@ -21,6 +21,7 @@ from controller.json_models.cluster_report_models import (
     ReportedWorkload,
     ReportState,
 )
+from controller.messages.remedies import FOR_REPORT
 from controller.policy.api.field_types import Mode
 
 
@@ -52,14 +53,11 @@ _WEIGHTS: Final[Mapping[ReportState, int]] = {
 A workload that is refused, that no policy covers, or whose result is unknown matters as much as three with a warning.
 `Verified` is the weight of a passing workload in the step that suggests enforcing its policy.
 """
-_REMEDY_BY_CODE: Final[Mapping[str, _Remedy]] = {
-    Code.UNMATCHED: _Remedy("Cover every image with a policy", "the command 'sigward suggest' drafts the missing policies"),
-    Code.EXCEPTED: _Remedy("End the need for exceptions", "correct these images before their exceptions expire"),
-    Code.UNSIGNED_ALLOWED: _Remedy("Stop allowing unsigned images", "use signed images, then remove unsafeAllowUnsigned"),
-    Code.OUTVOTED: _Remedy("Resolve failing SBOMs and scans", "rebuild these images, and set select to All or Newest"),
-}
-"""The remedies for images that are admitted. Every other step has the advice of its problems."""
 _TITLE_BY_CODE: Final[Mapping[str, str]] = {
+    Code.UNMATCHED: "Cover every image with a policy",
+    Code.EXCEPTED: "End the need for exceptions",
+    Code.UNSIGNED_ALLOWED: "Stop allowing unsigned images",
+    Code.OUTVOTED: "Resolve failing SBOMs and scans",
     Code.REVOKED: "Replace revoked images",
     Code.VULNERABLE: "Fix known vulnerabilities",
     Code.PACKAGE_DENIED: "Replace denied packages",
@@ -136,12 +134,10 @@ def _remedy_for(image: ReportedImage, problem: ImageProblem) -> _Remedy:
     """Return the remedy for a problem. The reason decides; the kind of requirement only names the evidence that lacks."""
     if problem.state == "Undecided":
         return _Remedy(f"Complete the checks for {image.registry}", problem.next)
-    if remedy := _REMEDY_BY_CODE.get(problem.code):
-        return remedy
     title = _TITLE_BY_CODE.get(problem.code)
     if problem.code in _LACKS_TRUSTED_EVIDENCE:
         title = _TITLE_BY_LACKING_EVIDENCE.get(problem.kind)
-    return _Remedy(title or f"Resolve {problem.code}")
+    return _Remedy(title or f"Resolve {problem.code}", FOR_REPORT.get(problem.code, ""))
 
 
 def _enforcement_steps(workloads: Sequence[ReportedWorkload], policies: Sequence[ReportedPolicy]) -> Iterator[_WeightedStep]:

@@ -35,6 +35,7 @@ from controller.policy.cel.syntax_tree import (
 from controller.policy.cel.values import (
     UNKNOWN,
     EvaluationError,
+    MissingFieldError,
     OptionalValue,
     UnknownVariableError,
     check_known,
@@ -144,7 +145,7 @@ def _compile_select(node: SelectNode) -> Evaluator:
         if is_presence_test:
             return name in value
         if name not in value:
-            raise EvaluationError(f"no such key: {name}")
+            raise MissingFieldError(name)
         return check_known(value[name])  # raises if the value is `UNKNOWN`
 
     return read

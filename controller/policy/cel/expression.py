@@ -15,7 +15,7 @@ from controller.base.settings import Limits
 from controller.policy.cel.budget import OverLimitError, StepBudget
 from controller.policy.cel.conversions import TYPES
 from controller.policy.cel.syntax_tree import CallNode, Literal, Loop, Name, Node, SelectNode, Unsupported, children
-from controller.policy.cel.values import EvaluationError, UnknownVariableError, type_name
+from controller.policy.cel.values import EvaluationError, MissingFieldError, UnknownVariableError, type_name
 
 if TYPE_CHECKING:
     from controller.policy.cel import checker, constants, evaluation
@@ -75,6 +75,8 @@ class CompiledExpression:
             refusal = Refused(Code.EXPRESSION_FAILED, "the expression could not be evaluated", found=str(error))
             if isinstance(error, UnknownVariableError):
                 refusal.noting(Clue.UNKNOWN_VARIABLE, error.name.partition(".")[0])
+            elif isinstance(error, MissingFieldError):
+                refusal.noting(Clue.MISSING_FIELD, error.name)
             raise refusal from None
         except OverLimitError as error:
             message = "the expression needs too much work"

@@ -41,6 +41,14 @@ class EvaluationError(Exception):
     """
 
 
+class MissingFieldError(EvaluationError):
+    """An expression selects a field that an object does not have. `name` is from the expression, and never a value."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(f"no such key: {name}")
+        self.name = name
+
+
 class UnknownVariableError(EvaluationError):
     """An expression reads a declared variable for which the caller has no value."""
 

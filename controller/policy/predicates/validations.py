@@ -285,11 +285,16 @@ def check_rule(
     except Refused as error:
         reason = error.reason
         cause = reason.found if reason.code is Code.EXPRESSION_FAILED else str(reason)
-        return Reason(reason.code, message, expected=expression, found=cause, clues=reason.clues)
+        # A missing field may be the request's and not the document's. A rule's own message says more in any case.
+        keeps_field = not rule.message and rule.expression.variables.isdisjoint(ADMISSION_CONTEXT)
+        clues = tuple(each for each in reason.clues if keeps_field or each[0] is not Clue.MISSING_FIELD)
+        return Reason(reason.code, message, expected=expression, found=cause, clues=clues)
     except Exception as error:  # noqa: BLE001 - a rule that cannot be evaluated is violated (CVE-2026-44310)
         message = "a rule of the policy could not be evaluated"
         return Reason(Code.INTERNAL, message, expected=expression, found=type(error).__name__)
     violation = Reason(Code.VALIDATION_FAILED, message, expected=expression, found="false")
+    if message == _VIOLATED:
+        violation = violation.noting(Clue.RULE_WITHOUT_MESSAGE)
     return violation if rule.message else violation.noting(Clue.REMARK, f"the rule is {expression}")
 
 

@@ -139,7 +139,9 @@ def broken_connection_error(call: Call, error: Exception) -> Undecided:
     if tls_failure := _tls_answer(error):
         message = f"{call.what}: the TLS connection with {host} failed"
         return Undecided(Code.UNREACHABLE, message, source=host, found=str(tls_failure)[:160])
-    return unreachable(call.what, host, f"the connection broke: {_describe_broken_connection(error)}")
+    broken = unreachable(call.what, host, f"the connection broke: {_describe_broken_connection(error)}")
+    is_refused = isinstance(error, OSError) and error.errno == errno.ECONNREFUSED
+    return broken.noting(Clue.CONNECTION_REFUSED) if is_refused else broken
 
 
 def _describe_broken_connection(error: Exception) -> str:

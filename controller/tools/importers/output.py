@@ -21,7 +21,9 @@ from controller.policy.compile.policy import compile_new_policy
 from controller.policy.compile.roots import Roots
 from controller.tools.importers.translation import EVERY_IMAGE, NO_IMAGE, Draft, ImageSet, Json, Translation, unique_name
 
-_BLOCKED_MESSAGE: Final = "A part of the imported policy has no translation. Replace the requirement `untranslated`."
+_BLOCKED_MESSAGE: Final = (
+    "A part of the imported policy has no translation, so it refuses every image until its owner replaces this requirement."
+)
 _MAX_PATTERNS: Final = 256
 """The maximum length of `match.images`."""
 _SUFFIX_LENGTH: Final = 8

@@ -23,6 +23,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from controller.base.model.reference import NO_IMAGE_DIGEST
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.tools.importers.source import Node
@@ -37,7 +38,7 @@ CHECKS: Final[Mapping[str, str]] = {
 """Checks of other tools that Sigward does not make, by their name for `--without`."""
 REGISTRY_ACCESS_ADVICE: Final = "configure access to the registry in Sigward's settings ('Registries' in the manual)"
 LEFT_OUT: Final = "is left out"
-NO_IMAGE: Final[Json] = {"digests": ["sha256:" + "0" * 64]}
+NO_IMAGE: Final[Json] = {"digests": [NO_IMAGE_DIGEST]}
 """A requirement that no image passes: it allows only the digest of all zeros, which no image has."""
 _NAME_LENGTH: Final = 58
 """A name (an RFC 1123 label) has at most 63 characters. This leaves room for the `-2` that `unique_name` may append."""

@@ -16,7 +16,7 @@ from urllib.parse import quote, urlencode
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused, Undecided
+from controller.base.errors import Clue, Code, Refused, Undecided
 from controller.base.model.verified import AwsSignerRequest
 from controller.base.parsing.strict_json import read_object
 from controller.verify.formats.notation import AWS_SIGNER_PLUGIN, PLUGIN, SIGNING_AUTHORITY, SignedHeaders, malformed
@@ -74,7 +74,8 @@ def check_profile(job: SigningJob, trusted_arns: tuple[str, ...]) -> None:
     is_trusted = job.profile in trusted_arns or job.profile_version in trusted_arns
     if not is_well_formed or not is_trusted:
         expected, found = " or ".join(trusted_arns[:_MAX_PROFILES_IN_MESSAGE]), job.profile_version[:200]
-        raise Refused(Code.WRONG_SUBJECT, "signed with another signing profile", expected=expected, found=found)
+        error = Refused(Code.WRONG_SUBJECT, "signed with another signing profile", expected=expected, found=found)
+        raise error.noting(Clue.CERTIFIED_SIGNER, f"the signing profile {found}")
 
 
 def examine(job: SigningJob, chain: Chain, inquiry: Inquiry) -> ChainStatus:

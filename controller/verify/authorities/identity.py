@@ -180,6 +180,7 @@ class TrustedIdentity:
             error = Refused(
                 Code.WRONG_ISSUER, message, expected=str(self.issuer), found=certified.issuer[:_MAX_CHARACTERS_IN_MESSAGE]
             )
+            error.noting(Clue.TOKEN_ISSUER, error.reason.found)
             if proposal := self.issuer.whole_match_for(certified.issuer):
                 error.noting(Remedy.TRUST_ISSUER, proposal)
             raise error
@@ -212,7 +213,8 @@ class TrustedIdentity:
 
 def _wrong_claim(name: str, expected: str, claims: Mapping[str, str]) -> Refused:
     found = claims.get(name, "no such extension")[:200]
-    return Refused(Code.WRONG_CLAIM, f"claim {name} differs", expected=expected, found=found)
+    error = Refused(Code.WRONG_CLAIM, f"claim {name} differs", expected=expected, found=found)
+    return error.noting(Clue.CLAIM, f"the claim {name}={found}" if name in claims else f"no claim {name}")
 
 
 def read(certificate: Certificate) -> CertifiedIdentity:

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from controller.base.errors import Code, Invalid, Refused
+from controller.base.errors import Clue, Code, Invalid, Refused
 from controller.base.model.validity import ALWAYS
 from controller.base.settings import Limits
 from controller.base.settings.policy_limits import STORE_BYTES
@@ -95,7 +95,8 @@ class X509Trust(Struct, frozen=True):
             if identity.matches(leaf):
                 return
         expected = " or ".join(identity.text for identity in self.identities[:_MAX_SUBJECTS_IN_MESSAGE])
-        raise Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=expected, found=leaf.subject[:200])
+        error = Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=expected, found=leaf.subject[:200])
+        raise error.noting(Clue.CERTIFIED_SIGNER, error.reason.found)
 
     def check_revoked(self, chain: Chain) -> None:
         """Check that the policy revokes no certificate or key of `chain`.

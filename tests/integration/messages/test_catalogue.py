@@ -14,6 +14,8 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.lookaside import LookasideServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.pki import Responder
+from tests.support.tables.advice.follower import faults_of_advice
+from tests.support.tables.advice.outputs import fixed
 from tests.support.tables.advice.scenario import AdviceRow, Scenario
 
 CATALOGUE = Path(__file__).parent / "catalogue.md"
@@ -22,20 +24,8 @@ HEAD = """\
 
 Each entry has the answer of the webhook in mode `Enforce`, and then in mode `Warn` if that differs.
 `test_catalogue.py` writes this file. It gives hosts, hashes and sizes a fixed value.
+The catalog continues with [imported policies](imported.md) and [the examples](../../repository/docs/refusals.md).
 """
-
-
-def fixed(line: str) -> str:
-    line = re.sub(r"127\.0\.0\.1:\d{4,5}", "harbor.acme.test", line)
-    line = re.sub(r"(?<=Bytes \()\d+", "6000", line)
-    line = re.sub(
-        r"(the connection broke: |certificate: harbor.acme.test failed \()[^)]+", r"\1connection reset by peer", line
-    )
-    return re.sub(
-        r"(?<!revoked-)\b[0-9a-fA-F]{12,}\b",
-        lambda digits: ("3f9a1c07be52d864" * 4)[: 64 if len(digits[0]) == 64 else 12],
-        line,
-    )
 
 
 async def answers(row: AdviceRow, folder: Path, kinds: set[Kind]) -> list[tuple[str, ...]]:
@@ -48,6 +38,7 @@ async def answers(row: AdviceRow, folder: Path, kinds: set[Kind]) -> list[tuple[
                 return []
             enforced = await scenario.ask()
             kinds.update(scenario.kinds)
+            assert [fault for report in scenario.reports for fault in faults_of_advice(report)] == []
             for spec in (scenario.spec, *(each["spec"] for each in scenario.documents if each["kind"].endswith("Policy"))):
                 spec["mode"] = "Warn"
             return list(dict.fromkeys((enforced.lines, (await scenario.ask()).lines)))

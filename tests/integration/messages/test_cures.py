@@ -189,3 +189,22 @@ async def test_help_is_one_short_line(scenario: Scenario, place: str, wrong: dic
     ran = await sigward("verify", scenario.name, *scenario.flags())
     assert ran.code == 2
     assert f"{place}.{next(iter(wrong))}" in ran.err
+
+
+async def test_a_registry_that_only_its_mirror_replaces_gets_a_hint(scenario: Scenario) -> None:
+    scenario.require(attestation={**attestations.APPROVED, "select": "All"})
+    scenario.limits["retryBase"] = "1ms"
+    scenario.settings["registries"]["127.0.0.1:1"] = {**scenario.reach, "mirrors": [scenario.registry.host]}
+    for command in ("verify", "explain"):
+        ran = await sigward(command, "127.0.0.1:1/shop/web:1", *scenario.flags())
+        text = " ".join(ran.out.replace("│", " ").split())
+        assert "'Mirrors and copies' in the manual" in text
+        assert "mirrorsComplete" not in text
+
+
+async def test_a_remark_cannot_be_pasted_with_a_command(scenario: Scenario) -> None:
+    scenario.require(attestation=attestations.APPROVED, onMissing="Deny")
+    lines = (await scenario.ask()).lines
+    assert [line.split()[0] for line in lines if line.startswith(" ")] == ["cosign"]
+    assert any(line.startswith("Note: PREDICATE is") for line in lines)
+    assert "└─ Note: PREDICATE is" in (await sigward("verify", scenario.name, *scenario.flags())).out

@@ -83,3 +83,11 @@ async def test_the_command_for_approvers_names_a_private_instance(faulty_registr
     release.spec["authorities"][0]["trustRoot"] = "staging"
     await release.request()
     assert (await release.advance())["command"].endswith(f"{OWN} {release.image.pinned}")
+
+
+async def test_a_timestamp_server_comes_without_the_signing_config(scenario: Scenario) -> None:
+    """Otherwise cosign 3 fails with "cannot specify service URLs and use signing config"."""
+    scenario.spec["authorities"] = [company() | {"trustRoot": "public-good", "transparencyLog": "Required"}]
+    scenario.require(signature={"minAge": "1h"})
+    scenario.sign()
+    assert "--timestamp-server-url URL --use-signing-config=false IMAGE" in (await scenario.ask()).text

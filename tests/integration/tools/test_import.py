@@ -6,10 +6,8 @@ import pytest
 import yaml
 
 from controller.tools.demo.openpgp import ExtensionRegistry
-from tests.support.builders.migration import CASES, MigrationCase, Signers
+from tests.support.builders.migration import CASES, OPTED_IN, MigrationCase, Signers
 from tests.support.drivers.commandline import sigward
-
-_OPTED_IN = {"policy.sigstore.dev/include": "true", "securesystemsengineering.connaisseur/webhook": "validate"}
 
 
 @pytest.mark.slow
@@ -27,7 +25,7 @@ async def test_verdicts_of_the_imported_policies(case: MigrationCase, tmp_path: 
             "data": {"cosign.pub": world.values["alice64"]},
         }
         cluster = [
-            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": _OPTED_IN}},
+            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": OPTED_IN}},
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "lab"}},
             {"apiVersion": "v1", "kind": "Secret", **secret},
         ]

@@ -191,6 +191,14 @@ async def test_conditions_in_jmespath(
     assert not await migration.admits_predicate(failing)
 
 
+async def test_a_rule_about_the_age_of_a_scan_gets_a_note(migration: Migration) -> None:
+    age = {"key": "{{ time_since('','{{ metadata.scanFinishedOn }}','') }}", "operator": "LessThanOrEquals", "value": "168h"}
+    ran = await migration.load(
+        _classic(attestations=[{"type": REVIEW, "attestors": _BY_ALICE, "conditions": [{"all": [age]}]}])
+    )
+    assert "vulnerabilities with maxAge and select: Newest" in " ".join(ran.err.split())
+
+
 async def test_the_type_of_cosign_1(migration: Migration) -> None:
     kind = "cosign.sigstore.dev/attestation/vuln/v1"
     ran = await migration.load(_classic(attestations=[{"type": kind, "attestors": _BY_ALICE}]))

@@ -292,3 +292,18 @@ async def test_a_rejected_pull_secret_does_not_excuse_an_image_of_another_regist
         webhook_in_cluster(api, tmp_path, settings(closed, other)) as webhook,
     ):
         assert not (await webhook.validate(review(with_secret(private.reference, f"{other.host}/shop/web:1")))).allowed
+
+
+@pytest.mark.slow
+async def test_unchecked_images_do_not_crowd_out_a_possibly_revoked_one(
+    api: ApiServer, tmp_path: Path, closed: FaultyRegistry, private: Image
+) -> None:
+    put(api, policy(match={"images": [f"{closed.host}/shop/**"]}, authorities=TRUSTED))
+    revoked = {"digests": [f"sha256:{'a' * 64}"]}
+    put(api, policy("revoking", match={"images": [f"{closed.host}/lab/**"]}, mode="Audit", revoked=revoked))
+    images = [*(f"{private.repository}:{number}" for number in range(20)), f"{closed.host}/lab/tool:1"]
+    async with webhook_in_cluster(api, tmp_path, settings(closed)) as webhook:
+        answer = await webhook.validate(review(with_secret(*images)))
+    assert answer.allowed
+    assert "may be a revoked image" in answer.warnings[0]
+    assert "did not check" in answer.warnings[1]

@@ -75,9 +75,9 @@ class TestNotaryProject:
         [
             (issue(), EnvelopeSpec(), [], ""),
             (issue("other"), EnvelopeSpec(), ["WrongSubject"], "CN=release"),
-            (issue(issuer=intermediate("Evil")), EnvelopeSpec(), ["CertificateUntrusted"], "O=Evil"),
-            (issue(end=NOW - 1), EnvelopeSpec(), ["OutsideValidity"], "outside the validity"),
-            (issue(), EnvelopeSpec(expiry=NOW - 1), ["SignatureExpired"], "has expired"),
+            (issue(issuer=intermediate("Evil")), EnvelopeSpec(), ["CertificateUntrusted"], "does not chain to a CA"),
+            (issue(end=NOW - 1), EnvelopeSpec(), ["OutsideValidity"], "which expired at"),
+            (issue(), EnvelopeSpec(expiry=NOW - 1), ["SignatureExpired"], "its signature expired at"),
             (issue(), EnvelopeSpec(artifact={"size": 1}), ["WrongDigest"], "about another image"),
             (issue(), EnvelopeSpec(artifact={"mediaType": "application/json"}), ["WrongDigest"], "about another image"),
             (issue(), EnvelopeSpec(scheme=notation.SIGNING_AUTHORITY), ["CertificateUntrusted"], "signingAuthority"),

@@ -111,7 +111,7 @@ async def test_every_platform_must_be_signed(webhook: Webhook, images: ImageBuil
     signer.sign(index.platforms[0], RELEASE)
     answer = await validated(webhook, index.reference)
     assert not answer.allowed
-    assert 'by "vendor" for linux/arm64/v8' in answer.message
+    assert 'by "release" for linux/arm64/v8' in answer.message
     signer.sign(index.platforms[1], RELEASE)
     assert (await validated(webhook, index.reference)).allowed
 

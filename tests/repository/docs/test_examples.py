@@ -4,25 +4,32 @@
 again: review the difference before you commit it.
 """
 
+import asyncio
 import os
 import re
+import shutil
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
 from controller.base.structs import replace
 from controller.gate.admission.review import ReviewAnswer
-from controller.gate.decision.report import ContainerImage
+from controller.gate.decision.report import ContainerImage, Report
 from controller.inspection.test import file as policy_test_file
 from controller.inspection.test import run as policy_test_run
 from controller.inspection.test.results import Run
+from controller.messages.steps import steps_for
 from controller.policy.api.files import read_directory
 from controller.policy.lint import LintSeverity, lint
 from controller.registry.replay.record_file import read_record
+from controller.tools.demo.signer import Signer
 from controller.webhook import answer as refusal
-from scripts.examples import EXAMPLES
+from scripts.examples import EXAMPLES, ExampleBuilder, make, replaced
 from tests.support.builders.policies import LIMITS
+from tests.support.tables.advice.follower import faults_of_advice, follow, keys_by_authority, open_causes
 
 pytestmark = pytest.mark.slow
 
@@ -36,7 +43,7 @@ WRITE = os.environ.get("SIGWARD_SNAPSHOTS") == "write"
 SHAPE = re.compile(
     r"Sigward refused \S+@sha256:[0-9a-f]{64} \(container web\):\n"
     r"(- .+\n)+"
-    r"((Next|Then|Or)\b.+\n(  .+\n)*)+"
+    r"((Next|Then|Or)\b.+\n(  .+\n)*(Note: .+\n)*)+"
     r"(New signatures .+\n)?(Help: .+\n)?(For the platform team.+\n)?"
 )
 """The lines of a refusal: the image with its digest, the causes, the steps, and where to get help."""
@@ -121,3 +128,42 @@ def test_every_refusal_has_the_usual_form_and_length(ran: Run) -> None:
         assert SHAPE.fullmatch(f"{message}\n"), message
         if message.count("\n- ") == 1:
             assert len(message) <= 1000  # the note of an Event has 1024 bytes
+
+
+def test_no_step_of_an_example_misleads(ran: Run) -> None:
+    assert [fault for one in ran.results for report in one.reports for fault in faults_of_advice(report)] == []
+
+
+def test_running_the_printed_commands_ends_their_causes(ran: Run, tmp_path: Path) -> None:
+    """The private keys of the examples are discarded, so a copy of each example is generated with new ones."""
+    followed = 0
+    for folder in FOLDERS:
+        refused = [one for one in ran.results if one.file.is_relative_to(folder) and len(one.reports) == 1]
+        has_commands = any(step.commands for one in refused for step in steps_for(one.reports[0]))
+        if has_commands and "BEGIN PUBLIC KEY" in (folder / "policy.yaml").read_text(encoding="utf-8"):
+            copy = Path(shutil.copytree(folder, tmp_path / folder.name))
+            causes = generate_and_follow(copy, {one.case.name: one.reports[0] for one in refused})
+            again = policy_test_run.run([policy_test_file.read(path, LIMITS) for path in policy_test_file.find([copy])])
+            for one in again.results:
+                assert causes.get(one.case.name, set()) & open_causes(one.reports) == set(), (folder.name, one.case.name)
+            followed += len(causes)
+    assert followed >= 10
+
+
+def generate_and_follow(folder: Path, reports: dict[str, Report]) -> dict[str, set[tuple[str, str]]]:
+    """Generate an example, and run the steps of each test. Return the causes of the tests whose steps could be run."""
+    registry, arrange = EXAMPLES[folder.name]
+    causes = {}
+
+    def arrange_and_follow(bench: ExampleBuilder) -> None:
+        arrange(bench)
+        policies = replaced((folder / "policy.yaml").read_text(encoding="utf-8"), bench.blocks) if bench.blocks else ""
+        keys = keys_by_authority(yaml.safe_load_all(policies), bench.keys)
+        images = {image.reference: image for image in bench.images}
+        for name, report in reports.items():
+            image = images.get(report.reference) if report.reference else None
+            if image and follow(steps_for(report), Signer(bench.shop), image, keys, time.time()):
+                causes[name] = open_causes([report])
+
+    asyncio.run(make(folder, registry, arrange_and_follow))
+    return causes

@@ -30,6 +30,8 @@ from tests.support.signers import aws_signer, pki
 from tests.support.signers.keys import signing_key
 
 REVIEW = "https://example.com/review/v1"
+OPTED_IN = {"policy.sigstore.dev/include": "true", "securesystemsengineering.connaisseur/webhook": "validate"}
+"""The labels with which a namespace opts in to the imported policies."""
 _ATTESTATIONS = {
     "approved": (REVIEW, {"result": {"state": "approved"}, "team": "shop", "score": 9}),
     "declined": (REVIEW, {"result": {"state": "declined"}, "team": "lab", "score": 2, "at": "2020-01-01T00:00:00Z"}),

@@ -18,6 +18,7 @@ from tests.support.tables.advice import (
     documents,
     inputs,
     keyless,
+    passes,
     services,
     signatures,
 )
@@ -34,5 +35,5 @@ def next_build(scenario: Scenario) -> Image:
     return scenario.images.image("shop/web", "2", content=b"the next build")
 
 
-_MODULES = (signatures, keyless, certificates, attestations, documents, conditions, services, inputs, combinations)
+_MODULES = (signatures, keyless, certificates, attestations, documents, conditions, services, inputs, combinations, passes)
 ROWS = [row for module in _MODULES for row in module.TABLE.rows]

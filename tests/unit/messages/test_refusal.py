@@ -1,4 +1,6 @@
 import json
+import re
+from unittest.mock import patch
 
 import pytest
 
@@ -14,6 +16,8 @@ from controller.gate.decision.report import (
     RequirementResult,
     Verdict,
 )
+from controller.messages.sentences import forms
+from controller.messages.warnings import warnings
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
@@ -51,12 +55,38 @@ def test_a_failed_requirement_comes_before_an_unknown_one() -> None:
 
 
 def test_every_image_is_named_with_its_container_and_two_are_described() -> None:
-    refused = [reports.refused(number, f"registry.example.com/shop/part-{number}:1") for number in range(20)]
+    refused = [reports.refused(number, f"registry.example.com/shop/part-{number}:1") for number in range(40)]
     text = answer(refused).message
     assert text.count("Next: ") == text.count(" for the same reasons.") == 1
-    assert "\nIt also refused 18 more: registry.example.com/shop/part-2:1 (container web-2), " in text
-    assert all(f"/shop/part-{n}:1" in text and f"(container web-{n})" in text for n in range(1, 20))
+    assert "\nIt also refused 38 more: registry.example.com/shop/part-2:1 (container web-2), " in text
+    assert all(f"/shop/part-{n}:1" in text and f"(container web-{n})" in text for n in range(1, 40))
     assert len(text) <= MAX_MESSAGE
+
+
+def test_the_third_image_gets_a_cause() -> None:
+    text = answer(
+        [reports.refused(0), reports.refused(1), replace(reports.undecided(), container_image=reports.named_image(2))]
+    )
+    assert "(container web-2): it could not be checked" in text.message
+
+
+@pytest.mark.parametrize("length", range(40, 400, 30))
+def test_a_long_warning_keeps_its_consequence(length: int) -> None:
+    denied = Reason(Code.PACKAGE_DENIED, "").listing([f"{'p' * length} 1.0"])
+    result = replace(reports.NO_SBOM, outcome=Outcome.FAILED, reason=denied, enforced=Effect.DENY)
+    report = reports.image_report(Verdict.WARN, reports.policy_result(result), image=f"r.example/{'i' * 60}:1")
+    warning = answer([report]).warnings[0]
+    assert len(warning) <= MAX_WARNING
+    assert re.search(r"it contains p.*p 1\.0, which the policy does not allow.*\. It will be refused once", warning)
+
+
+def test_warnings_that_do_not_fit_are_not_worded() -> None:
+    results = [replace(reports.NO_SBOM, name=f"rule-{number}") for number in range(64)]
+    many = [reports.image_report(Verdict.WARN, reports.policy_result(*results), number=number) for number in range(16)]
+    with patch("controller.messages.warnings.forms", wraps=forms) as wording:
+        shown = warnings(many)
+    assert shown[-1] == "Sigward: more warnings do not fit here"
+    assert wording.call_count == len(shown)
 
 
 def test_more_images_than_a_message_holds_are_in_the_audit_annotations() -> None:
@@ -190,7 +220,7 @@ def test_a_denial_without_a_cause_is_reported_as_an_internal_fault() -> None:
 
 
 def test_digests_are_shortened_in_a_refusal() -> None:
-    other = Reason(Code.WRONG_DIGEST, "the statement is about another image", str(reports.DIGEST), f"sha256:{'0' * 64}")
+    other = Reason(Code.DIGEST_MISMATCH, "the SBOM does not match its digest", str(reports.DIGEST), f"sha256:{'0' * 64}")
     denied = reports.image_report(
         Verdict.DENY, reports.policy_result(replace(reports.WRONGLY_SIGNED, kind="sbom", reason=other))
     )

@@ -55,12 +55,16 @@ class ProvenanceRule(Fingerprinted, frozen=True):
 
     def _builder_problem(self, build: Build) -> Reason | None:
         if not any_matches(self.builders, build.builder):
-            return Reason(
+            reason = Reason(
                 Code.WRONG_BUILDER, "built by another builder", describe_patterns(self.builders), build.builder[:200]
             )
+            return reason.noting(Clue.BUILT, "by")
         if self.build_types and not any_matches(self.build_types, build.build_type):
             found = build.build_type[:200] or "none"
-            return Reason(Code.WRONG_BUILD_TYPE, "built with another build type", describe_patterns(self.build_types), found)
+            reason = Reason(
+                Code.WRONG_BUILD_TYPE, "built with another build type", describe_patterns(self.build_types), found
+            )
+            return reason.noting(Clue.BUILT, "with the build type")
         return None
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
@@ -87,7 +91,7 @@ class ProvenanceRule(Fingerprinted, frozen=True):
         reached = _level(build)
         if reached >= self.level:
             return None
-        expected, found = f"a builder of SLSA build level {self.level}", f"level {reached}: {build.builder[:160]}"
+        expected, found = f"a builder of SLSA build level {self.level}", f"level {reached}, by {build.builder[:160]}"
         return Reason(Code.LEVEL_NOT_MET, "the builder does not reach the level", expected, found)
 
     def _source_problem(self, build: Build) -> Reason | None:
@@ -104,10 +108,12 @@ class ProvenanceRule(Fingerprinted, frozen=True):
             )
             return reason if has_known_type(build) else reason.noting(Clue.UNKNOWN_BUILD_TYPE)
         if source.repository != normalize_repository(self.repository):
-            return Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])
+            reason = Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])
+            return reason.noting(Clue.BUILT, "from")
         if self.refs and not any_matches(self.refs, source.ref):
             found = source.ref[:200] or (f"none: {source.why_no_ref}" if source.why_no_ref else "none")
-            return Reason(Code.WRONG_SOURCE, "built from another ref", describe_patterns(self.refs), found)
+            reason = Reason(Code.WRONG_SOURCE, "built from another ref", describe_patterns(self.refs), found)
+            return reason.noting(Clue.BUILT, "from the ref") if source.ref else reason
         return None
 
 

@@ -18,6 +18,7 @@ from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.structs import replace
 from controller.base.wording import first_few
+from controller.policy.api.field_types import OnFinding
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.fields import read_document, unwrapped
 from controller.policy.predicates.licenses.check import NO_LICENSE, ONLY_RECOGNIZED, LicenseEvaluation, LicenseLists
@@ -101,7 +102,7 @@ class SbomRule(Fingerprinted, frozen=True):
 
         digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)
         listed = PackageList.of_rows(rows, sbom).data if rows else b""
-        warnings = evaluation.warnings
+        warnings = tuple(each if problem else self._with_packages(each, sbom) for each in evaluation.warnings)
         if rows and not problem and not is_empty and not (listed and self._has_comparable_package(sbom)):
             warnings = (_NOTHING_COMPARED, *warnings)
         return ReadResult(
@@ -254,6 +255,12 @@ class SbomRule(Fingerprinted, frozen=True):
             return None
         message = f"{_LABEL} has package URLs that cannot be read"
         return Reason(Code.SBOM_INCOMPLETE, message, found=first_few(unreadable)[:200])
+
+    def _with_packages(self, warning: Reason, sbom: Mapping[str, Any]) -> Reason:
+        """Add to the warning about unrecognized licenses the packages that `onUnrecognized: Deny` would refuse."""
+        strict = replace(self, licences=replace(self.licences, unrecognized=OnFinding.DENY))
+        refusal = strict._first_violation(sbom, LicenseEvaluation(strict.licences), allow_empty=True)  # noqa: SLF001 - a copy
+        return replace(warning, items=refusal.items, item_count=refusal.item_count) if refusal else warning
 
     def _without_exempted(self, candidates: Sequence[Component], evaluation: LicenseEvaluation) -> Sequence[Component]:
         """Return the components to which the license rules apply. Note in `evaluation` which ones need their exemption."""

@@ -116,7 +116,7 @@ def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[
 def _digest_draft(base: Draft) -> Draft:
     """Return a draft that refuses the images of `base` that are named without a digest."""
     draft = matching.narrowed(base.addition("digest"), [f"!{scopes.HAS_DIGEST}"])
-    draft.reject("Name this image by its digest.")
+    draft.reject("The imported policy accepts this image only if it is written as NAME@DIGEST.")
     return draft
 
 
@@ -294,6 +294,9 @@ def _require_attestation(
     variables = {entry["name"].text() for entry in (*context, *check["attestations"])}
     if validations := _validations(run, draft, node["conditions"], variables):
         fields |= {"select": "All", "validations": validations}  # Kyverno checks every statement of the type
+        if any("now - " in validation["expression"] for validation in validations):
+            problem = "each old attestation of this type keeps counting, so a new scan does not admit an image again"
+            run.note(node["conditions"], problem, "for scans, use vulnerabilities with maxAge and select: Newest instead")
     quorums = list(deprecated_signers)
     for attestors in node["attestors"]:
         quorums += kyverno_attestors.quorums(run, draft, check, attestors, context, for_attestation=True)

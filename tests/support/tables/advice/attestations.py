@@ -41,7 +41,7 @@ def attest_scan(scenario: Scenario, *found: predicates.DemoFinding) -> None:
     scenario.attest(ALIASES["vuln"], predicates.scan(scenario.image, moment(NOW), found))
 
 
-@TABLE.row(Code.WRONG_PREDICATE_TYPE)
+@TABLE.row(Code.WRONG_PREDICATE_TYPE, f"only one of type {CYCLONEDX}")
 def another_type(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     attest_sbom(scenario)
@@ -80,6 +80,14 @@ def all_must_pass(scenario: Scenario) -> Iterator[None]:
 
 
 @TABLE.row(Code.EXPRESSION_FAILED)
+def field_of_another_type(scenario: Scenario) -> Iterator[None]:
+    scenario.require(attestation={**APPROVED, "validations": [{"expression": "predicate.votes > 1"}]})
+    scenario.attest(REVIEW, {"votes": "two"})
+    yield
+    scenario.attest(REVIEW, {"votes": 2})
+
+
+@TABLE.row(Code.EXPRESSION_FAILED, 'has no field "approved"')
 def missing_field(scenario: Scenario) -> Iterator[None]:
     scenario.require(attestation=APPROVED)
     scenario.attest(REVIEW, {"reviewer": "ann"})

@@ -109,3 +109,12 @@ def broken_connection_to_the_list(scenario: Scenario) -> Iterator[None]:
     yield
     scenario.registry.heal()
     scenario.registry.inject(faults.status(200, body=pki.revocation_list(by)), path="/list")
+
+
+@TABLE.row(Code.WRONG_SUBJECT)
+def another_subject(scenario: Scenario) -> Iterator[None]:
+    trust_and_notarize(scenario)
+    scenario.spec["authorities"][0]["x509"]["identities"] = ["C=DE, ST=Berlin, O=Acme, CN=qa"]
+    yield
+    scenario.rebuild()
+    trust_and_notarize(scenario)

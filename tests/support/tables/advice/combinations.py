@@ -301,3 +301,41 @@ def expired_exception(scenario: Scenario) -> Iterator[None]:
     add_expired_exception(scenario)
     yield
     scenario.sign()
+
+
+@TABLE.row(Code.NO_EVIDENCE, "cosign sign", "cosign attest --key KEY --type cyclonedx")
+def unsigned_and_no_sbom_that_only_warns(scenario: Scenario) -> Iterator[None]:
+    scenario.spec["require"] = [SIGNED, {"name": "sbom", "sbom": RULES}]
+    yield
+    scenario.sign()
+    attest_sbom(scenario)
+
+
+def attest_denied_package_with_old_key(scenario: Scenario) -> None:
+    scenario.spec |= {
+        "require": [SIGNED, {"name": "sbom", "sbom": RULES}],
+        "authorities": [authority("release", RELEASE, OTHER)],
+    }
+    scenario.signer.sign(scenario.image, OTHER)
+    document = predicates.cyclonedx(scenario.image, moment(NOW), [EVENT_STREAM, AGPL])
+    scenario.signer.attest(scenario.image, OTHER, predicate_type=CYCLONEDX, predicate=document)
+
+
+@TABLE.row(Code.PACKAGE_DENIED, "no longer trusted (it is revoked by policy corp)")
+def denied_package_and_revoked_key(scenario: Scenario) -> Iterator[None]:
+    attest_denied_package_with_old_key(scenario)
+    scenario.spec["revoked"] = {"keys": [hashlib.sha256(OTHER.public_der).hexdigest()]}
+    yield
+    scenario.rebuild()
+    scenario.sign()
+    attest_sbom(scenario)
+
+
+@TABLE.row(Code.PACKAGE_DENIED, "no longer trusted (it has expired)")
+def denied_package_and_expired_key(scenario: Scenario) -> Iterator[None]:
+    attest_denied_package_with_old_key(scenario)
+    scenario.spec["authorities"][0]["keys"][1]["notAfter"] = written(NOW - DAY)
+    yield
+    scenario.rebuild()
+    scenario.sign()
+    attest_sbom(scenario)

@@ -349,3 +349,12 @@ def invalid_root(scenario: Scenario) -> Iterator[None]:
     scenario.documents = [{**root, "spec": {"inline": "{}"}}]
     yield
     scenario.documents = [root]
+
+
+@TABLE.row(Code.WRONG_ISSUER)
+def no_issuer(scenario: Scenario) -> Iterator[None]:
+    ci = Pipeline(scenario)
+    ci.sign(holder=ci.sigstore.holder(Identity(issuer=None, issuer_old=None)))
+    yield
+    scenario.rebuild()
+    ci.sign()

@@ -21,6 +21,20 @@ _ABOUT_THIS_IMAGE: Final = re.compile(
 DELETION: Final = re.compile(r"\bdelete\b")
 
 
+def fixed(line: str) -> str:
+    """Give hosts, hashes and sizes a fixed value."""
+    line = re.sub(r"127\.0\.0\.1:\d{4,5}", "harbor.acme.test", line)
+    line = re.sub(r"(?<=Bytes \()\d+", "6000", line)
+    line = re.sub(
+        r"(the connection broke: |certificate: harbor.acme.test failed \()[^)]+", r"\1connection reset by peer", line
+    )
+    return re.sub(
+        r"(?<!revoked-)\b[0-9a-fA-F]{12,}\b",
+        lambda digits: ("3f9a1c07be52d864" * 4)[: 64 if len(digits[0]) == 64 else 12],
+        line,
+    )
+
+
 async def outputs(scenario: Scenario) -> dict[str, str]:
     """The webhook's answer, and the output of the commands in every format, as single lines of plain text."""
     texts = {"webhook": (await scenario.ask_webhook()).text}

@@ -246,3 +246,12 @@ def api_server_conflict(scenario: Scenario) -> Iterator[None]:
     )
     yield
     scenario.api.faults.clear()
+
+
+@TABLE.row(Code.UNREACHABLE, "the node's own address")
+def address_of_the_node_that_a_policy_names(scenario: Scenario) -> Iterator[None]:
+    scenario.sign()
+    scenario.name, scenario.limits["retryBase"] = "127.0.0.1:1/shop/web:1", "1ms"
+    scenario.spec["match"] = {"images": ["127.0.0.1:1/**"]}
+    yield
+    scenario.settings["registries"]["127.0.0.1:1"] = {"mirrors": [scenario.registry.host], "mirrorsComplete": True}

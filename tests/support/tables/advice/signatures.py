@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from controller.base.errors import Code
+from controller.base.model.reference import NO_IMAGE_DIGEST
 from controller.tools.demo import payloads
 from controller.tools.demo.media_types import COSIGN_SIGN
 from tests.support.builders.evidence import statement
@@ -193,3 +194,12 @@ def excepted(scenario: Scenario) -> Iterator[None]:
     scenario.documents.append(document)
     yield
     scenario.sign()
+
+
+@TABLE.row(Code.DIGEST_NOT_LISTED, "- No imported rule matches this image (policy")
+def policy_that_refuses_every_image(scenario: Scenario) -> Iterator[None]:
+    scenario.require(digests=[NO_IMAGE_DIGEST])
+    scenario.spec["message"] = "No imported rule matches this image."
+    scenario.sign()
+    yield
+    scenario.require(signature={})
