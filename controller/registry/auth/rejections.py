@@ -70,11 +70,12 @@ class RejectedPasswords:
     def __init__(
         self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits, refusal_ttl: float, *, extends: bool
     ) -> None:
-        self._fetch = fetch
+        self._fetch_from_host = fetch
         self._limits = limits
         self._refusal_ttl = refusal_ttl
         self._extends = extends
         self._running: dict[bytes, asyncio.Future[None]] = {}  # the latest request in progress, by `_repository_key`
+        self._failed_at: LRUCache[str, float] = LRUCache(limits.tokens)  # the last 5xx, by registry
         self.forget()
 
     def forget(self) -> None:
@@ -86,13 +87,26 @@ class RejectedPasswords:
         """Like `RegistryTransport.fetch`, but return the earlier response if the same request was just rejected."""
         if not _carries_password(call):
             return await self._fetch(call)
-        if rejection := self._rejection(_request_key(call), within=self._refusal_ttl):
+        if rejection := self._rejection(call, _request_key(call), within=self._refusal_ttl):
             return rejection
         return await (self._send_unless_wrong(call) if self._extends else self._send(call))
 
-    def _rejection(self, key: bytes, within: float) -> Answer | None:
+    def _rejection(self, call: Call, key: bytes, within: float) -> Answer | None:
+        """Return a rejection of the last `within` seconds, unless the registry has failed since then.
+
+        Without its database, Gitea rejects every password. Only the 500 for the anonymous request that follows shows that
+        this is an outage.
+        """
         entry = self._rejections.get(key)
-        return entry.value if entry and entry.is_fresh(_now(), within) else None
+        if entry is None or entry.since <= self._failed_at.get(call.endpoint.name, -math.inf):
+            return None
+        return entry.value if entry.is_fresh(_now(), within) else None
+
+    async def _fetch(self, call: Call) -> Answer:
+        answer = await self._fetch_from_host(call)
+        if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self._failed_at[call.endpoint.name] = _now()
+        return answer
 
     async def _send(self, call: Call, *more_keys: bytes) -> Answer:
         """Send a request, and remember its rejection, also under `more_keys`."""
@@ -114,7 +128,7 @@ class RejectedPasswords:
             # The operator asks for an image's tag and digest at the same time. One rejection is enough for both.
             if running := self._running.get(key):
                 await asyncio.wait([running], timeout=_PATIENCE_SECONDS)
-            rejection = self._rejection(key, within=_EXTENSION_SECONDS)
+            rejection = self._rejection(call, key, within=_EXTENSION_SECONDS)
             if rejection and await self._is_wrong_everywhere(password, call):
                 return rejection
         ended = self._running[key] = asyncio.get_running_loop().create_future()

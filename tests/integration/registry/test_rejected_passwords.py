@@ -106,6 +106,23 @@ async def test_an_outage_is_not_remembered(closed: FaultyRegistry, outage: fault
         assert await failure(connections, closed, "shop/web", SHOP) is None
 
 
+@pytest.mark.parametrize("extends", [False, True], ids=["replica", "operator"])
+async def test_a_rejection_that_turns_out_to_be_an_outage_is_not_remembered(
+    closed: FaultyRegistry, *, extends: bool
+) -> None:
+    def like_gitea_without_its_database(call: faults.Call) -> Awaitable[web.StreamResponse]:
+        is_login = call.request.headers.get("Authorization", "").startswith("Basic")
+        return faults.status(401 if is_login else 500)(call)
+
+    async with transport(closed, limits=NO_RETRIES, extends_rejections=extends) as connections:
+        assert await failure(connections, closed, "shop/job", SHOP) is None
+        closed.inject(like_gitea_without_its_database, before_authentication=True)
+        outage = await failure(connections, closed, "shop/web", SHOP)
+        assert (outage and outage.code, failed_logins(closed)) == (Code.REGISTRY_ERROR, 1)
+        closed.heal()
+        assert await failure(connections, closed, "shop/web", SHOP) is None
+
+
 async def test_the_memory_is_limited(closed: FaultyRegistry) -> None:
     async with transport(closed, limits=Limits(tokens=2)) as connections:
         for path in ("a", "b", "c", "a"):
