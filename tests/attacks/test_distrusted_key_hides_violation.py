@@ -289,6 +289,19 @@ async def test_a_cached_warning_ends_with_the_grace_of_a_distrusted_scan(site: S
     assert await site.result() == ("Deny", ["Vulnerable"])
 
 
+async def test_an_outdated_distrusted_scan_refuses_when_its_finding_is_no_longer_ignored(site: Site) -> None:
+    vulnerability = scans.trivy_vulnerability()
+    ignore = {"id": vulnerability["VulnerabilityID"], "reason": "not reachable", "until": format_time(START + 10)}
+    site.rule = {"vulnerabilities": {"maxAge": "1h", "ignore": [ignore]}, "onMissing": "Warn"}
+    site.signer.attest(
+        site.image, OLD, predicate_type=VULN, predicate=scans.predicate(scans.trivy(vulnerability, Metadata={}))
+    )
+    site.distrust_old_key()
+    assert (await site.result())[0] == "Warn"
+    site.gate.clock.pass_(60)
+    assert await site.result() == ("Deny", ["Vulnerable"])
+
+
 @pytest.mark.parametrize("on_unavailable", ["Deny", "Warn"])
 async def test_earlier_evidence_with_a_violation_does_not_admit_in_an_outage(site: Site, on_unavailable: str) -> None:
     site.spec = {"onUnavailable": on_unavailable}

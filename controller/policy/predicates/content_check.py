@@ -200,8 +200,8 @@ class ContentAuthority:
                 predicate=None,  # the fact is cached, and must not hold a long document
             )
         problem = result.problem or age_problem
-        if problem:
-            return replace(fact, problem=problem)
+        if problem:  # the content of an outdated scan still matters once its key is distrusted (rule 15)
+            return replace(fact, problem=problem, valid_until=min(fact.valid_until, result.content_until))
         return replace(fact, valid_until=min(fact.valid_until, too_old_at, result.until))
 
     def _check_age(self, created_at: float | None, now: float) -> tuple[Reason | None, float]:

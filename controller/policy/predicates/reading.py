@@ -43,6 +43,7 @@ class ReadResult(Struct, frozen=True):
         platform_digests: The SHA-256 digests (hex) that tell for which platform of an index the document was made.
         database_built: When the database of a scan was built (POSIX seconds), if the scan says so.
         listed: The value for `Verified.listed`.
+        content_until: When `content` may change (POSIX seconds). Unlike `until`, it also applies to a failing statement.
     """
 
     problem: Reason | None = None
@@ -55,3 +56,4 @@ class ReadResult(Struct, frozen=True):
     platform_digests: frozenset[str] = frozenset()
     database_built: float | None = None
     listed: bytes = b""
+    content_until: float = math.inf

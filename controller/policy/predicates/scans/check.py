@@ -115,6 +115,7 @@ class ScanRule(Fingerprinted, frozen=True):
             warnings=warnings,
             database_built=scan.database_built,
             listed=pack_findings(minor),
+            content_until=until,
         )
 
     def _check_database(self, built: float | None, now: float) -> tuple[tuple[Reason, ...], float]:
