@@ -99,12 +99,15 @@ TWICE_NAME = (
 PROBABLY_NOT_MEANT = [
     ([RELEASE, authority("idle", signing_key("idle"))], [f"{UNUSED} (idle)"]),
     ([RELEASE, COPY], [f"{UNUSED} (copy)", TWICE_KEY]),
-    ([keyless("release"), keyless("ci", trustRoot="written-later")], [f"{UNUSED} (ci)", TWICE_NAME]),
+    ([keyless("release"), keyless("ci")], [f"{UNUSED} (ci)", TWICE_NAME]),
+    ([keyless("release"), keyless("ci", trustRoot="written-later")], [f"{UNUSED} (ci)"]),
     ([RELEASE], []),
 ]
 
 
-@pytest.mark.parametrize(("authorities", "warnings"), PROBABLY_NOT_MEANT, ids=["unused", "key", "identity", "nothing"])
+@pytest.mark.parametrize(
+    ("authorities", "warnings"), PROBABLY_NOT_MEANT, ids=["unused", "key", "identity", "two roots", "nothing"]
+)
 async def test_a_probable_mistake_is_admitted_with_a_warning(
     webhook: Webhook, authorities: list[dict[str, Any]], warnings: list[str]
 ) -> None:
