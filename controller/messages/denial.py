@@ -7,7 +7,7 @@
     New signatures can take 20 s to be noticed.
     Help: ask in #platform
 
-The first two images have such a paragraph each, and further images are listed in one line. Every line begins with words of
+The first two images have such a paragraph each, and the others share one line. Every line begins with words of
 this module, and all other text is cleaned, so no user or registry can start a line.
 
 The message has at most `MAX_MESSAGE` characters. In this module, `room` is the number of characters that a part may use.

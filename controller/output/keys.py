@@ -57,7 +57,8 @@ def _image_branch(image: DependentImage) -> Branch:
     fields = [Field("image", image.image), Field("digest", image.digest)]
     for each in image.requirements:
         platform = f" on {each.platform}" if each.platform else ""
-        fields.append(Field("policy", f"{each.policy}, {each.name}{platform}: {_CONSEQUENCES[each.consequence]}"))
+        label = f'{each.policy}, requirement "{each.name}"'
+        fields.append(Field("policy", f"{label}{platform}: {_CONSEQUENCES[each.consequence]}"))
     if not image.passes_today:
         fields.append(Field("note", "do not sign it: even with this key, it does not pass mode Enforce without exceptions"))
     title = f"{image.object.kind} {image.object.namespace}/{image.object.name}"

@@ -118,7 +118,7 @@ async def test_new_signatures_do_not_hide_that_the_sbom_rules_would_stop_applyin
         site.attest(image, OLD, package)
     ran = await site.without_old()
     assert (ran.code, consequences(ran)) == (1, {"good sbom": "NotApplied", "bad sbom": "NotApplied"})
-    assert "corp, sbom: would stop applying" in (await site.without_old("text")).out
+    assert 'corp, requirement "sbom": would stop applying' in (await site.without_old("text")).out
 
     for package, image in images.items():
         site.attest(image, NEW, package)

@@ -184,7 +184,7 @@ async def test_the_report_does_not_advise_to_enforce_a_revoked_key(tmp_path: Pat
 @pytest.mark.parametrize(
     ("sboms", "named"),
     [
-        ([], ["signed: ", "sbom: "]),
+        ([], ['"signed": ', '"sbom": ']),
         ([["denied@1.0.0"]], ["denied 1.0.0"]),
         ([["denied@1.0.0", "worm@1.0.0"]], ["worm@1.0.0 (MAL-2026-1 in feed daily)"]),
         ([["denied@1.0.0"], ["worm@1.0.0"]], ["denied 1.0.0", "MAL-2026-1"]),

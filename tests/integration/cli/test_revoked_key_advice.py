@@ -67,7 +67,7 @@ async def test_nobody_is_advised_to_sign_the_image_of_a_removed_key(
     scene.deployments["forged"] = str(scene.image("forged").pinned)
     printed = await sigward("verify", *scene.flags(), *exception)
     assert NAMES_REVOKED in words(printed.err)
-    assert ("needed were not checked" in words(printed.err)) is (kind == "sbom")
+    assert ('"needed" were not checked' in words(printed.err)) is (kind == "sbom")
 
 
 @pytest.mark.parametrize("replacement", ["key", "identity"])
