@@ -139,7 +139,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-cebfe209
+  name: sigward-check-73b01b0a
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

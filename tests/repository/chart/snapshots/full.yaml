@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-b1f49230
+  name: gate-check-9f37c7ff
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward
