@@ -17,8 +17,8 @@ import yaml
 from controller import __version__
 from tests.nodes import quickstart
 from tests.nodes.cluster import CLIENTS, PUBLIC_BUSYBOX, ROOT, Cluster, Registry
-from tests.nodes.commands import CommandError, Shell, wait_until
-from tests.nodes.publisher import Publisher
+from tests.nodes.commands import CommandError, Shell, program, wait_until
+from tests.nodes.publisher import Publisher, is_cosign_usable
 
 IMAGE: Final = f"sigward:{__version__}"
 """The chart's default image."""
@@ -94,6 +94,9 @@ def main() -> int:
     shell, name, folder = Shell(), "sigward", ROOT / ".build" / "cluster"
     delete = f"kind delete cluster --name {name}; docker rm --force --volumes {name}-registry"
     try:
+        if not is_cosign_usable(shell):
+            _say(f"This command needs cosign 3, and {program('cosign')} is older. Nothing was created.")
+            return 2
         if name in shell.run("kind", "get", "clusters").split():
             raise CommandError(f"The kind cluster {name} exists already.")  # noqa: TRY301 - reported like a failed step
         folder.mkdir(parents=True, exist_ok=True)

@@ -56,6 +56,11 @@ def layer(folder: Path, files: Mapping[str, bytes], links: Mapping[str, str] | N
         yield Path(file.name)
 
 
+def is_cosign_usable(shell: Shell) -> bool:
+    """Whether cosign knows the flags that `Publisher` passes. A distribution's build may not report its version."""
+    return shell.attempt("cosign", "sign", *_WITHOUT_PUBLIC_SERVICES, "--help").returncode == 0
+
+
 class Publisher:
     """A team with a new signing key, which is stored without a password in the cluster's folder."""
 

@@ -57,11 +57,22 @@ sys.exit(kind.main())
 """
 
 
+def run_with_programs(directory: Path, **scripts: str) -> subprocess.CompletedProcess[str]:
+    for name, script in scripts.items():
+        (directory / name).write_text(f"#!/bin/sh\n{script}\n")
+        (directory / name).chmod(0o755)
+    python = [sys.executable, "-W", "ignore", "-c", _INTERRUPTIBLE, str(directory)]
+    return subprocess.run(python, cwd=ROOT, capture_output=True, text=True, check=False)
+
+
+def test_an_old_cosign_is_named_before_anything_is_created(tmp_path: Path) -> None:
+    cosign_2_5 = 'case "$*" in *--use-signing-config*) exit 1; esac'
+    done = run_with_programs(tmp_path, cosign=cosign_2_5, kind="exit 1")
+    assert (done.returncode, f"needs cosign 3, and {tmp_path / 'cosign'} is older" in done.stdout) == (2, True)
+
+
 def test_ctrl_c_prints_the_cleanup_command(tmp_path: Path) -> None:
-    (tmp_path / "kind").write_text("#!/bin/sh\nkill -INT $PPID\n")
-    (tmp_path / "kind").chmod(0o755)
-    python = [sys.executable, "-W", "ignore", "-c", _INTERRUPTIBLE, str(tmp_path)]
-    done = subprocess.run(python, cwd=ROOT, capture_output=True, text=True, check=False)
+    done = run_with_programs(tmp_path, cosign="exit 0", kind="kill -INT $PPID")
     (command,) = re.findall(r"`(kind delete .*?)`", GUIDE)
     assert (done.returncode, done.stdout.endswith(f"{command}\n"), done.stderr) == (130, True, "")
 
