@@ -75,11 +75,11 @@ Bounds = Sequence[tuple[str, str]]
 """Operators, each with a version: `<`, `<=`, `>`, `>=`, `!=` or `=`."""
 
 
-def within(kind: str, name: str, version: str, bounds: Bounds) -> bool | None:
+def within(kind: str, name: str, version: str, bounds: Bounds, *, is_strict: bool = False) -> bool | None:
     """Whether a version of the package `name` meets all bounds; None if the versions cannot be compared.
 
     The build number of a JDK is ignored, unless a limit has a build number. A snapshot such as `13.2.1_git20240309` also
-    meets the bounds if `13.2.1` meets them, unless a limit is a snapshot.
+    meets the bounds if `13.2.1` meets them, unless a limit is a snapshot. With `is_strict`, both must meet them.
     """
     limits = [limit for _, limit in bounds]
     build_number = _JDK_BUILD_NUMBERS.get(kind) if _JDK_NAME.search(name) else None
@@ -89,8 +89,10 @@ def within(kind: str, name: str, version: str, bounds: Bounds) -> bool | None:
     is_within = _meets_bounds(kind, version, bounds)
     snapshot = _SNAPSHOTS.get(kind)
     if snapshot and snapshot.search(version) and not _occurs_in_any(snapshot, limits):
-        base_version = snapshot.sub("", version)
-        if _meets_bounds(kind, base_version, bounds):
+        is_base_within = _meets_bounds(kind, snapshot.sub("", version), bounds)
+        if is_strict:
+            return is_within and is_base_within
+        if is_base_within:
             return True
     return is_within
 

@@ -124,7 +124,10 @@ class DeniedPackage(Struct, frozen=True):
             return True
 
         def is_in_range(version: str, with_epoch: str = "") -> bool:
-            matches = (self._match_bounds(each, version, with_epoch, package.name) for each in self.versions.alternatives)
+            matches = (
+                self._match_bounds(each, version, with_epoch, package.name, is_strict=True)
+                for each in self.versions.alternatives
+            )
             return not is_unknown_version(version) and _CERTAIN_MATCH in matches
 
         has_second_version = component_version not in {"", package.version, package.version_with_epoch}
@@ -199,14 +202,16 @@ class DeniedPackage(Struct, frozen=True):
             doubtful_match = doubtful_match or match
         return doubtful_match
 
-    def _match_bounds(self, bounds: Alternative, version: str, with_epoch: str, package_name: str) -> DenialMatch | None:
+    def _match_bounds(
+        self, bounds: Alternative, version: str, with_epoch: str, package_name: str, *, is_strict: bool = False
+    ) -> DenialMatch | None:
         # A Go version `v0.0.0-TIME-COMMIT` may belong to any release. Only a bound of the same form can be compared with it.
         if self.kind == "golang" and go_versions.is_untagged(self.name, version):
             is_denied = go_versions.within(version, bounds)
             if is_denied is None:
                 return _VERSION_NOT_STATED
         else:
-            is_denied = within(self.kind, package_name or self.name, with_epoch or version, bounds)
+            is_denied = within(self.kind, package_name or self.name, with_epoch or version, bounds, is_strict=is_strict)
             if is_denied is None:
                 return _VERSION_NOT_COMPARABLE
         return _CERTAIN_MATCH if is_denied else None

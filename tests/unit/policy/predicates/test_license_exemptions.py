@@ -57,6 +57,11 @@ def component(purl: str, license_name: str = "", **fields: str) -> dict[str, Any
         ("pkg:npm/widget@<2", "pkg:npm/widget@next1", "", False),
         ("pkg:npm/widget@^1.2.0", "pkg:npm/widget@%5E1.2.0", "", False),
         ("pkg:npm/widget@<2", "pkg:npm/widget@1.0.0", "3.0.0", False),
+        # A snapshot may be its release or a later version, and so may have another license.
+        ("pkg:deb/widget@<=7.2.4", "pkg:deb/debian/widget@7.2.4+git20240401-1", "", False),
+        ("pkg:apk/widget@!=7.4.0", "pkg:apk/alpine/widget@7.4.0_git20240401-r1", "", False),
+        ("pkg:apk/widget@7.4.*", "pkg:apk/alpine/widget@7.4.0_git20240401-r1", "", True),
+        ("pkg:apk/widget@7.4.0_git20240401", "pkg:apk/alpine/widget@7.4.0_git20240401-r1", "", True),
         ("pkg:golang/acme.com/widget@<2", "pkg:golang/acme.com/widget@v0.0.0-20240729212818-a2a9c4f76ef5", "", False),
     ],
 )
