@@ -11,7 +11,7 @@
 - reason: With --running, batch needs no file. Without either, the exit status is still 2.
   differences: |
     commands: batch argument 1: nargs: released null, present "?"
-- reason: The API server added these defaults to stored policies, which 495f935 then rejected. An absent field still means false.
+- reason: The API server added these defaults to stored policies, which 0.1.0a then rejected. An absent field still means false.
   differences: |
     resources: ClusterTrustPolicy v1alpha1 spec.require[].sbom.allowEmpty: default: released false, present null
     resources: ClusterTrustPolicy v1alpha1 spec.revoked.requireAccess: default: released false, present null

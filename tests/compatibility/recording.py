@@ -23,7 +23,7 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.tuf import TufRepository
 from tests.support.signers.sigstore import PrivateSigstore
 
-_FOLDER: Final = RELEASES[-1].folder
+_FOLDER: Final = RELEASES[-1].changed_files
 _POLICIES: Final = ("company-certificates", "company-key", "github-workflow", "sbom-required", "vendor-openpgp")
 _SETTINGS: Final = {
     "unmatchedImages": "Deny",
@@ -73,6 +73,16 @@ def _is_ready(made: dict[str, Any]) -> bool:
     return any(each["status"] == "True" for each in made.get("status", {}).get("conditions", ()))
 
 
+def _remove_unchanged(previous: Path) -> None:
+    """Remove the files that the previous version has with the same content, and the directories that become empty."""
+    for path in sorted(_FOLDER.rglob("*"), reverse=True):
+        earlier = previous / path.relative_to(_FOLDER)
+        if path.is_file() and earlier.is_file() and path.read_bytes() == earlier.read_bytes():
+            path.unlink()
+        elif path.is_dir() and not any(path.iterdir()):
+            path.rmdir()
+
+
 def main() -> None:
     """Write everything anew."""
     shutil.rmtree(_FOLDER, ignore_errors=True)
@@ -85,6 +95,7 @@ def main() -> None:
     asyncio.run(_files())
     for section, items in interface.SECTIONS.items():
         (_FOLDER / f"{section}.json").write_text(interface.text(items()), encoding="utf-8")
+    _remove_unchanged(RELEASES[-2].folder)
 
 
 if __name__ == "__main__":

@@ -1,28 +1,68 @@
-"""The released versions, oldest first."""
+"""The released versions, oldest first, and their recordings.
 
+`released/VERSION/` has only the files that differ from those of the previous version. `Release.folder` has all of them.
+"""
+
+import atexit
+import shutil
+import tempfile
+from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
 
 class Release(NamedTuple):
-    """A released commit, and the folder with the recordings of `recording.py`."""
+    """A released version and its commit."""
 
+    version: str
     commit: str
-    folder: Path
 
     def __str__(self) -> str:
-        return self.commit[:8]
+        return self.version
+
+    @property
+    def changed_files(self) -> Path:
+        """The directory in the repository with the files that `recording.py` found to be new in this version."""
+        return Path(__file__).parent / "released" / self.version
+
+    @property
+    def folder(self) -> Path:
+        """A temporary directory with the complete recording."""
+        return _complete_recording(self)
 
 
-FIRST: Final = Release("495f9356e075e8a4edf130d729e025d5a67c62a8", Path(__file__).parent / "released")
-SECOND: Final = Release("74e3b535bb0dcd2f3cb17d56b15824729d4018d8", Path(__file__).parent / "released-74e3b535")
-THIRD: Final = Release("0d3570a6ff37171e5e597c50d755daa4e4d710a3", Path(__file__).parent / "released-0d3570a6")
-FOURTH: Final = Release("7ac8446ee1b36cb4b3a755799e7095d6af42f853", Path(__file__).parent / "released-7ac8446e")
-FIFTH: Final = Release("f88b85185bc9cbb035913b8022f25c08af832108", Path(__file__).parent / "released-f88b8518")
-SIXTH: Final = Release("02c5db72babf870f1068cffb1903f037ac3ce2bd", Path(__file__).parent / "released-02c5db72")
-SEVENTH: Final = Release("513699b1c7dbf6c2434aa2d54f44fcaa23690e4d", Path(__file__).parent / "released-513699b1")
-RELEASES: Final = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH)
-STORING: Final = RELEASES[1:]
+RELEASES: Final = (
+    Release("0.1.0a", "495f9356e075e8a4edf130d729e025d5a67c62a8"),
+    Release("0.1.0b", "74e3b535bb0dcd2f3cb17d56b15824729d4018d8"),
+    Release("0.2.0", "0d3570a6ff37171e5e597c50d755daa4e4d710a3"),
+    Release("0.3.0", "7ac8446ee1b36cb4b3a755799e7095d6af42f853"),
+    Release("0.4.0", "f88b85185bc9cbb035913b8022f25c08af832108"),
+    Release("0.5.0", "02c5db72babf870f1068cffb1903f037ac3ce2bd"),
+    Release("0.6.0", "513699b1c7dbf6c2434aa2d54f44fcaa23690e4d"),
+)
+
+
+def release_of(version: str) -> Release:
+    (release,) = (each for each in RELEASES if each.version == version)
+    return release
+
+
+def since(version: str) -> tuple[Release, ...]:
+    """Return this version and all later ones."""
+    return RELEASES[RELEASES.index(release_of(version)) :]
+
+
+STORING: Final = since("0.1.0b")
 """The releases that store evidence, histories and signing requests."""
-LISTING: Final = RELEASES[RELEASES.index(FIFTH) :]
+LISTING: Final = since("0.4.0")
 """The releases whose recordings also have the list of failing workloads, and evidence for outages in Valkey."""
+
+
+@cache
+def _complete_recording(release: Release) -> Path:
+    folder = Path(tempfile.mkdtemp(prefix=f"sigward-{release}-"))
+    atexit.register(shutil.rmtree, folder)
+    for each in RELEASES[: RELEASES.index(release) + 1]:
+        shutil.rmtree(folder / "roots", ignore_errors=True)  # each version has stored a root of its own
+        shutil.copytree(each.changed_files, folder, symlinks=True, dirs_exist_ok=True)
+    return folder

@@ -19,7 +19,7 @@ from typing import Any, Final
 import yaml
 from aiohttp import ClientSession
 
-from tests.compatibility.releases import FIRST
+from tests.compatibility.releases import RELEASES
 from tests.compatibility.schemas import Item, Items
 from tests.support.builders.reviews import body, pod, review
 from tests.support.drivers.cluster import NAMESPACE, running_pod, webhook_configuration
@@ -46,7 +46,7 @@ _SETTINGS: Final[Mapping[str, Any]] = {
     },
     "reverification": {"delay": 0},
 }
-RELEASED: Final = FIRST.folder
+RELEASED: Final = RELEASES[0].folder
 _WRITTEN: Final = ("secrets", "leases", "events", "reports", "clustertrustpolicies", "trustexceptions", "trustroots")
 _BY_THE_SERVER: Final = frozenset({"creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"})
 _PATIENCE: Final = 60.0

@@ -21,7 +21,7 @@ from typing import Any, Final
 import pytest
 
 from controller.tools.demo.images import Image
-from tests.compatibility.releases import FIRST, RELEASES, SECOND, STORING, THIRD, Release
+from tests.compatibility.releases import RELEASES, STORING, Release, release_of, since
 from tests.e2e import every_field
 from tests.e2e.background import Loop
 from tests.e2e.cluster import PROGRAMS, Cluster, Own, running_cluster
@@ -57,7 +57,7 @@ def checkout(released: Release, parent: Path) -> Path:
     done = subprocess.run(command, capture_output=True, check=False)
     if done.returncode != 0:
         reason = done.stderr.decode(errors="replace").strip()
-        pytest.fail(f"commit {released} is not in this clone. Get its history: git fetch --unshallow. ({reason})")
+        pytest.fail(f"commit {released.commit} is not in this clone. Get its history: git fetch --unshallow. ({reason})")
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         archive.extractall(parent / str(released), filter="data")
     return parent / str(released)
@@ -79,7 +79,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 def release(released: Release, cluster: Cluster, namespace: str, registry: FaultyRegistry, tmp_path: Path) -> Fresh:
     """A release of the earlier chart, without processes."""
     own = dict(SETTINGS)
-    if released in RELEASES[RELEASES.index(THIRD) :]:  # a replica would wait for the key in a KMS that does not exist
+    if released in since("0.2.0"):  # a replica would wait for the key in a KMS that does not exist
         own["roots"] = {"refresh": "0s", "startWait": "0s"}
     made = Fresh(cluster, tmp_path, NAME, settings(registry.host, **own), namespace=namespace, crds=True)
     made.code = checkout(released, tmp_path)
@@ -215,10 +215,10 @@ def wait_for_a_round(cluster: Cluster, operator: Replica, images: int = 1) -> No
 
 
 def store_and_remove_the_two_defaults(release: Fresh) -> None:
-    """Pass through the chart of 74e3b535, and run the command that the guide prints for the way back to 495f935."""
+    """Pass through the chart of 0.1.0b, and run the command that the guide prints for the way back to 0.1.0a."""
     cluster, before = release.cluster, specs(release.cluster)
     release.values |= NO_CHECK
-    release.chart = checkout(SECOND, release.folder) / "charts" / "sigward"
+    release.chart = checkout(release_of("0.1.0b"), release.folder) / "charts" / "sigward"
     release.upgrade()
     until(lambda: "allowEmpty" in str(specs(cluster)), "the defaults")
     cluster.kubectl("annotate", "ctp,tp", "--all", "--all-namespaces", "written=again")
@@ -285,7 +285,7 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
         with traffic.running(loop):
             traffic.check()
             go_forward(release, shop, processes, traffic, later)
-            if released == FIRST:
+            if released.version == "0.1.0a":
                 store_and_remove_the_two_defaults(release)
             else:
                 renew_the_ca(release, processes.operator)
