@@ -249,6 +249,13 @@ class Telemetry:
         """Add the metrics that only the operator has."""
         registry = self.registry
         self.leader = Gauge("sigward_leader", "1 while this operator holds the Lease.", registry=registry)
+        self._add_installation(registry)
+        self._add_resources(registry)
+        self._add_workloads(registry)
+        self._add_reverification(registry)
+        self._add_shared_evidence(registry)
+
+    def _add_installation(self, registry: CollectorRegistry) -> None:
         self.not_after = Gauge(
             "sigward_certificate_not_after_timestamp_seconds",
             "When the webhook's CA and serving certificate expire, according to the operator.",
@@ -285,6 +292,8 @@ class Telemetry:
         self.certificates_issued = Counter(
             "sigward_certificates_issued", "Issued CAs and serving certificates.", ("certificate",), registry=registry
         )
+
+    def _add_resources(self, registry: CollectorRegistry) -> None:
         self.key_expiry = Gauge(
             "sigward_key_expiry_timestamp_seconds",
             "When the next key or certificate of an authority expires, by policy and authority.",
@@ -296,6 +305,7 @@ class Telemetry:
             "sigward_status_writes", "Written status of Sigward's resources, by resource.", ("resource",), registry=registry
         )
 
+    def _add_workloads(self, registry: CollectorRegistry) -> None:
         self.running_images = Gauge(
             "sigward_running_images", "Running images, by verdict at the last verification.", ("verdict",), registry=registry
         )
@@ -333,6 +343,8 @@ class Telemetry:
             ("reason",),
             registry=registry,
         )
+
+    def _add_reverification(self, registry: CollectorRegistry) -> None:
         self.unavailable_registries = Gauge(
             "sigward_unavailable_registries", "Registries of running images that do not answer.", registry=registry
         )
@@ -358,7 +370,6 @@ class Telemetry:
         self.round_seconds = Gauge(
             "sigward_reverification_duration_seconds", "Duration of the last round of re-verification.", registry=registry
         )
-        self._add_shared_evidence(registry)
 
     def _add_shared_evidence(self, registry: CollectorRegistry) -> None:
         self.evidence_pending = Gauge(
