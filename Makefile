@@ -143,7 +143,7 @@ bench: dev ## Measure the performance budgets
 	$(BIN)/python -m bench
 
 # `make compare` runs both commits with the image's version of Python. POLICY_CONTROLLER= leaves policy-controller out.
-BASELINE          ?= 513699b1
+BASELINE          ?= 0.6.0
 COMPARE_PYTHON    ?= .build/compare/python/bin/python
 POLICY_CONTROLLER ?= .build/tools/policy-controller
 
@@ -153,8 +153,11 @@ POLICY_CONTROLLER ?= .build/tools/policy-controller
 	$@ -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r $< || { rm -f $@; exit 1; }
 	@touch $@
 
+# A released version stands for its commit. Anything else is passed to git as it is.
+commit_of = $(or $(shell sed -n 's/.*Release("$(1)", "\(.*\)").*/\1/p' tests/compatibility/releases.py),$(1))
+
 .build/compare/commits/%:
-	mkdir -p $@.new && git archive $* controller | tar -x -C $@.new && mv $@.new $@
+	mkdir -p $@.new && git archive $(call commit_of,$*) controller | tar -x -C $@.new && mv $@.new $@
 
 .build/tools/policy-controller: tests/tools/policy-controller/go.sum
 	$(MAKE) -C tests/tools policy-controller
@@ -167,7 +170,7 @@ compare: dev .build/compare/commits/$(BASELINE) $(COMPARE_PYTHON) $(POLICY_CONTR
 growth: dev ## Measure how costs grow with images, policies and namespaces (options: ARGS=--help)
 	$(BIN)/python -m bench.growth $(ARGS)
 
-scale: dev $(if $(COMMIT),.build/compare/commits/$(COMMIT)) ## Measure rounds, outages and commands in a cluster of real size (options: COMMIT=7ac8446e, ARGS=--help)
+scale: dev $(if $(COMMIT),.build/compare/commits/$(COMMIT)) ## Measure rounds, outages and commands in a cluster of real size (options: COMMIT=0.5.0, ARGS=--help)
 	$(BIN)/python -m bench.scale $(if $(COMMIT),--source .build/compare/commits/$(COMMIT)) $(ARGS)
 
 soak: dev ## Run replicas under load and faults for 20 minutes (options: ARGS=--help)
