@@ -16,8 +16,6 @@ from bench.compare.workloads import KEYLESS, SBOMS, Workload
 from controller.tools.demo.images import Image
 
 GROUPS = ("cold", "burst", "warm", "cpu", "failing", "sbom", "index", "memory", "keyless", "start", "verify")
-_SECONDS_TO_SETTLE = 2
-"""The pause before memory is read. Sigward returns free memory to the system a second after a burst."""
 _MORE_TIME = 1.3
 """The budget for a time, as a ratio to the baseline. With three rounds, noise alone can reach 1.2."""
 _MORE_MEMORY = 1.15
@@ -32,16 +30,20 @@ _Value = TypeVar("_Value")
 class Comparison:
     """Measures Sigward, which is the first of `webhooks`, and fills a table for each of the others.
 
-    The larger burst has `images`, and all others half as many. A warm round takes `seconds`.
+    The larger burst has `images`, and all others half as many. A warm round takes `seconds`. Memory is read at the end
+    of a burst, and again after `idle_seconds`.
     """
 
-    def __init__(self, bed: Testbed, webhooks: Sequence[Webhook], *, rounds: int, images: int, seconds: float) -> None:
+    def __init__(
+        self, bed: Testbed, webhooks: Sequence[Webhook], *, rounds: int, images: int, seconds: float, idle_seconds: float
+    ) -> None:
         self._bed = bed
         self._webhooks = webhooks
         self._rounds = rounds
         self._images = images
         self._half = max(images // 2, 1)
         self._seconds = seconds
+        self._idle_seconds = idle_seconds
         self._tables = {other.name: Table(webhooks[0].name, other.name) for other in webhooks[1:]}
         self._indexes = Table("four platforms", "one platform")
 
@@ -78,8 +80,9 @@ class Comparison:
                 if group in groups:
                     await measure(sides)
             if "memory" in groups:
-                await asyncio.sleep(_SECONDS_TO_SETTLE)
-                self._add_memory("resident memory after the rows above, MiB", sides, _memory)
+                self._add_memory("resident memory during a burst, MiB", sides, _memory)
+                await asyncio.sleep(self._idle_seconds)
+                self._add_memory(f"resident memory {self._idle_seconds:g} s after the burst, MiB", sides, _memory)
 
     async def _cold(self, sides: Sequence[Running]) -> None:
         for distance in (0, _DISTANCE):
@@ -171,8 +174,7 @@ class Comparison:
                 await self._burst_of(self._half, workload, sides)
                 trips = await self._round_trips(sides, self._bed.publisher.trusted(workload))
                 self._add(f"{name}: round trips for a new image", [trips], float, budget=1)
-                await asyncio.sleep(_SECONDS_TO_SETTLE)
-                self._add_memory(f"{name}: resident memory after these rows, MiB", sides, _memory)
+                self._add_memory(f"{name}: resident memory during a burst, MiB", sides, _memory)
 
     async def _start(self, webhook: Webhook, images: Sequence[Image]) -> float:
         async with running(self._bed, webhook, images[0], [Workload.SIGNATURE]) as started:

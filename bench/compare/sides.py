@@ -23,6 +23,8 @@ from tests.e2e.processes import free_port
 PATIENCE = 120.0
 """Seconds for a start, and for a single measurement."""
 _POLL = 0.005
+IMAGE_ENVIRONMENT = {"MALLOC_ARENA_MAX": "2", "PYTHONUNBUFFERED": "1"}
+"""The variables of the Dockerfile that affect memory or speed."""
 SERVE = (
     "serve --config {folder}/settings.json --policies {folder}/policies "
     "--tls-cert {tls_cert} --tls-key {tls_key} --host 127.0.0.1 --port {port} --metrics-port {second_port}"
@@ -126,7 +128,7 @@ def sigward(bed: Testbed, name: str, python: str, source: Path) -> Webhook:
     reach = ["--insecure-registry", bed.host] if bed.plain_http else []
     return replace(
         from_command(bed, name, f"{shlex.join(program)} {SERVE}"),
-        environment={"PYTHONPATH": str(source.resolve())},
+        environment={**IMAGE_ENVIRONMENT, "PYTHONPATH": str(source.resolve())},
         workloads=list(Workload),
         verify_command=[*program, "verify", "--key", str(bed.public_key), *reach],
     )

@@ -17,7 +17,16 @@ from controller.base.net.self_signed import self_signed
 
 
 def compare(*arguments: str) -> "subprocess.CompletedProcess[str]":
-    command = [sys.executable, "-m", "bench.compare", "--rounds=1", "--images=2", "--warm-ms=10", *arguments]
+    command = [
+        sys.executable,
+        "-m",
+        "bench.compare",
+        "--rounds=1",
+        "--images=2",
+        "--warm-ms=10",
+        "--idle-seconds=1",
+        *arguments,
+    ]
     return subprocess.run(command, cwd=Path(__file__).parents[3], capture_output=True, text=True, check=False)
 
 
