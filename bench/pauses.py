@@ -14,6 +14,7 @@ import time
 from collections.abc import AsyncIterator
 
 from bench.table import HEAD, Row
+from controller.base.concurrency.heap import return_free_memory
 from controller.base.concurrency.lifecycle import reduce_garbage_collection
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore
@@ -119,8 +120,14 @@ async def rows(images: int) -> AsyncIterator[Row]:
     started = time.thread_time()
     gc.collect()
     full = time.thread_time() - started
+    return_free_memory()
+    pauses = {
+        "longest pause while admitting": longest,
+        "full garbage collection after": full,
+        "returning free memory after": time.thread_time() - started - full,
+    }
     await engine.close()
-    for what, seconds in (("longest pause while admitting", longest), ("full garbage collection after", full)):
+    for what, seconds in pauses.items():
         yield Row(f"{what} {images:,} images", f"{seconds * 1000:.0f} ms", f"<= {_LONGEST:g} s", seconds <= _LONGEST)
 
 
