@@ -9,7 +9,7 @@ unexport PYTHONDONTWRITEBYTECODE
 PYTEST := $(BIN)/python -m pytest
 # Many tests wait for servers and timers, so two more workers than cores keep the cores busy.
 WORKERS ?= $(shell expr $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)
-# With `worksteal`, a worker runs neighbouring tests, which share their fixtures.
+# With `worksteal`, a worker runs neighboring tests, which share their fixtures.
 PARALLEL = -n $(WORKERS) --dist worksteal
 # Every worker collects all tests of its run, and sends a report of each. So the many short tests run beside the others
 # with few workers of their own, and on a small machine in a single process.
@@ -21,7 +21,7 @@ LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 .DEFAULT_GOAL := help
 # A failed `python -m venv` leaves its bin/python, which the next run would take for a complete environment.
 .DELETE_ON_ERROR:
-.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -110,11 +110,14 @@ fuzz: dev ## Fuzz each parser for ten minutes (needs Linux on x86-64; options: A
 mutate: dev ## Disable each security check alone, and list those that no test needs (options: ARGS=--help)
 	SIGWARD_PATIENCE=$${SIGWARD_PATIENCE:-10} $(BIN)/python -m tests.mutation $(ARGS)
 
-lint: dev format types contracts dockerfile ## Check style, types, import rules and the Dockerfile
+lint: dev format spelling types contracts dockerfile ## Check style, spelling, types, import rules and the Dockerfile
 
 format: dev
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
+
+spelling: dev
+	$(BIN)/codespell
 
 types: dev
 	$(BIN)/mypy

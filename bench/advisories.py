@@ -24,7 +24,7 @@ from controller.policy.advisories.feed import Feed
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
-from tests.support.advisories import kev_catalogue, osv_record, with_build_time
+from tests.support.advisories import kev_catalog, osv_record, with_build_time
 from tests.support.builders.documents import syft_components
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import put
@@ -68,20 +68,20 @@ def _records() -> Iterator[dict[str, Any]]:
 
 
 def _write_sources(folder: Path) -> tuple[Path, Path]:
-    records, catalogue = folder / "all.zip", folder / "kev.json"
+    records, catalog = folder / "all.zip", folder / "kev.json"
     with zipfile.ZipFile(records, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
         for record in _records():
             archive.writestr(f"osv/malicious/{record['id']}.json", json.dumps(record))
-    catalogue.write_text(json.dumps(kev_catalogue(*(f"CVE-2026-{1000 + number}" for number in range(2000)))))
-    return records, catalogue
+    catalog.write_text(json.dumps(kev_catalog(*(f"CVE-2026-{1000 + number}" for number in range(2000)))))
+    return records, catalog
 
 
 async def rows() -> AsyncIterator[Row]:
     """Return the rows of the table."""
     with tempfile.TemporaryDirectory() as name:
-        records, catalogue = _write_sources(Path(name))
+        records, catalog = _write_sources(Path(name))
         output = Path(name, "feed")
-        run = await run_measured("advisories", "--osv", records, "--kev", catalogue, "-o", output)
+        run = await run_measured("advisories", "--osv", records, "--kev", catalog, "-o", output)
         data = await asyncio.to_thread(output.read_bytes)
     assert Feed(data).counts.records == _RECORDS
     yield Row(f"a feed of {_RECORDS:,} records", f"{len(data) / 1e6:.1f} MB", "<= 10 MB", len(data) <= 10e6)

@@ -1,6 +1,6 @@
 """Measure a burst of new images with SBOMs on a saturated node: `python -m bench.saturated`, as root on Linux.
 
-The replica and a busy neighbour share one core. Control groups give the replica a tenth of it, as the chart's request of
+The replica and a busy neighbor share one core. Control groups give the replica a tenth of it, as the chart's request of
 100m does. The registry and the client use the other cores.
 """
 
@@ -36,7 +36,7 @@ _PAUSE = 0.04
 _ATTEMPTS = 20
 _MODULES_LOADED = 4.0
 """Seconds until a new replica has loaded its unused modules."""
-_NEIGHBOUR = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): sum(range(1_000_000))"
+_NEIGHBOR = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): sum(range(1_000_000))"
 """Computes until it is stopped, or its parent has ended."""
 
 
@@ -102,17 +102,17 @@ def _control_group(name: str, weight: int, pid: int, cores: set[int]) -> Iterato
 def _saturated(replica: _Replica, millicores: int) -> Iterator[None]:
     cores = os.sched_getaffinity(0)
     core = max(cores)
-    with subprocess.Popen([sys.executable, "-c", _NEIGHBOUR, str(os.getpid())]) as neighbour:
+    with subprocess.Popen([sys.executable, "-c", _NEIGHBOR, str(os.getpid())]) as neighbor:
         try:
             os.sched_setaffinity(0, cores - {core})
             with (
-                _control_group("neighbour", 10 * (1000 - millicores), neighbour.pid, {core}),
+                _control_group("neighbor", 10 * (1000 - millicores), neighbor.pid, {core}),
                 _control_group("replica", 10 * millicores, replica.client.server.pid, {core}),
             ):
                 yield
         finally:
             os.sched_setaffinity(0, cores)
-            neighbour.kill()
+            neighbor.kill()
 
 
 async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str], cost: float) -> AsyncIterator[Row]:

@@ -82,7 +82,7 @@ def _cases() -> list[tuple[str, EvidenceVerifier, Evidence, float]]:
 
 
 def _bills() -> Iterator[tuple[str, EvidenceVerifier, Evidence, float]]:
-    """Return SBOMs of 2,000 components, short ones and one by Syft, with a rule for packages and licences."""
+    """Return SBOMs of 2,000 components, short ones and one by Syft, with a rule for packages and licenses."""
     key = signing_key("bench")
     numbers = range(2000)
     ref = {"referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl"}
@@ -112,7 +112,7 @@ def _bills() -> Iterator[tuple[str, EvidenceVerifier, Evidence, float]]:
         size = f"{name} ({signed.size // 1024} KiB)"
         yield f"{size}, signature and document alone", keyed.keyed_verifier(key), signed, 0.0
         yield (
-            f"{size}, by packages and licences",
+            f"{size}, by packages and licenses",
             ContentAuthority(keyed.keyed_verifier(key), (kind,), (), None, rule),
             signed,
             0.0,

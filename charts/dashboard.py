@@ -19,7 +19,7 @@ _NEUTRAL: Final = "text"
 Series = tuple[str, str]
 """An expression and its legend."""
 Steps = tuple[tuple[float, str], ...]
-"""Rising thresholds, each with the colour from this value on."""
+"""Rising thresholds, each with the color from this value on."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,9 +28,9 @@ class Panel:
 
     Attributes:
         empty: The text while the queries have no result. It says what that means.
-        base: The colour below the first of `steps`, and without a result.
+        base: The color below the first of `steps`, and without a result.
         words: Texts in place of values.
-        colours: Colours by legend, in place of the thresholds or the palette.
+        colors: Colors by legend, in place of the thresholds or the palette.
     """
 
     title: str
@@ -43,7 +43,7 @@ class Panel:
     base: str = _NEUTRAL
     steps: Steps = ()
     words: Mapping[int, str] = field(default_factory=dict)
-    colours: Mapping[str, str] = field(default_factory=dict)
+    colors: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def height(self) -> int:
@@ -133,7 +133,7 @@ _LOOKUPS: Final = f"sum by (cache) (rate(sigward_cache_lookups_total{_RATE}))"
 _NONE_IS_GOOD: Final[Steps] = ((0, _GOOD), (1, _BAD))
 _SOME_ARE_A_WARNING: Final[Steps] = ((0, _GOOD), (1, _WARNING))
 _NONE_IS_BAD: Final[Steps] = ((0, _BAD), (1, _GOOD))
-_STATE_COLOURS: Final = {
+_STATE_COLORS: Final = {
     "verified": _GOOD,
     "warned": _WARNING,
     "exempt": "blue",
@@ -143,7 +143,7 @@ _STATE_COLOURS: Final = {
     "pending": _UNKNOWN,
     "left_out": _UNKNOWN,
 }
-_VERDICT_COLOURS: Final = {"Allow": _GOOD, "Warn": _WARNING, "Deny": _BAD}
+_VERDICT_COLORS: Final = {"Allow": _GOOD, "Warn": _WARNING, "Deny": _BAD}
 _NO_ACCOUNT: Final = "Unknown: no operator is active, or re-verification is off"
 _NO_PROCESS: Final = "No Pod of Sigward is scraped"
 
@@ -201,7 +201,7 @@ _TILES: Final = (
         text="Every workload once, without idle workloads and excluded namespaces. The state refused includes those that "
         "would be refused in mode Enforce. While the tiles above say unknown, these numbers may be wrong.",
         base=_UNKNOWN,
-        colours=_STATE_COLOURS,
+        colors=_STATE_COLORS,
     ),
     _tile("Policies in force", 'max(sigward_policies{state="ready"})', _NONE_IS_BAD, "Policies that work as written."),
     _tile("Broken policies", _BROKEN, _NONE_IS_GOOD, "Invalid, or with a key or trusted root that cannot be used."),
@@ -262,19 +262,19 @@ _GRAPHS: Final = (
         "Workloads by state, over time",
         (("max by (state) (sigward_workloads)", "{{state}}"),),
         _NO_ACCOUNT,
-        colours={state: colour for state, colour in _STATE_COLOURS.items() if colour in {_GOOD, _WARNING, _BAD}},
+        colors={state: color for state, color in _STATE_COLORS.items() if color in {_GOOD, _WARNING, _BAD}},
     ),
     Panel(
         "Requests by verdict, in five minutes",
         (_events("sigward_admissions_total", "path, verdict", "verdict", 5, 'path="validate"'),),
         "No requests",
-        colours=_VERDICT_COLOURS,
+        colors=_VERDICT_COLORS,
     ),
     Panel(
         "Images by verdict, in five minutes",
         (_events("sigward_images_total", "verdict", "verdict", 5),),
         "No requests",
-        colours=_VERDICT_COLOURS,
+        colors=_VERDICT_COLORS,
     ),
     Panel("Response time", (_quantile(0.5), _quantile(0.99)), "Too few requests", "s"),
     Panel("Images undecided, in the last hour", (_events("sigward_images_undecided_total", "code", "code", 60),), "None"),
@@ -293,7 +293,7 @@ _GRAPHS: Final = (
         (("max by (state) (sigward_outage_images)", "{{state}}"),),
         "Unknown: no operator has finished a round, or no evidence is stored for outages",
         text="Only the images in the state covered can start again while their registry is down.",
-        colours={"covered": _GOOD, "no_room": _BAD, "incomplete": _WARNING, "unknown": _UNKNOWN, "refused": "blue"},
+        colors={"covered": _GOOD, "no_room": _BAD, "incomplete": _WARNING, "unknown": _UNKNOWN, "refused": "blue"},
     ),
     Panel(
         "Errors of the shared cache, in the last hour",
@@ -309,7 +309,7 @@ _GRAPHS: Final = (
         "Running images at the last verification",
         (("max by (verdict) (sigward_running_images)", "{{verdict}}"),),
         _NO_ACCOUNT,
-        colours=_VERDICT_COLOURS,
+        colors=_VERDICT_COLORS,
     ),
     Panel(
         "Age of trusted roots",
@@ -393,7 +393,7 @@ def _document(panel: Panel, number: int, place: dict[str, int]) -> dict[str, Any
         "colorMode": "value",
         "graphMode": "none",
         "wideLayout": False,  # otherwise a number stands closer to the next name than to its own
-        "textMode": "value_and_name" if panel.colours else "value",
+        "textMode": "value_and_name" if panel.colors else "value",
     }
     return {
         "id": number,
@@ -409,7 +409,7 @@ def _document(panel: Panel, number: int, place: dict[str, int]) -> dict[str, Any
 
 
 def _field_config(panel: Panel) -> dict[str, Any]:
-    steps = [{"value": value, "color": colour} for value, colour in ((None, panel.base), *panel.steps)]
+    steps = [{"value": value, "color": color} for value, color in ((None, panel.base), *panel.steps)]
     words = {str(value): {"text": text} for value, text in panel.words.items()}
     defaults = {
         "unit": panel.unit,
@@ -421,8 +421,8 @@ def _field_config(panel: Panel) -> dict[str, Any]:
     overrides = [
         {
             "matcher": {"id": "byName", "options": legend},
-            "properties": [{"id": "color", "value": {"mode": "fixed", "fixedColor": colour}}],
+            "properties": [{"id": "color", "value": {"mode": "fixed", "fixedColor": color}}],
         }
-        for legend, colour in panel.colours.items()
+        for legend, color in panel.colors.items()
     ]
     return {"defaults": defaults, "overrides": overrides}

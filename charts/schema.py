@@ -1,7 +1,8 @@
 """The JSON schema of the chart's values.
 
 Names, descriptions and defaults come from values.yaml, and types from the table below. Unknown keys are errors, so that a
-misspelt key fails the installation. Only objects of the Kubernetes API are open, because the API server checks them itself.
+misspelled key fails the installation. Only objects of the Kubernetes API are open, because the API server checks them
+itself.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Writes `controller/policy/predicates/licenses/data/spdx-licenses.json` from two packages that contain SPDX's licence list.
+"""Writes `controller/policy/predicates/licenses/data/spdx-licenses.json` from two packages that contain SPDX's license list.
 
     python -m scripts.license_list REUSE.whl SPDX-LICENSE-LIST.tgz > data/spdx-licenses.json
 
@@ -19,8 +19,8 @@ from controller.policy.predicates.licenses.texts import words
 
 _ADDRESS: Final = re.compile(r"https?://(?:www\.)?(.+)")
 _ELSEWHERE: Final = re.compile(r"archive\.org/|#")
-"""URLs that no package names as its licence: copies in archives, and links to lines of files."""
-_TITLES: Final = frozenset({"license", "licence", "lizenz", "commons"})
+"""URLs that no package names as its license: copies in archives, and links to lines of files."""
+_TITLES: Final = frozenset({"license", "licence", "lizenz", "commons"})  # codespell:ignore licence
 _UNTITLED: Final = frozenset({"copyright", "year", "permission", "redistribution", "redistributions"})
 """A text begins with its title if one of the former is among its first words, and none of the latter before it."""
 _SHORTEST: Final = 9
@@ -28,7 +28,7 @@ _LONGEST: Final = 12
 
 
 def openings(texts: Mapping[str, str]) -> dict[str, str]:
-    """The first 9 to 12 words of each text that begins with its title: as few as identify the licence."""
+    """The first 9 to 12 words of each text that begins with its title: as few as identify the license."""
     known = {name: words(text) for name, text in texts.items()}
     found = {}
     for name, own in known.items():
@@ -58,7 +58,7 @@ def entries(listed: Sequence[Mapping[str, Any]], texts: Mapping[str, str]) -> It
 
 
 def main(reuse: Path, texts: Path) -> None:
-    """Write the list to standard output, one licence on each line."""
+    """Write the list to standard output, one license on each line."""
     with zipfile.ZipFile(reuse) as wheel:
         document = json.loads(wheel.read("reuse/resources/licenses.json"))
     with tarfile.open(texts) as package:

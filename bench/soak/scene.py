@@ -90,14 +90,14 @@ class Scene:
         """A full warm-up contains every kind of fault. A silent registry holds a few requests until their deadline."""
         registry, events, silence = self._cluster.registry, self.traffic.results.events, faults.hang()
         kinds = (faults.status(503), silence, faults.reset(), faults.too_many_requests(), faults.truncated())
-        for behaviour in itertools.cycle(kinds):
+        for behavior in itertools.cycle(kinds):
             await asyncio.sleep(self._fault_interval - _FAULT_SECONDS)
             now = time.monotonic()
             self.traffic.oracle.fault(now, now + _FAULT_SECONDS)
-            if behaviour is silence:
-                fault = registry.inject(behaviour, path=f"/{NEW_FOLDER}/", times=8)
+            if behavior is silence:
+                fault = registry.inject(behavior, path=f"/{NEW_FOLDER}/", times=8)
             else:
-                fault = registry.inject(behaviour)
+                fault = registry.inject(behavior)
             await asyncio.sleep(_FAULT_SECONDS)
             registry.heal()
             events["registry faults"] += 1

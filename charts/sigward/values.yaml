@@ -150,7 +150,7 @@ webhook:
   # Custom kinds with Pod templates to check: a list of {apiGroups, apiVersions, resources}. settings.imagePaths must contain the
   # paths of their Pod templates or images.
   customKinds: []
-  # Do not send updates that leave the Pod template unchanged (Kubernetes 1.28). So scaling and labelling work while no replica
+  # Do not send updates that leave the Pod template unchanged (Kubernetes 1.28). So scaling and labeling work while no replica
   # answers. Sigward would admit these updates anyway.
   skipUnchanged: true
   # Namespaces that are not checked, in addition to Sigward's own. Add the namespaces of everything that Sigward needs to start:

@@ -276,7 +276,7 @@ class Clue(Enum):
     """A rule needs the signing time of a statement, and nothing proves it."""
     UNKNOWN_BUILD_TYPE = auto()
     UNRECOGNIZED_LICENSE = auto()
-    """A licence is objected to only because it is not recognised."""
+    """A license is objected to only because it is not recognized."""
     MISSING_LICENSE = auto()
     """An `allow` list refuses a package only because the SBOM states no license for it."""
     MISPLACED_SBOM = auto()

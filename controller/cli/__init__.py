@@ -47,7 +47,7 @@ COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
         "status": "show the policies, replicas and expiry dates of a cluster",
         "report": "write one page about all workloads: verified, refused or not covered",
         "check": "check that the API server reaches the webhook, and complete a first installation",
-        "find": "find the workloads with a package, licence, vulnerability, signer or source",
+        "find": "find the workloads with a package, license, vulnerability, signer or source",
         "recheck": "ask the operator to verify the running images again, now",
         "history": "show who has signed the running images of a repository, and since when",
         "sign": "ask a cluster to sign an image after several people have approved it",

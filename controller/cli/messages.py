@@ -64,5 +64,5 @@ def _next_step(error: SigwardError) -> str:
 
 
 def style() -> TerminalStyle:
-    """Return colours and symbols that standard output can show."""
+    """Return colors and symbols that standard output can show."""
     return TerminalStyle.of(sys.stdout)

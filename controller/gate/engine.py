@@ -93,7 +93,7 @@ class Engine:
         clock: Returns POSIX seconds.
         in_cluster: Whether the process has access to a cluster, whose Secrets can store evidence for registry outages.
         is_replica: True in a replica of the webhook, False in the operator. The operator re-verifies running images and
-            needs complete, current results. A replica favours speed: it uses the Valkey cache (`sharedCache`), and skips
+            needs complete, current results. A replica favors speed: it uses the Valkey cache (`sharedCache`), and skips
             work that cannot change a verdict, such as a second verification that is only reported (`secondOpinion: Report`).
 
     Attributes:

@@ -243,7 +243,7 @@ class EventRecorder:
         return self._new_series_rate.take()
 
     async def run(self) -> None:
-        """Write Events until cancelled."""
+        """Write Events until canceled."""
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_BACKLOG_PAUSE if self._backlog else self._update_interval):

@@ -350,17 +350,17 @@ class Kind(Enum):
         denies_content=True,
         when_failed=(Code.PACKAGE_DENIED,),
     )
-    LICENCE = Definition(
-        "it contains {items}, whose licence is not allowed",
+    LICENSE = Definition(
+        "it contains {items}, whose license is not allowed",
         Fix.NEW_IMAGE,
         step=_REMOVE,
         denies_content=True,
         when_failed=(Code.LICENSE_DENIED,),
     )
-    UNKNOWN_LICENCE = Definition(
-        "it contains {items}, whose licence is not recognised",
+    UNKNOWN_LICENSE = Definition(
+        "it contains {items}, whose license is not recognized",
         Fix.NEW_IMAGE,
-        step="replace these packages, or have their licences reviewed, and run your pipeline again",
+        step="replace these packages, or have their licenses reviewed, and run your pipeline again",
         denies_content=True,
         when_failed=(Clue.UNRECOGNIZED_LICENSE,),
     )

@@ -44,9 +44,9 @@ _LOGIN_EXPIRES: Final = timedelta(minutes=10)
 _RETRY: Final = 0.2
 """Seconds before kopf repeats a failed request or login; doubled each time, up to `watch_retry_longest`."""
 _STOP_TIMEOUT: Final = 0.5
-"""Seconds after which kopf is cancelled if it does not stop."""
+"""Seconds after which kopf is canceled if it does not stop."""
 _CANCEL_TIMEOUT: Final = 5.0
-"""Seconds to wait for a cancelled kopf to close its connections. After that, its daemon thread is left behind."""
+"""Seconds to wait for a canceled kopf to close its connections. After that, its daemon thread is left behind."""
 _CHECK_INTERVAL: Final = 1.0
 """Seconds between two checks that kopf runs and receives data."""
 _RESTART: Final = 0.5
@@ -152,7 +152,7 @@ class Observer:
         return value is not None and (value["metadata"]["generation"] or 0) >= (generation or 0)
 
     async def run(self) -> None:
-        """Run kopf until cancelled. Start it again when it ends, or has stalled for `watch_silence` seconds.
+        """Run kopf until canceled. Start it again when it ends, or has stalled for `watch_silence` seconds.
 
         The restart also makes kopf find a kind whose CustomResourceDefinition was installed after its start. kopf cannot
         notice this by itself, because it has no permission to watch CustomResourceDefinitions.
@@ -182,7 +182,7 @@ class Observer:
             await asyncio.to_thread(self._join, thread)
 
     def _join(self, thread: threading.Thread) -> None:
-        """Wait for the end of the thread. kopf ignores `stop` while it is starting, so it is cancelled after a moment."""
+        """Wait for the end of the thread. kopf ignores `stop` while it is starting, so it is canceled after a moment."""
         thread.join(_STOP_TIMEOUT)
         if thread.is_alive() and self._kopf_task is not None:
             with contextlib.suppress(RuntimeError):  # its loop was closed in the meantime
@@ -193,7 +193,7 @@ class Observer:
         try:
             asyncio.run(self._run_kopf(stop))
         except asyncio.CancelledError:
-            _LOG.debug("kopf was cancelled")
+            _LOG.debug("kopf was canceled")
         except Exception:  # noqa: BLE001 - an error in the library must not end the process
             _LOG.exception("kopf failed")
 
@@ -231,7 +231,7 @@ class Observer:
         finally:
             # kopf has a helper thread that waits for `stop`, and `asyncio.run` does not return until that thread ends.
             stop.set()
-            await vault.close()  # kopf leaves its connections open if it is cancelled
+            await vault.close()  # kopf leaves its connections open if it is canceled
 
     async def _read_login(self) -> _Login:
         """Return the address and the present credentials of our cluster client, for kopf."""

@@ -219,7 +219,7 @@ class Leader:
         )
 
     async def run(self) -> None:
-        """Run all tasks until cancelled."""
+        """Run all tasks until canceled."""
         self._policies.start()
         self._telemetry.policy_age.set_function(lambda: max(self._policies.age(), self._observer.age()))
         try:

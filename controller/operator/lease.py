@@ -78,7 +78,7 @@ class LeaderElection:
         return self._leading and not self._is_released and self._seconds_left() > 0
 
     async def run(self, lead: Callable[[], Awaitable[None]], *, resumes: bool = False) -> None:
-        """Run `lead` whenever this process holds the Lease. It is cancelled when the Lease is lost.
+        """Run `lead` whenever this process holds the Lease. It is canceled when the Lease is lost.
 
         With `resumes`, a late renewal gets one more attempt, during which `held` is false. If nobody has taken the Lease,
         `lead` goes on. On a busy node, a large cluster can pause the operator for seconds, and starting again takes minutes.

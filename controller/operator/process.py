@@ -134,11 +134,11 @@ class OperatorProcess:
                 await self._run_election()
 
     async def _run_election(self) -> None:
-        """Take part in the election until cancelled, and start it again after an unexpected error."""
+        """Take part in the election until canceled, and start it again after an unexpected error."""
         await run_with_restarts("the Lease", partial(self.election.run, self._lead, resumes=True))
 
     async def _lead(self) -> None:
-        """Run the tasks of the leader. They are cancelled when the Lease is lost, and write nothing after that."""
+        """Run the tasks of the leader. They are canceled when the Lease is lost, and write nothing after that."""
         leader = Leader(
             self._client,
             self._engine,

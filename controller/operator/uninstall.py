@@ -79,7 +79,7 @@ class Uninstall:
         self._reflectors = (self._deployment_watch, watch(resources.NAMESPACES, namespace))
 
     async def run(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Run `work`, the operator's ordinary tasks, and clean up after an uninstall. This continues until it is cancelled.
+        """Run `work`, the operator's ordinary tasks, and clean up after an uninstall. This continues until it is canceled.
 
         `work` is stopped before the cleanup, because it would write the status and the reports again.
         """
@@ -102,7 +102,7 @@ class Uninstall:
             await asyncio.gather(*(reflector.stop() for reflector in self._reflectors))
 
     async def finish(self) -> None:
-        """Do the cleanup at shutdown, if this is an uninstall and `run` was cancelled before it had cleaned up.
+        """Do the cleanup at shutdown, if this is an uninstall and `run` was canceled before it had cleaned up.
 
         The stop signal may arrive before the watch reports the deleted Deployment, so the API server is asked as well.
         """

@@ -24,7 +24,7 @@ from controller.policy.compile.effect import Effect
 
 
 class Badge(Struct, frozen=True):
-    """A result in words. `tone` is a colour class of base.css."""
+    """A result in words. `tone` is a color class of base.css."""
 
     tone: str
     words: str
@@ -45,7 +45,7 @@ class ImageCard(Struct, frozen=True):
         where: The object and the container that name it.
         verdict: The verdict.
         facts: Short values by their names.
-        causes_heading: The title and colour of the box with the `causes`.
+        causes_heading: The title and color of the box with the `causes`.
         causes: The reasons for the verdict. They come before all details.
         steps: What to do.
         notes: Hints, and the help of the policies.

@@ -33,7 +33,7 @@ class Table(Struct, frozen=True):
         headings: The names of the columns.
         rows: The cells.
         remark: It follows the title.
-        tone: A colour class of templates/base.css.
+        tone: A color class of templates/base.css.
         ends_with_cause: Whether the last column is an explanation that many rows may share.
     """
 

@@ -1,4 +1,4 @@
-"""Draws trees for a terminal, with marks, aligned fields, wrapped lines and colours.
+"""Draws trees for a terminal, with marks, aligned fields, wrapped lines and colors.
 
 ✗ title of a Branch, after its Mark
 │  label  text of a Field
@@ -23,7 +23,7 @@ _COMMAND: Final = re.compile(r"`[^`]+`")
 
 
 class Mark(Enum):
-    """The mark of a line: its sign, the sign in ASCII, and its colour (SGR parameter, ECMA-48 section 8.3.117)."""
+    """The mark of a line: its sign, the sign in ASCII, and its color (SGR parameter, ECMA-48 section 8.3.117)."""
 
     GOOD = ("✓", "+", "32")
     BAD = ("✗", "x", "31")
@@ -33,8 +33,8 @@ class Mark(Enum):
     NEXT = ("→", ">", "36")
     NONE = ("", "", "")
 
-    def __init__(self, sign: str, ascii_sign: str, colour: str) -> None:
-        self.sign, self.ascii_sign, self.colour = sign, ascii_sign, colour
+    def __init__(self, sign: str, ascii_sign: str, color: str) -> None:
+        self.sign, self.ascii_sign, self.color = sign, ascii_sign, color
 
 
 class Field(Struct, frozen=True):
@@ -57,17 +57,17 @@ class Branch(Struct, frozen=True):
 class TerminalStyle(Struct, frozen=True):
     """The style of a terminal, or of piped output; `width` in characters."""
 
-    colour: bool = False
+    color: bool = False
     ascii: bool = False
     width: int = WIDTH
     is_terminal: bool = False
 
     @classmethod
     def of(cls, stream: TextIO, environment: Mapping[str, str] | None = None) -> "TerminalStyle":
-        """Return the style for `stream`: colours on a terminal without NO_COLOR (no-color.org), ASCII signs if needed."""
+        """Return the style for `stream`: colors on a terminal without NO_COLOR (no-color.org), ASCII signs if needed."""
         environment = os.environ if environment is None else environment
         is_terminal = stream.isatty()
-        colour = is_terminal and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
+        color = is_terminal and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
         width = WIDTH
         if is_terminal:
             # Leave two columns free: the further lines of a wrapped title may be indented more than its first line.
@@ -75,8 +75,8 @@ class TerminalStyle(Struct, frozen=True):
         try:
             "✓✗→·…└─│".encode(stream.encoding or "ascii")
         except (UnicodeEncodeError, LookupError):
-            return cls(colour, ascii=True, width=width, is_terminal=is_terminal)
-        return cls(colour, width=width, is_terminal=is_terminal)
+            return cls(color, ascii=True, width=width, is_terminal=is_terminal)
+        return cls(color, width=width, is_terminal=is_terminal)
 
     def wrap(self, line: str) -> str:
         """Return a line of untrusted text. On a terminal it is wrapped, but not within a command in backticks."""
@@ -88,15 +88,15 @@ class TerminalStyle(Struct, frozen=True):
         return "\n  ".join(_wrapped(protected, self.width - 2)).replace("\0", " ")
 
     def paint(self, text: str, mark: Mark) -> str:
-        """Return `text` in the colour of `mark`."""
-        return f"\x1b[{mark.colour}m{text}\x1b[0m" if self.colour and mark.colour and text else text
+        """Return `text` in the color of `mark`."""
+        return f"\x1b[{mark.color}m{text}\x1b[0m" if self.color and mark.color and text else text
 
     def bold(self, text: str) -> str:
         """Return `text` in bold."""
-        return f"\x1b[1m{text}\x1b[0m" if self.colour and text else text
+        return f"\x1b[1m{text}\x1b[0m" if self.color and text else text
 
     def sign(self, mark: Mark) -> str:
-        """Return the coloured sign of `mark`, followed by a space; empty for NONE."""
+        """Return the colored sign of `mark`, followed by a space; empty for NONE."""
         sign = mark.ascii_sign if self.ascii else mark.sign
         return f"{self.paint(sign, mark)} " if sign else ""
 

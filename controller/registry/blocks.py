@@ -1,7 +1,7 @@
-"""Recognise the answers by which a registry blocks content on purpose. Such an answer is final, and is no outage.
+"""Recognize the answers by which a registry blocks content on purpose. Such an answer is final, and is no outage.
 
 Example: Harbor answers 412 for an image that violates the vulnerability rule of its project. Only answers that a public
-source documents are recognised (`_RULES`). After every other error, the result stays unknown.
+source documents are recognized (`_RULES`). After every other error, the result stays unknown.
 """
 
 import re

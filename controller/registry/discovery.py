@@ -35,7 +35,7 @@ from controller.registry.evidence_manifests import artifact_type_of, check_not_i
 from controller.registry.gaps import gap_for_error, gap_for_manifest
 from controller.registry.manifests import over_limit
 from controller.registry.mirrors import read_listed_manifest, reading_ahead
-from controller.registry.reading_order import is_labelled_as_attestation, reading_order
+from controller.registry.reading_order import is_labeled_as_attestation, reading_order
 from controller.registry.referrer_entries import list_referrer_entries, referrers_name
 from controller.registry.tasks import run_concurrently
 
@@ -121,7 +121,7 @@ class Search:
     async def read_place(self, repository: Repository, place: Place) -> Discovery:
         """Fetch the evidence in one place, and close the search. Among the referrers, it reads all kinds of the search.
 
-        A search for signatures alone leaves the referrers that are labelled as attestations to further rounds. So an image
+        A search for signatures alone leaves the referrers that are labeled as attestations to further rounds. So an image
         with a year of nightly scans costs a signature policy no more requests than an image without scans.
         """
         try:
@@ -155,7 +155,7 @@ class Search:
         entries = [
             _referrer_entry(repository, each, ListingEntryId(referrers_name(self._digest), each.digest))
             for each in in_mirrors
-            if kinds_in_referrer(each) & kinds and not is_labelled_as_attestation(each)
+            if kinds_in_referrer(each) & kinds and not is_labeled_as_attestation(each)
         ]
         try:
             await run_concurrently([ahead.read_entry(entry) for entry in entries[-limits.signatures_per_image :]])
@@ -275,7 +275,7 @@ class Search:
         positions = reading_order([entry.descriptor for entry in entries]) if len(entries) > 1 else range(len(entries))
         count = limit
         if postpones_attestations:
-            is_postponed = [is_labelled_as_attestation(entry.descriptor) for entry in entries]
+            is_postponed = [is_labeled_as_attestation(entry.descriptor) for entry in entries]
             positions, count = sorted(positions, key=is_postponed.__getitem__), min(limit, is_postponed.count(False))
         results = await run_concurrently([self.read_entry(entries[position]) for position in positions[:count]])
         # `results` ends after `count` positions. A result is None if the entry did not fit into the bytes of this round.
@@ -291,7 +291,7 @@ class Search:
         elif None in results:
             error = self._too_many_bytes()
         else:
-            error = Refused(Code.LIMIT_EXCEEDED, f"{what} that are labelled as attestations were not all read")
+            error = Refused(Code.LIMIT_EXCEEDED, f"{what} that are labeled as attestations were not all read")
         gap = gap_for_error(f"{unread[0].origin.repository} {what}", error, hides_attestations=may_hold_attestations)
         gap = replace(gap, unread=unread, per_round=limit, weight=_estimate_memory(unread))
         return [gap, *chain.from_iterable(findings_by_position.values())]

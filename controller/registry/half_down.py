@@ -1,4 +1,4 @@
-"""Recognise the answers of a registry that is partly down, where their status says something else (ADR 0088).
+"""Recognize the answers of a registry that is partly down, where their status says something else (ADR 0088).
 
 Example: while its database restarts, Harbor answers 401. Taken for a rejection, that would deny every known image and erase
 the evidence that is kept for outages. But an outage can admit an image, so each sign here is one that no image name or

@@ -17,7 +17,7 @@ TYPE_HINTS: Final = (*_PREDICATE_HINTS, "dev.sigstore.bundle.content")
 _CREATED: Final = "org.opencontainers.image.created"
 
 
-def is_labelled_as_attestation(entry: Descriptor) -> bool:
+def is_labeled_as_attestation(entry: Descriptor) -> bool:
     """Whether an entry claims a predicate type other than that of cosign's signatures. It may still hold a signature."""
     labels = {entry.annotations.get(name) for name in _PREDICATE_HINTS} - {None, ""}
     return bool(labels) and COSIGN_SIGN_PREDICATE not in labels

@@ -8,7 +8,7 @@ T = TypeVar("T")
 
 
 async def shared_result(future: asyncio.Future[T]) -> T:
-    """Wait for work that others share, and that goes on if this waiter is cancelled.
+    """Wait for work that others share, and that goes on if this waiter is canceled.
 
     From Python 3.14, `asyncio.shield` logs a later error of that work with a traceback, even if another waiter handles it.
     """

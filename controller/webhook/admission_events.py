@@ -68,7 +68,7 @@ def _existing_object(review: Review, table: ImageTable) -> Regarding | None:
     if not isinstance(metadata, dict) or not review.namespace:
         return None
     # `controller_of` returns `fallback` if the object has no owner, and otherwise takes the owner's namespace from it. So a
-    # new object needs a fallback, too: a placeholder with only the namespace, which is recognised by its empty kind.
+    # new object needs a fallback, too: a placeholder with only the namespace, which is recognized by its empty kind.
     fallback = _stored_object(review) or Regarding(api_version="", kind="", name="", namespace=review.namespace)
     regarding = controller_of(metadata, fallback, table)
     return regarding if regarding.kind else None

@@ -58,7 +58,7 @@ class _Call(Struct):
     Attributes:
         started: When the request arrived. All times are event loop times.
         deadline: When the evaluation should end with a verdict.
-        cancel_at: A little after `deadline`. An evaluation that is still running is cancelled, and the request is denied.
+        cancel_at: A little after `deadline`. An evaluation that is still running is canceled, and the request is denied.
         pending_audit: The evaluation of images in mode Audit, if it continues after the answer.
     """
 
@@ -298,7 +298,7 @@ class AdmissionHandler:
         now = asyncio.get_running_loop().time()
         if snapshot is None or now >= call.deadline:
             return ()
-        # The evaluation should return by `deadline`. If it does not, it is cancelled at the later `call.deadline`.
+        # The evaluation should return by `deadline`. If it does not, it is canceled at the later `call.deadline`.
         deadline = min(now + self._limits.restart_warning_wait, call.deadline)
         try:
             async with asyncio.timeout_at(call.deadline):

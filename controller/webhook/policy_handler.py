@@ -1,7 +1,7 @@
 """`/policies`: checks Sigward's own resources when they are written.
 
-An error that would otherwise appear only later is denied here: invalid keys, patterns, scopes and expiry times, and misspelt
-fields. The CRDs' schema accepts unknown fields so that this check can name them.
+An error that would otherwise appear only later is denied here: invalid keys, patterns, scopes and expiry times, and
+misspelled fields. The CRDs' schema accepts unknown fields so that this check can name them.
 
 A stored resource may always be deleted. An update that keeps the spec does not check the spec again. An older version of
 Sigward may have accepted a spec that this version refuses, and its labels and finalizers must remain editable.
@@ -301,7 +301,7 @@ def _metadata_bytes(value: Mapping[str, Any]) -> int:
 def _has_same_spec(value: Mapping[str, Any], old: object) -> bool:
     """Whether nothing but the metadata and the status changes.
 
-    Comparing only `spec` would not do: a new top-level field, such as a misspelt `sepc`, must be checked and refused.
+    Comparing only `spec` would not do: a new top-level field, such as a misspelled `sepc`, must be checked and refused.
     """
     return isinstance(old, Mapping) and _without_metadata_and_status(value) == _without_metadata_and_status(old)
 

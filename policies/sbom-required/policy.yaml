@@ -1,4 +1,4 @@
-# Images need a signature, and a complete SBOM without denied packages and licences.
+# Images need a signature, and a complete SBOM without denied packages and licenses.
 apiVersion: sigward.dev/v1alpha1
 kind: ClusterTrustPolicy
 metadata:

@@ -131,7 +131,7 @@ def test_an_sbom_without_comparable_packages_warns(purl: str, expected: tuple[st
     assert result(sbom, ALL_VERSIONS) == expected
 
 
-def test_the_flavours_of_guava_have_the_order_of_maven() -> None:
+def test_the_flavors_of_guava_have_the_order_of_maven() -> None:
     events = [{"introduced": "31.0-android"}, {"fixed": "32.0.0-android"}]
     feed = feed_of(osv_record("GHSA-1", "Maven", "com.google.guava:guava", events=events))
     versions = ("30.1-jre", "31.0-android", "31.0-jre", "32.0.0-android", "32.0.0-jre")
@@ -141,7 +141,7 @@ def test_the_flavours_of_guava_have_the_order_of_maven() -> None:
     ]
 
 
-def test_a_last_affected_version_includes_both_flavours_of_guava() -> None:
+def test_a_last_affected_version_includes_both_flavors_of_guava() -> None:
     feed = feed_of(osv_record("GHSA-1", "Maven", "g:guava", events=[{"introduced": "0"}, {"last_affected": "31.1-android"}]))
     for version in ("31.1-android", "31.1-jre", "31.1", "32.0.0-jre"):
         assert bool(feed.lookup("maven", "g/guava", version)) == version.startswith("31"), version

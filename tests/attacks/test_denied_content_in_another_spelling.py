@@ -1,4 +1,4 @@
-"""A denied package or licence is in the SBOM, in a spelling that a particular tool writes."""
+"""A denied package or license is in the SBOM, in a spelling that a particular tool writes."""
 
 from typing import Any
 
@@ -100,8 +100,8 @@ def test_a_web_address_is_no_package_url() -> None:
         assert of_package(denied, unreadable) == "SbomIncomplete"
 
 
-def of_licence(text: str, **lists: Any) -> str:
-    """The result for a licence with this name, which is the same in both formats."""
+def of_license(text: str, **lists: Any) -> str:
+    """The result for a license with this name, which is the same in both formats."""
     rule = {"sbom": {"licenses": lists}}
     described = [{"licenseId": "LicenseRef-1", "name": text, "extractedText": "NOASSERTION"}]
     in_spdx = code(rule, (SPDX, {**bill(SPDX, licenseDeclared="LicenseRef-1"), "hasExtractedLicensingInfos": described}))
@@ -123,15 +123,15 @@ def of_licence(text: str, **lists: Any) -> str:
         (f"MIT, Eclipse Public License 1.0 ({EPL})", "MIT"),
     ],
 )
-def test_several_licences_in_one_text(text: str, second: str) -> None:
+def test_several_licenses_in_one_text(text: str, second: str) -> None:
     for denied in ("EPL-1.0", second):
-        assert of_licence(text, deny=[denied]) == "LicenseDenied"
-        assert of_licence(text, allow=[denied]) == "LicenseDenied"
-    assert of_licence(text, deny=["AGPL-*"], onUnrecognized="Deny") == ""
-    assert of_licence(text, allow=["EPL-1.0", second]) == ""
+        assert of_license(text, deny=[denied]) == "LicenseDenied"
+        assert of_license(text, allow=[denied]) == "LicenseDenied"
+    assert of_license(text, deny=["AGPL-*"], onUnrecognized="Deny") == ""
+    assert of_license(text, allow=["EPL-1.0", second]) == ""
     for addition in (", https://example.com/terms", ", not for commercial use"):
-        assert of_licence(text + addition, allow=["EPL-1.0", second]) == "LicenseDenied"
-        assert of_licence(text + addition, deny=["EPL-1.0"]) == "LicenseDenied"
+        assert of_license(text + addition, allow=["EPL-1.0", second]) == "LicenseDenied"
+        assert of_license(text + addition, deny=["EPL-1.0"]) == "LicenseDenied"
 
 
 @pytest.mark.parametrize(
@@ -148,11 +148,11 @@ def test_several_licences_in_one_text(text: str, second: str) -> None:
         ("https://api.github.com/licenses/mit", "MIT"),
     ],
 )
-def test_a_licence_only_by_its_address(address: str, identifier: str) -> None:
+def test_a_license_only_by_its_address(address: str, identifier: str) -> None:
     by_url = (CYCLONEDX, bill(CYCLONEDX, licenses=[{"license": {"url": address}}]))
-    assert of_licence(address, deny=[identifier]) == "LicenseDenied"
-    assert of_licence(address, allow=[identifier]) == ""
-    assert of_licence(f"https://example.com/?{address}", allow=[identifier]) == "LicenseDenied"
+    assert of_license(address, deny=[identifier]) == "LicenseDenied"
+    assert of_license(address, allow=[identifier]) == ""
+    assert of_license(f"https://example.com/?{address}", allow=[identifier]) == "LicenseDenied"
     assert code({"sbom": {"licenses": {"deny": [identifier]}}}, by_url) == "LicenseDenied"
     assert code({"sbom": {"licenses": {"allow": [identifier]}}}, by_url) == ""
 
@@ -164,6 +164,6 @@ def test_a_licence_only_by_its_address(address: str, identifier: str) -> None:
         ("https://docs.python.org/3/license.html#openssl", "Python-2.0.1"),
     ],
 )
-def test_a_fragment_may_select_another_licence_of_its_page(address: str, of_the_page: str) -> None:
-    assert of_licence(address, allow=[of_the_page]) == "LicenseDenied"
-    assert of_licence(address, deny=["CC-BY-NC-*"], onUnrecognized="Deny") == "LicenseDenied"
+def test_a_fragment_may_select_another_license_of_its_page(address: str, of_the_page: str) -> None:
+    assert of_license(address, allow=[of_the_page]) == "LicenseDenied"
+    assert of_license(address, deny=["CC-BY-NC-*"], onUnrecognized="Deny") == "LicenseDenied"

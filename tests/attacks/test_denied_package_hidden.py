@@ -171,7 +171,7 @@ def test_a_document_with_two_lists_of_components_is_rejected(twice: str, code: C
 
 
 @pytest.mark.parametrize(
-    ("spelt", "denied"),
+    ("spelled", "denied"),
     [
         *(("GPL-3.0", "GPL-3.0-only"), ("gpl-3.0-ONLY", "GPL-3.0-only"), ("GPL-3.0+", "GPL-3.0-or-later")),
         *(("GPL-3.0-only", "GPL-3.0"), ("LGPL-2.1", "LGPL-2.1-only"), ("MIT AND (GPL-3.0)", "GPL-3.0-only")),
@@ -190,10 +190,10 @@ def test_a_document_with_two_lists_of_components_is_rejected(twice: str, code: C
         *(("SSPLv1", "SSPL-1.0"), ("BSL 1.1", "BUSL-1.1"), ("MIT / Server Side Public License, v 1", "SSPL-1.0")),
     ],
 )
-def test_a_licence_is_denied_in_every_spelling(spelt: str, denied: str) -> None:
+def test_a_license_is_denied_in_every_spelling(spelled: str, denied: str) -> None:
     for document, kind in (
-        (with_part(part("pkg:npm/a@1", name="a", version="1", licenses=[{"license": {"name": spelt}}])), CYCLONEDX),
-        (bill(SPDX, licenseConcluded="NOASSERTION", licenseDeclared=spelt), SPDX),
+        (with_part(part("pkg:npm/a@1", name="a", version="1", licenses=[{"license": {"name": spelled}}])), CYCLONEDX),
+        (bill(SPDX, licenseConcluded="NOASSERTION", licenseDeclared=spelled), SPDX),
     ):
         found = report_for(document, kind, licenses={"deny": [denied]})
         assert (found.verdict, reason_codes(found)) == (Verdict.DENY, {Code.LICENSE_DENIED})
@@ -205,7 +205,7 @@ def test_a_licence_is_denied_in_every_spelling(spelt: str, denied: str) -> None:
     + [f"MIT{sign * 5000}non-commercial" for sign in " -"],
     ids=lambda name: name[:24].strip(),
 )
-def test_an_allowed_licence_with_a_restriction_is_denied(name: str) -> None:
+def test_an_allowed_license_with_a_restriction_is_denied(name: str) -> None:
     """Words in non-Latin scripts were ignored, and any text after WITH was read as an additional permission."""
     document = {**bill(CYCLONEDX), "components": [part("pkg:npm/a@1", name="a", licenses=[{"license": {"name": name}}])]}
     found = report_for(document, CYCLONEDX, licenses={"allow": ["MIT"]})
@@ -280,20 +280,20 @@ def test_an_unreadable_url_is_denied(purl: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "licences",
+    "licenses",
     [
         [{"expression": "MIT", "license": {"id": "GPL-3.0-only"}}],
         [{"license": {"id": "MIT", "name": "GPL-3.0-only"}}],
     ],
 )
-def test_a_licence_next_to_another_in_one_entry_is_denied(licences: Any) -> None:
+def test_a_license_next_to_another_in_one_entry_is_denied(licenses: Any) -> None:
     found = report_for(
-        with_part(part("pkg:npm/a@1", name="a", version="1", licenses=licences)), CYCLONEDX, licenses={"deny": ["GPL-*"]}
+        with_part(part("pkg:npm/a@1", name="a", version="1", licenses=licenses)), CYCLONEDX, licenses={"deny": ["GPL-*"]}
     )
     assert (found.verdict, reason_codes(found)) == (Verdict.DENY, {Code.LICENSE_DENIED})
 
 
-def test_licences_that_are_not_a_list_are_rejected() -> None:
+def test_licenses_that_are_not_a_list_are_rejected() -> None:
     document = with_part(part("pkg:npm/a@1", name="a", version="1", licenses={"license": {"id": "GPL-3.0-only"}}))
     found = report_for(document, CYCLONEDX, licenses={"deny": ["GPL-*"]})
     assert (found.verdict, reason_codes(found)) == (Verdict.DENY, {Code.MALFORMED})

@@ -104,9 +104,9 @@ def test_a_change_of_one_policy_compiles_only_this_policy() -> None:
     memory = CompilationCache()
     documents = [CORP, *(policy_document(spec(), f"p{number}", namespace="shop") for number in range(3))]
     before = compile_policies(documents, 1, LIMITS, cache=memory)
-    labelled = {**CORP.value, "metadata": {**CORP.value["metadata"], "labels": {"team": "a"}}, "status": {}}
+    labeled = {**CORP.value, "metadata": {**CORP.value["metadata"], "labels": {"team": "a"}}, "status": {}}
     changed = policy_document(spec(authority_for("dev")), "p1", namespace="shop")
-    after = compile_policies([Document(labelled), documents[1], changed, documents[3]], 2, LIMITS, cache=memory)
+    after = compile_policies([Document(labeled), documents[1], changed, documents[3]], 2, LIMITS, cache=memory)
     assert [_named(after, name) is _named(before, name) for name in ("corp", "p0", "p1", "p2")] == [True, True, False, True]
     assert verdict(before, SIGNED).verdict == "Allow"
     assert (verdict(after, SIGNED).verdict, reason_codes(verdict(after, SIGNED))) == ("Deny", {"WrongKey"})

@@ -38,7 +38,7 @@ def test_an_unknown_namespace_is_denied_whatever_the_value_of_on_unavailable(sig
 
 
 def test_labels_of_an_unknown_namespace_do_not_count_as_absent() -> None:
-    """If the unknown namespace counted as unlabelled, no policy would select it and evaluate the image."""
+    """If the unknown namespace counted as unlabeled, no policy would select it and evaluate the image."""
     match = {"images": ["*/**"], "namespaceSelector": {"matchExpressions": [{"key": "guarded", "operator": "Exists"}]}}
     report = verdict(policy_document(spec(match=match)), workload=Workload("shop", {}, "Pod"))
     assert report.verdict is Verdict.DENY

@@ -80,8 +80,8 @@ async def test_other_bytes_under_a_digest_are_rejected(registry: FaultyRegistry,
     other = ImageBuilder(registry).image("shop/web", "evil")
     stored = registry.manifest("shop/web", other.digest)
     assert stored
-    for behaviour in (faults.content(stored.content), faults.status(200, {}, stored.content)):
-        registry.inject(behaviour, Kind.MANIFEST)
+    for behavior in (faults.content(stored.content), faults.status(200, {}, stored.content)):
+        registry.inject(behavior, Kind.MANIFEST)
         assert (await _refusal(registry, image.pinned)).reason.code is Code.DIGEST_MISMATCH
         registry.heal()
     # By tag the bytes are another image, and that is what their digest says.

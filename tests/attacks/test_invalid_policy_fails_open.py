@@ -1,4 +1,4 @@
-"""Attack 39: a policy that does not compile, or a misspelt restriction, fails open."""
+"""Attack 39: a policy that does not compile, or a misspelled restriction, fails open."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ from tests.support.signers.keys import signing_key
 IMAGES = ["registry.example.com/shop/**"]
 SIGNED = (signature(signing_key()), image_bundle(signing_key()))
 
-MISSPELT = [
+MISSPELLED = [
     spec(requires=[{"name": "two", "signature": {"threshold": 2}}]),
     spec(require=[{"name": "two", "signature": {"treshold": 2}}]),
     spec(require=[{"name": "bill", "sbom": {"packages": {"denny": ["pkg:npm/event-stream@3.3.6"]}}}]),
@@ -37,7 +37,7 @@ NOT_COMPILING = [
 ]
 
 
-@pytest.mark.parametrize("written", [*MISSPELT, *NOT_COMPILING])
+@pytest.mark.parametrize("written", [*MISSPELLED, *NOT_COMPILING])
 def test_an_invalid_policy_denies_matching_images_even_if_signed(written: Any) -> None:
     report = verdict(policy_document(written), *SIGNED)
     assert report.verdict is Verdict.DENY
@@ -45,8 +45,8 @@ def test_an_invalid_policy_denies_matching_images_even_if_signed(written: Any) -
     assert str(report.policies[0].policy) == "corp"
 
 
-@pytest.mark.parametrize("written", MISSPELT)
-def test_the_reason_names_the_misspelt_field(written: Any) -> None:
+@pytest.mark.parametrize("written", MISSPELLED)
+def test_the_reason_names_the_misspelled_field(written: Any) -> None:
     (result,) = verdict(policy_document(written), *SIGNED).policies
     assert "unknown field: expected" in str(result.reason)
 

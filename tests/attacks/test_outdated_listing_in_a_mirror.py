@@ -331,7 +331,7 @@ async def test_the_cache_serves_an_entry_that_it_does_not_list_only_in_an_outage
     "answer", [faults.status(404), faults.status(401), faults.content(b"{}")], ids=["404", "401", "other"]
 )
 async def test_a_mirror_that_does_not_serve_a_failing_scan_does_not_erase_it(
-    night: Mirrored, kind: Kind, answer: faults.Behaviour
+    night: Mirrored, kind: Kind, answer: faults.Behavior
 ) -> None:
     night.attest(style=Style.BUNDLE)
     night.attest(ok=False, style=Style.BUNDLE)

@@ -237,7 +237,7 @@ async def test_large_payloads_wait_for_a_reservation_and_release_it() -> None:
         assert (budget.calls, budget.most, budget.held) == (1, 400_000, 0)
 
 
-async def test_a_cancelled_lookup_releases_its_reservation() -> None:
+async def test_a_canceled_lookup_releases_its_reservation() -> None:
     async with FaultyRegistry() as registry:
         image = ImageBuilder(registry).image("shop/web", "1.4")
         blob = registry.put_blob("shop/web", b"x" * 100_000)
@@ -277,12 +277,12 @@ async def test_bodies_with_a_wrong_length_are_rejected() -> None:
         blob = Descriptor("application/x", registry.put_blob("shop/web", b"content"), 7)
         async with transport(registry) as connections:
             client = RegistryClient(connections)
-            for behaviour, words in (
+            for behavior, words in (
                 (faults.lying_length(2**40), f"{2**40} announced"),
                 (faults.endless(), "more"),
                 (faults.gzip_bomb(MIB), "gzip"),
             ):
-                registry.inject(behaviour, Kind.MANIFEST, Kind.BLOB)
+                registry.inject(behavior, Kind.MANIFEST, Kind.BLOB)
                 for question in (client.resolve(image.reference), client.blob(image.repository, blob, limit=100)):
                     with pytest.raises(Refused) as caught:
                         await question
@@ -316,13 +316,13 @@ async def test_memory_stays_limited_for_every_response() -> None:
             registry.put_manifest(path, b"{}", tag="latest")
             registry.inject(faults.status(200, {"Content-Type": OCI_MANIFEST}, raw), Kind.MANIFEST, path=f"/{path}/")
             cases.append(f"manifest {path}")
-        for name, behaviour in (
+        for name, behavior in (
             ("endless", faults.endless()),
             ("bomb", faults.gzip_bomb()),
             ("lying", faults.lying_length(2**40)),
         ):
             image = images.image(f"{name}/web", "latest")
-            registry.inject(behaviour, path=f"/{name}/")
+            registry.inject(behavior, path=f"/{name}/")
             blob = registry.put_blob(image.path, b"content")
             cases += [f"manifest {image.path}", f"blob {image.path} {blob} 7", f"image {image.path} {image.digest}"]
         image = images.image("errors/web", "latest")

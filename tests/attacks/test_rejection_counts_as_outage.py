@@ -28,7 +28,7 @@ from tests.support.servers.zoo_failures import (
     QUAY_KEY,
     READ_ONLY,
     ZOT_STORAGE,
-    Behaviour,
+    Behavior,
     Exchange,
     Failure,
     Seen,
@@ -55,8 +55,8 @@ class Scene:
     async def verdict(self, image: object = None) -> tuple[bool, list[str]]:
         return await pod_verdict(self.webhook, image or self.image.reference)
 
-    def answer_with(self, behaviour: Behaviour) -> None:
-        self.registry.fail(Failure("", "", Seen.REJECTION, behaviour))
+    def answer_with(self, behavior: Behavior) -> None:
+        self.registry.fail(Failure("", "", Seen.REJECTION, behavior))
 
     async def admits_in_an_outage(self) -> bool:
         async def unavailable(_: Exchange) -> web.Response:
@@ -220,7 +220,7 @@ async def test_quoted_credentials_are_no_sign(login: dict[str, str], tmp_path: P
 async def test_an_invented_token_with_an_unknown_key_is_rejected(tmp_path: Path) -> None:
     async def only_the_invented_token(exchange: Exchange) -> web.StreamResponse:
         is_invented = exchange.request.headers.get("Authorization") == "Bearer invented"
-        return await QUAY_KEY.behaviour(exchange) if is_invented else oci_error(401, "UNAUTHORIZED")
+        return await QUAY_KEY.behavior(exchange) if is_invented else oci_error(401, "UNAUTHORIZED")
 
     async with known_image(QUAY, tmp_path, Style.BUNDLE, registrytoken="invented") as scene:
         scene.answer_with(only_the_invented_token)

@@ -33,8 +33,8 @@ def index(images: ImageBuilder, signer: Signer) -> Image:
 
 
 def broken(*digests: object) -> dict[str, Any]:
-    """An Audit policy with a misspelt field."""
-    return policy("revoked", mode="Audit", misspelt=True, revoked={"digests": [str(digest) for digest in digests]})
+    """An Audit policy with a misspelled field."""
+    return policy("revoked", mode="Audit", misspelled=True, revoked={"digests": [str(digest) for digest in digests]})
 
 
 SIGNED = policy(authorities=[authority("release", RELEASE)])

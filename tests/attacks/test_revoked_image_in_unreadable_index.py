@@ -25,7 +25,7 @@ from tests.support.signers.keys import signing_key
 @pytest.mark.parametrize("tagged", [False, True])
 @pytest.mark.parametrize("flaw", ["unknown algorithm", "missing index"])
 @pytest.mark.parametrize(
-    "fields", [{}, {"onUnavailable": "Warn"}, {"mode": "Audit", "misspelt": True}], ids=["enforced", "lenient", "invalid"]
+    "fields", [{}, {"onUnavailable": "Warn"}, {"mode": "Audit", "misspelled": True}], ids=["enforced", "lenient", "invalid"]
 )
 async def test_the_index_is_denied_despite_an_exception(
     registry: EmbeddedRegistry, images: ImageBuilder, fields: dict[str, Any], flaw: str, *, tagged: bool
@@ -67,7 +67,9 @@ def test_the_digest_alone_suffices_only_in_an_outage(code: Code, expected: Verdi
 
 
 @pytest.mark.parametrize("mode", ["Audit", "Warn"])
-@pytest.mark.parametrize("fields", [{}, {"onUnavailable": "Warn"}, {"misspelt": True}], ids=["plain", "lenient", "invalid"])
+@pytest.mark.parametrize(
+    "fields", [{}, {"onUnavailable": "Warn"}, {"misspelled": True}], ids=["plain", "lenient", "invalid"]
+)
 @pytest.mark.parametrize("code", [Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.INTERNAL, Code.UNREACHABLE])
 def test_a_provoked_failure_denies_in_every_mode(mode: str, fields: dict[str, Any], code: Code) -> None:
     def is_denied(image: Reference, **revoked: Any) -> bool:
@@ -86,7 +88,7 @@ def test_a_provoked_failure_denies_in_every_mode(mode: str, fields: dict[str, An
 
 @pytest.mark.parametrize(
     "fields",
-    [{"mode": "Audit"}, {"mode": "Warn"}, {"onUnavailable": "Warn"}, {"mode": "Audit", "misspelt": True}, {}],
+    [{"mode": "Audit"}, {"mode": "Warn"}, {"onUnavailable": "Warn"}, {"mode": "Audit", "misspelled": True}, {}],
     ids=["audit", "warn", "lenient", "invalid", "exception"],
 )
 async def test_with_require_access_a_withheld_login_denies_and_an_outage_does_not(

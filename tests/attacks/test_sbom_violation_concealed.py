@@ -1,4 +1,4 @@
-"""A denied licence or package is concealed by a placeholder, a missing detail, or the spelling of a media type."""
+"""A denied license or package is concealed by a placeholder, a missing detail, or the spelling of a media type."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -24,11 +24,11 @@ from tests.support.scenes.stored_documents import ALLOWED, MANIFEST, RELEASE, do
         {"spdxId": "SPDXRef:Nothing", "name": "NOASSERTION", "simplelicensing_licenseText": "NOASSERTION"},
     ],
 )
-@pytest.mark.parametrize("licences", [{"deny": ["AGPL-*"]}, {"allow": ["MIT"]}])
-def test_no_assertion_does_not_hide_the_declared_licence(members: dict[str, str], licences: dict[str, Any]) -> None:
-    policy = policy_document(spec(authority_for(), require=[{"name": "licences", "sbom": {"licenses": licences}}]))
-    for licence, expected in (("AGPL-3.0-only", ("Deny", {"LicenseDenied"})), ("MIT", ALLOWED)):
-        sbom = spdx3.document(spdx3.package(), *spdx3.only_declared(licence, **members))
+@pytest.mark.parametrize("licenses", [{"deny": ["AGPL-*"]}, {"allow": ["MIT"]}])
+def test_no_assertion_does_not_hide_the_declared_license(members: dict[str, str], licenses: dict[str, Any]) -> None:
+    policy = policy_document(spec(authority_for(), require=[{"name": "licenses", "sbom": {"licenses": licenses}}]))
+    for license, expected in (("AGPL-3.0-only", ("Deny", {"LicenseDenied"})), ("MIT", ALLOWED)):
+        sbom = spdx3.document(spdx3.package(), *spdx3.only_declared(license, **members))
         report = verdict([policy], attestation(statement(spdx3.TYPE, sbom), RELEASE))
         assert (report.verdict.value, set(reason_codes(report))) == expected
 

@@ -159,12 +159,12 @@ async def test_the_signature_of_an_older_document_bridges_an_outage_only_within_
         older, newer = (scene.documents.attach(image, scanned(f"{CLEAN}-{number}")) for number in range(2))
         (signature,) = scene.signer.sign(older, RELEASE)
         scene.signer.sign(newer, UNTRUSTED)
-        own, neighbours = requiring("sbom", MANIFEST), requiring("sbom", MANIFEST)
-        neighbours["spec"]["authorities"] = [authority("release", UNTRUSTED)]
+        own, neighbors = requiring("sbom", MANIFEST), requiring("sbom", MANIFEST)
+        neighbors["spec"]["authorities"] = [authority("release", UNTRUSTED)]
         assert await scene.result(image, own) == ALLOWED
         scene.registry.delete_manifest(image.path, signature.digest)
         scene.gate.clock.pass_(2 * 24 * 3600)
-        assert await scene.result(image, neighbours) == ALLOWED  # this renews only the first round
+        assert await scene.result(image, neighbors) == ALLOWED  # this renews only the first round
 
         scene.registry.inject(faults.status(503))
         assert await scene.result(image, own) == ("Deny", {"RegistryError"})

@@ -37,9 +37,9 @@ def _image(registry: FaultyRegistry) -> Image:
     return ImageBuilder(registry).image("shop/web", "1.4")
 
 
-@pytest.mark.parametrize("behaviour", ["slow", "hang", "drip"])
-async def test_the_reason_names_a_slow_registry_at_the_deadline(behaviour: str) -> None:
-    fault = {"slow": faults.slow(30), "hang": faults.hang(), "drip": faults.endless(b" ", pause=0.02)}[behaviour]
+@pytest.mark.parametrize("behavior", ["slow", "hang", "drip"])
+async def test_the_reason_names_a_slow_registry_at_the_deadline(behavior: str) -> None:
+    fault = {"slow": faults.slow(30), "hang": faults.hang(), "drip": faults.endless(b" ", pause=0.02)}[behavior]
     async with FaultyRegistry() as registry:
         image = _image(registry)
         registry.inject(fault, Kind.MANIFEST)

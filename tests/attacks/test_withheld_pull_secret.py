@@ -25,7 +25,7 @@ WARNING = "may be a revoked image"
 @pytest.mark.parametrize("status", [401, 403, 503])
 @pytest.mark.parametrize(
     "fields",
-    [{"mode": "Audit"}, {"mode": "Warn"}, {"onUnavailable": "Warn"}, {"mode": "Audit", "misspelt": True}, {}],
+    [{"mode": "Audit"}, {"mode": "Warn"}, {"onUnavailable": "Warn"}, {"mode": "Audit", "misspelled": True}, {}],
     ids=["audit", "warn", "lenient", "invalid", "exception"],
 )
 async def test_the_admission_has_a_warning(faulty_registry: FaultyRegistry, fields: dict[str, Any], status: int) -> None:

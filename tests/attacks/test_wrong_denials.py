@@ -148,18 +148,18 @@ def _by_apko(kind: str) -> dict[str, Any]:
         ([_MUSL, {"name": "x", "primaryPackagePurpose": "OPERATING-SYSTEM", "licenseDeclared": "GPL-2.0"}], "LicenseDenied"),
         ([{"name": "alpine", "versionInfo": "3.22", "primaryPackagePurpose": "OPERATING-SYSTEM"}], "LicenseDenied"),
     ],
-    ids=["Trivy", "apko", "an image inside", "a package", "a system that says its licence", "nothing but a system"],
+    ids=["Trivy", "apko", "an image inside", "a package", "a system that says its license", "nothing but a system"],
 )
-async def test_operating_systems_and_layers_need_no_licence(
+async def test_operating_systems_and_layers_need_no_license(
     registry: FaultyRegistry, image: Image, packages: list[dict[str, Any]], refused: str | None
 ) -> None:
-    """Scanners list the operating system as a package, and apko also the layers. They failed every list of licences."""
+    """Scanners list the operating system as a package, and apko also the layers. They failed every list of licenses."""
     Signer(registry).attest(image, signing_key(), predicate_type=_SPDX, predicate=_spdx(*packages))
     report = await _evaluate(image, {"name": "listed", "sbom": _STRICT})
     assert (report.verdict, codes(report)) == ((Verdict.DENY, [refused]) if refused else (Verdict.ALLOW, []))
 
 
-async def test_an_operating_system_in_cyclonedx_needs_no_licence(registry: FaultyRegistry, image: Image) -> None:
+async def test_an_operating_system_in_cyclonedx_needs_no_license(registry: FaultyRegistry, image: Image) -> None:
     """Trivy and Syft write it there, too."""
     system = {"type": "operating-system", "name": "alpine", "version": "3.22"}
     musl = {"type": "library", "name": "musl", "version": "1.2.5", "licenses": [{"expression": "MIT"}]}

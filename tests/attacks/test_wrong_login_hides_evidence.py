@@ -27,7 +27,7 @@ from tests.support.scenes.denied_packages import BILL, RELEASE, SIGNED, WITH_DEN
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.authentication import Account, BasicAuthentication, TokenAuthentication
-from tests.support.servers.faults import Behaviour, Call
+from tests.support.servers.faults import Behavior, Call
 from tests.support.servers.registry import FaultyRegistry
 
 TENANT = Account("tenant", "wrong")
@@ -39,12 +39,12 @@ def corp(*require: dict[str, Any]) -> dict[str, Any]:
     return policy(authorities=[authority("release", RELEASE)], require=list(require), onUnavailable="Warn")
 
 
-def for_the_tenants_login(behaviour: Behaviour) -> Behaviour:
-    """The registry answers the tenant's login with `behaviour`, and the remaining requests normally."""
+def for_the_tenants_login(behavior: Behavior) -> Behavior:
+    """The registry answers the tenant's login with `behavior`, and the remaining requests normally."""
 
     async def behave(call: Call) -> web.StreamResponse:
         tenant = call.request.headers.get("Authorization") == HEADER
-        return await (behaviour(call) if tenant else call.proceed())
+        return await (behavior(call) if tenant else call.proceed())
 
     return behave
 

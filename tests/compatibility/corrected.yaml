@@ -1,6 +1,6 @@
 # Deliberate differences from the released versions. Each entry has a `reason`, and one of these:
 #   differences  the lines that a failing test of the interface prints. A line that no release has fails the test, too.
-#   test         the ID of the test that shows a corrected verdict or behaviour. The test must exist.
+#   test         the ID of the test that shows a corrected verdict or behavior. The test must exist.
 - reason: A status of a responder needs further questions, and with 4 of them a good answer was not reached.
   differences: |
     settings: limits.revocationRounds: default: released 4, present 6
@@ -135,10 +135,10 @@
   test: tests/integration/messages/test_advice_is_safe.py::test_a_warning_has_the_step_of_the_refusal_in_every_output
 - reason: Provenance that the signer's certificate contradicts is refused.
   test: tests/attacks/test_provenance_contradicts_certificate.py::test_each_claim
-- reason: Each of several licences in one text counts, for allow and deny.
-  test: tests/attacks/test_denied_content_in_another_spelling.py::test_several_licences_in_one_text
-- reason: A well-known address is its licence, for allow and deny.
-  test: tests/attacks/test_denied_content_in_another_spelling.py::test_a_licence_only_by_its_address
+- reason: Each of several licenses in one text counts, for allow and deny.
+  test: tests/attacks/test_denied_content_in_another_spelling.py::test_several_licenses_in_one_text
+- reason: A well-known address is its license, for allow and deny.
+  test: tests/attacks/test_denied_content_in_another_spelling.py::test_a_license_only_by_its_address
 - reason: Package URLs in the spellings of Xray, apko and older Syft match denied packages.
   test: tests/attacks/test_denied_content_in_another_spelling.py::test_package_url
 - reason: Go versions without tags are compared with a bound of the same form by their times.
@@ -149,8 +149,8 @@
   test: tests/attacks/test_denied_content_in_another_spelling.py::test_a_web_address_is_no_package_url
 - reason: CycloneDX's predicate type may end in a version.
   test: tests/integration/gate/test_cases.py::test_case
-- reason: A report of a scan for licences or secrets is no vulnerability scan.
-  test: tests/interop/test_scanner_documents.py::test_trivy_for_licences
+- reason: A report of a scan for licenses or secrets is no vulnerability scan.
+  test: tests/interop/test_scanner_documents.py::test_trivy_for_licenses
 - reason: An OpenVEX statement about a library in a program applies in that program.
   test: tests/interop/test_scanner_documents.py::test_trivy_names_the_program_of_a_library
 - reason: An OpenVEX statement applies to the same package and version in another spelling.
@@ -286,8 +286,8 @@
   test: tests/integration/operator/test_list_is_current.py::test_a_change_that_the_operator_has_not_noticed_makes_its_scope_unknown
 - reason: Composer's patch releases, such as 2.4.3-p1, were ordered before their release.
   test: tests/unit/policy/predicates/test_version_ranges.py::test_a_notation_has_the_meaning_of_its_ecosystem
-- reason: In Syft's SPDX 3, the placeholder for no concluded licence hid the declared one.
-  test: tests/attacks/test_sbom_violation_concealed.py::test_no_assertion_does_not_hide_the_declared_licence
+- reason: In Syft's SPDX 3, the placeholder for no concluded license hid the declared one.
+  test: tests/attacks/test_sbom_violation_concealed.py::test_no_assertion_does_not_hide_the_declared_license
 - reason: A stored document was not read if its media type had a parameter.
   test: tests/attacks/test_sbom_violation_concealed.py::test_a_media_type_may_have_a_parameter
 - reason: Ignoring a record admitted the packages of other records with a common alias.
@@ -299,7 +299,7 @@
 - reason: An SBOM without package URLs passed a feed without a warning.
   test: tests/attacks/test_advisory_for_another_package.py::test_an_sbom_without_comparable_packages_warns
 - reason: A feed ordered Guava's 32.0.0-jre before 32.0.0-android.
-  test: tests/attacks/test_advisory_for_another_package.py::test_the_flavours_of_guava_have_the_order_of_maven
+  test: tests/attacks/test_advisory_for_another_package.py::test_the_flavors_of_guava_have_the_order_of_maven
 - reason: find reported the absence of a package although its record could match nothing.
   test: tests/integration/cli/find/test_osv.py::test_an_own_record_that_cannot_match_proves_no_absence
 - reason: A key that a cluster policy revokes still signed feeds.

@@ -36,7 +36,7 @@ class Load:
         return self.admitted + len(self.failed)
 
     async def run(self) -> None:
-        """Create Pods until cancelled."""
+        """Create Pods until canceled."""
         context = ssl.create_default_context(cafile=str(self.own.certificate))
         headers = {"Authorization": f"Bearer {self.own.token}"}
         async with ClientSession(connector=TCPConnector(ssl=context), headers=headers) as session:

@@ -62,7 +62,7 @@ def test_every_pod_meets_the_restricted_pod_security_standard(cluster: Cluster, 
 def shop(cluster: Cluster, namespace: str) -> Iterator[str]:
     """A namespace with workloads, covered by a webhook that never answers."""
     for kind in KINDS:
-        cluster.apply(labelled(kind, namespace))
+        cluster.apply(labeled(kind, namespace))
     selector = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [namespace]}
     values = {"nameOverride": NAME, "webhook": {"namespaceSelector": {"matchExpressions": [selector]}}}
     configuration = chart.one("ValidatingWebhookConfiguration", NAME, values)
@@ -75,7 +75,7 @@ def shop(cluster: Cluster, namespace: str) -> Iterator[str]:
     cluster.kubectl("delete", "validatingwebhookconfiguration", NAME)
 
 
-def labelled(kind: str, namespace: str, image: str = "registry.invalid/shop/web:1", **labels: str) -> Any:
+def labeled(kind: str, namespace: str, image: str = "registry.invalid/shop/web:1", **labels: str) -> Any:
     ends = {"restartPolicy": "Never"} if kind == "CronJob" else {}
     document = workload(kind, pod_spec(image, **ends), namespace=namespace)
     document["metadata"] |= {"name": kind.lower(), "labels": labels}
@@ -89,12 +89,12 @@ def labelled(kind: str, namespace: str, image: str = "registry.invalid/shop/web:
 
 def test_changes_without_a_new_pod_template_pass_without_a_replica(cluster: Cluster, shop: str) -> None:
     for kind in KINDS:
-        done = cluster.apply(labelled(kind, shop, changed="yes"), check=False)
+        done = cluster.apply(labeled(kind, shop, changed="yes"), check=False)
         assert done.returncode == 0, done.stderr
     scaled = cluster.kubectl("-n", shop, "scale", "deployment", "deployment", "--replicas=0", check=False)
     assert scaled.returncode == 0, scaled.stderr
     for kind in KINDS:
-        done = cluster.apply(labelled(kind, shop, "registry.invalid/shop/other:1"), check=False)
+        done = cluster.apply(labeled(kind, shop, "registry.invalid/shop/other:1"), check=False)
         assert done.returncode != 0, kind
         assert 'failed calling webhook "validate.sigward.dev"' in done.stderr
     assert cluster.kubectl("-n", shop, "delete", "deployment", "deployment", check=False).returncode == 0

@@ -95,10 +95,10 @@ def test_the_schema_refuses_invalid_fields(cluster: Cluster, change: dict[str, A
     assert message in done.stderr
 
 
-def test_a_misspelt_field_is_stored_for_the_webhooks_validation(cluster: Cluster) -> None:
+def test_a_misspelled_field_is_stored_for_the_webhooks_validation(cluster: Cluster) -> None:
     """Pruning would silently drop the restriction. Kept, the webhook refuses the policy, or the policy denies its images."""
     bill = {"name": "bill", "sbom": {"packages": {"denny": ["pkg:npm/x"]}}}
-    document = named({**GOOD, "spec": {**GOOD["spec"], "require": [bill]}}, "misspelt")
+    document = named({**GOOD, "spec": {**GOOD["spec"], "require": [bill]}}, "misspelled")
     done = cluster.create(document, "--dry-run=server", "-o", "json")
     assert done.returncode == 0, done.stderr
     kept = yaml.safe_load(done.stdout)

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.background import Loop
 from tests.e2e.runbook import following
 from tests.e2e.scenes.runbooks import released, require_sboms, write_sbom
-from tests.support.advisories import kev_catalogue, osv_record
+from tests.support.advisories import kev_catalog, osv_record
 
 pytestmark = pytest.mark.e2e
 
@@ -28,7 +28,7 @@ def test_a_package_turns_out_to_be_malicious(tmp_path: Path, loop: Loop) -> None
         with zipfile.ZipFile(day.folder / "malicious.zip", "w") as archive:
             for record in PUBLIC:
                 archive.writestr(f"osv/malicious/{record['id']}.json", json.dumps(record))
-        (day.folder / "kev.json").write_text(json.dumps(kev_catalogue("CVE-2026-1000")), encoding="utf-8")
+        (day.folder / "kev.json").write_text(json.dumps(kev_catalog("CVE-2026-1000")), encoding="utf-8")
         require_sboms(day)
         web = released(day, "shop/web", "@acme/widget@4.1.1")
         honest = released(day, "shop/api", "@acme/widget@4.1.0", *NAMESAKES)

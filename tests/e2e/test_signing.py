@@ -205,7 +205,7 @@ def test_a_wrong_vault_role_shows_in_the_signer(release: WithSigning, team: Shop
     (release.folder / "vault").write_text(cluster.kubectl("-n", NAME, "create", "token", SERVICE, "--audience=vault").stdout)
     with (
         key_stores.vault(tmp_path, own, NAME, SERVICE) as (key, _),
-        release.service(signer_of(team, vault={**key, "role": "misspelt"})) as log,
+        release.service(signer_of(team, vault={**key, "role": "misspelled"})) as log,
     ):
         signer_with(team, "invalid role name", log)
         assert cluster.kubectl("get", "signers").stdout.split()[-2:] == ["False", "KeyUnavailable"]
@@ -218,7 +218,7 @@ def test_a_wrong_vault_role_shows_in_the_signer(release: WithSigning, team: Shop
 
 
 def test_a_status_keeps_requests_valid_and_deletions_have_a_line(release: WithSigning, team: Shop) -> None:
-    image, cluster = team.unsigned("shop/cancelled"), team.cluster
+    image, cluster = team.unsigned("shop/canceled"), team.cluster
     with release.service(signer_of(team, cosign={"secretName": "absent"}), "--interval=1h") as log:
         signer_with(team, "signing.keySecrets", log)
         assert run(*sign(team, image.pinned, "--name=web")).code == 0

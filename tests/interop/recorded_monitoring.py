@@ -101,7 +101,7 @@ class Monitoring:
     panels: Mapping[str, Any] = field(default_factory=lambda: {panel["title"]: panel for panel in _panels()})
 
     async def shown(self, recording: str, title: str) -> str:
-        """Return what a panel shows two minutes after the change: a text and its colour, or its series that are not 0."""
+        """Return what a panel shows two minutes after the change: a text and its color, or its series that are not 0."""
         panel, values = self.panels[title], []
         for target in panel["targets"]:
             query = {"query": target["expr"].replace("$__rate_interval", "4m"), "time": self.changed_at[recording] + 120}

@@ -14,7 +14,7 @@ from controller.policy.compile.compiled_feed import LoadedFeed
 from tests.interop.ci_scripts import run_script
 from tests.interop.cosign import Cosign
 from tests.interop.tools import Product, RunningRegistry
-from tests.support.advisories import kev_catalogue, osv_record
+from tests.support.advisories import kev_catalog, osv_record
 from tests.support.drivers.gates import RunningGate, local, snapshot
 from tests.support.scenes.feeds import advisory_feed
 from tests.support.servers.zoo import ZooRegistry
@@ -35,7 +35,7 @@ class Publisher:
             archive.writestr(
                 "osv/malicious/npm/a/MAL-1.json", json.dumps(osv_record("MAL-1", "npm", "a", versions=["1.0.0", ">= 2"]))
             )
-        (folder / "kev.json").write_text(json.dumps(kev_catalogue("CVE-2026-1000")))
+        (folder / "kev.json").write_text(json.dumps(kev_catalog("CVE-2026-1000")))
         (folder / "advisories").mkdir()
         (folder / "advisories/own.json").write_text(json.dumps(osv_record("ACME-1", "npm", "b")))
         Cosign(3, folder).generate_key("release")

@@ -84,9 +84,9 @@ def test_every_object_is_valid(release: str, schema: Path) -> None:
 
 
 def test_unknown_and_mistyped_fields_are_found(schema: Path) -> None:
-    misspelt, mistyped = (copy.deepcopy(chart.one("Deployment")) for _ in range(2))
-    misspelt["spec"]["template"]["spec"]["terminationGracePeriod"] = 30
+    misspelled, mistyped = (copy.deepcopy(chart.one("Deployment")) for _ in range(2))
+    misspelled["spec"]["template"]["spec"]["terminationGracePeriod"] = 30
     mistyped["spec"]["replicas"] = "three"
-    answers = validate(schema, [misspelt, mistyped])
+    answers = validate(schema, [misspelled, mistyped])
     assert ['unknown field "terminationGracePeriod"' in " ".join(answer.errors) for answer in answers] == [True, False]
     assert "replicas" in " ".join(answers[1].errors)

@@ -299,7 +299,7 @@ def _unknown(written: Any) -> bool:
     return False
 
 
-def test_a_misspelt_field_reaches_the_webhooks_validation_at_every_level(server: Server) -> None:
+def test_a_misspelled_field_reaches_the_webhooks_validation_at_every_level(server: Server) -> None:
     places = [place for place in _paths(WHOLE) if isinstance(_value_at(WHOLE, place), dict) and not _is_map(place)]
     for place, answer in zip(places, server.specs(*(_changed(place, add=True) for place in places)), strict=True):
         assert answer.errors == [], place

@@ -1,4 +1,4 @@
-"""The HTML explanation in a real browser: content, colours, and no requests."""
+"""The HTML explanation in a real browser: content, colors, and no requests."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -102,13 +102,13 @@ async def test_the_content_security_policy_blocks_scripts_and_images(page: Page,
     assert list(proxy.requests) == []
 
 
-async def test_the_colours_follow_light_dark_and_print_mode(page: Page) -> None:
+async def test_the_colors_follow_light_dark_and_print_mode(page: Page) -> None:
     paper = "getComputedStyle(document.body).backgroundColor"
-    colours = []
+    colors = []
     for scheme in ("light", "dark"):
         await page.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
-        colours.append(await page.value(paper))
-    assert colours == ["rgb(246, 247, 249)", "rgb(18, 22, 28)"]
+        colors.append(await page.value(paper))
+    assert colors == ["rgb(246, 247, 249)", "rgb(18, 22, 28)"]
     closed = "getComputedStyle(document.querySelector('details:not([open])'), '::details-content').contentVisibility"
     assert await page.value(closed) == "hidden"
     await page.call(

@@ -110,19 +110,19 @@ async def test_a_link_leads_to_its_workloads_and_the_filter_can_be_reset(demo_re
 
 
 async def test_failing_is_red_everywhere(demo_report: Path) -> None:
-    async def colours(selector: str, part: str) -> set[str]:
+    async def colors(selector: str, part: str) -> set[str]:
         return set(
             await page.value(f"[...document.querySelectorAll({selector!r})].map(one => getComputedStyle(one).{part})")
         )
 
     async with opened(demo_report) as page:
-        red_text = await colours(".tile[data-state=Refused] .sign", "color")
+        red_text = await colors(".tile[data-state=Refused] .sign", "color")
         for selector in ("#policies .passing a", ".evidence .sign", ".namespaces td:last-child:not(.zero)"):
-            assert await colours(selector, "color") == red_text, selector
-        assert red_text <= await colours("#reasons a", "color")
-        red_bar = await colours(".overview > .bar > :last-child rect", "fill")
+            assert await colors(selector, "color") == red_text, selector
+        assert red_text <= await colors("#reasons a", "color")
+        red_bar = await colors(".overview > .bar > :last-child rect", "fill")
         for selector in (".passing:has(a)", ".evidence:has(.sign)"):
-            assert await colours(f"{selector} .bar > :last-child rect", "fill") == red_bar, selector
+            assert await colors(f"{selector} .bar > :last-child rect", "fill") == red_bar, selector
         assert await page.value("document.querySelector('#evidence th:last-child').textContent") == "Scans"
         assert "failing" in await page.value("document.querySelector('#evidence tbody td:last-child').textContent")
 

@@ -32,7 +32,7 @@ from tests.support.drivers.gates import START, RunningGate, local, policy
 
 pytestmark = pytest.mark.interop
 
-LICENCES: Final = "http://www.eclipse.org/legal/epl-v10.html, http://www.gnu.org/licenses/old-licenses/lgpl-2.1.html"
+LICENSES: Final = "http://www.eclipse.org/legal/epl-v10.html, http://www.gnu.org/licenses/old-licenses/lgpl-2.1.html"
 OFFLINE: Final = ("--skip-version-check", "--disable-telemetry", "--offline-scan", "--skip-db-update", "--image-src=remote")
 PACKAGE: Final = "Package: widget\nStatus: install ok installed\nArchitecture: amd64\nVersion: 1.2.3+dfsg-1\n\n"
 
@@ -102,7 +102,7 @@ DEBIAN: Final = {
 async def test_syft(registries: dict[Product, RunningRegistry], tmp_path: Path, form: str, kind: str) -> None:
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w") as jar:
-        jar.writestr("META-INF/MANIFEST.MF", f"Manifest-Version: 1.0\nBundle-License: {LICENCES}\n")
+        jar.writestr("META-INF/MANIFEST.MF", f"Manifest-Version: 1.0\nBundle-License: {LICENSES}\n")
     shop = pushed(registries[Product.CRANE], tmp_path, {**DEBIAN, "app/logger-1.2.3.jar": archive.getvalue()})
     document = (kind, json.loads(shop.run("syft", f"registry:{shop.image}", "-o", form)))
 
@@ -112,7 +112,7 @@ async def test_syft(registries: dict[Product, RunningRegistry], tmp_path: Path, 
     assert await shop.code({"sbom": rule}, document) == ""
 
 
-async def test_trivy_for_licences(registries: dict[Product, RunningRegistry], tmp_path: Path) -> None:
+async def test_trivy_for_licenses(registries: dict[Product, RunningRegistry], tmp_path: Path) -> None:
     shop = pushed(registries[Product.CRANE], tmp_path, DEBIAN)
     rule: dict[str, Any] = {"vulnerabilities": {}}
     assert await shop.code(rule, ("vuln", shop.trivy("license", "cosign-vuln"))) == "WrongPredicateType"
@@ -164,7 +164,7 @@ NODE_PACKAGES: Final = {
     "resolve/test/b": ("worm", "1.0.0", "MIT"),
     "worm": ("worm", "1.0.0", "MIT"),
 }
-"""Name, version and licence, by the folder in `node_modules`."""
+"""Name, version and license, by the folder in `node_modules`."""
 RULES: Final[tuple[tuple[dict[str, Any], str], ...]] = (
     ({"licenses": {"deny": ["AGPL-*"]}}, "LicenseDenied"),
     ({"licenses": {"deny": ["EPL-*"]}}, ""),
@@ -196,9 +196,9 @@ def every_sbom(shop: Shop) -> dict[str, Any]:
 async def test_every_format_gives_the_same_verdict(registries: dict[Product, RunningRegistry], tmp_path: Path) -> None:
     files = {
         f"app/node_modules/{folder}/package.json": json.dumps(
-            {"name": name, "version": version, "license": licence}
+            {"name": name, "version": version, "license": license}
         ).encode()
-        for folder, (name, version, licence) in NODE_PACKAGES.items()
+        for folder, (name, version, license) in NODE_PACKAGES.items()
     }
     shop = pushed(registries[Product.CRANE], tmp_path, {**DEBIAN, **files})
     cosign = Cosign(3, tmp_path)

@@ -1,5 +1,5 @@
 # Checks for which no test fails, because their removal accepts nothing wrong. `make mutate` does not try them.
-# Copy `function` and `checks` from its output. For a second line of defence, `reason` names the first.
+# Copy `function` and `checks` from its output. For a second line of defense, `reason` names the first.
 
 controller/verify/authorities/aws_signer.py:
   - function: read_job

@@ -449,7 +449,7 @@ class _RunningGenerator(_Generator):
 
     def history(self) -> History:
         events = (
-            self._neighbour_sees_a_change,
+            self._neighbor_sees_a_change,
             self._unread_entry,
             self._unread_older_entry,
             self._rate_limit,
@@ -468,8 +468,8 @@ class _RunningGenerator(_Generator):
         for process in self._some(self._processes, 3):
             yield replace(self._ask, process=process)
 
-    def _neighbour_sees_a_change(self) -> Iterator[Step]:
-        """The neighbour's policy fails, so it asks the registry while the first report is still cached."""
+    def _neighbor_sees_a_change(self) -> Iterator[Step]:
+        """The neighbor's policy fails, so it asks the registry while the first report is still cached."""
         yield from self._start()
         yield Apply(Policy("q", tuple(self._requirements), "bank", keys=("b",)))
         yield from (*self._admit(), Delete(self._chance.choice(self._pieces)), Wait(_AFTER_EACH_TIME[0]))

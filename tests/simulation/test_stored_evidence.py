@@ -50,7 +50,7 @@ def test_an_earlier_digest_must_not_be_seen_to_change_while_the_request_waits(im
     assert verdicts(*SIGNED, BY_TAG, EXPIRY, *waiting, *seen) == [Verdict.ALLOW, expected, expected]
 
 
-def test_a_cached_pass_ends_when_a_neighbour_finds_its_scan_missing() -> None:
+def test_a_cached_pass_ends_when_a_neighbor_finds_its_scan_missing() -> None:
     scan = Piece("app", "scan", "referrers")
     policies = (Apply(Policy("corp", ("all-scans",), "shop")), Apply(Policy("tenant", namespace="bank")))
     lost = (Push(scan), Ask(), Lose(scan), Wait(REFUSAL_TTL + 1))
@@ -59,7 +59,7 @@ def test_a_cached_pass_ends_when_a_neighbour_finds_its_scan_missing() -> None:
     assert verdicts(*policies, *lost, Ask(namespace="bank"), Ask())[-1] is Verdict.DENY
 
 
-def test_an_older_scan_ends_when_a_neighbour_finds_it_missing() -> None:
+def test_an_older_scan_ends_when_a_neighbor_finds_it_missing() -> None:
     scan = Piece("app", "scan", "referrers")
     policies = (Apply(Policy("corp", ("all-scans",), "shop")), Apply(Policy("tenant", namespace="bank")))
     lost = (

@@ -47,7 +47,7 @@ def blob_of(piece: Piece) -> Path:
     return Path("content", digest=content.blobs_of(piece)[-1].digest[7:15])
 
 
-def test_an_outage_does_not_bring_back_a_signature_that_a_neighbour_saw_deleted() -> None:
+def test_an_outage_does_not_bring_back_a_signature_that_a_neighbor_saw_deleted() -> None:
     report = answer(
         Apply(Policy("corp")),
         Apply(Policy("tenant", ("sbom",), "bank")),
@@ -64,7 +64,7 @@ def test_an_outage_does_not_bring_back_a_signature_that_a_neighbour_saw_deleted(
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
 
 
-def test_an_outage_does_not_hide_a_failing_scan_that_a_neighbour_saw() -> None:
+def test_an_outage_does_not_hide_a_failing_scan_that_a_neighbor_saw() -> None:
     report = answer(
         Apply(Policy("corp", ("newest-scan",))),
         Apply(Policy("tenant", namespace="bank")),
@@ -440,7 +440,7 @@ def test_a_rejected_round_does_not_make_a_replica_forget_a_deletion() -> None:
     assert report.verdict is Verdict.DENY
 
 
-def test_a_neighbours_rejected_round_leaves_the_other_older_entries_in_use() -> None:
+def test_a_neighbors_rejected_round_leaves_the_other_older_entries_in_use() -> None:
     approval = Piece("app", "approval", "fallback", age=3)
     admitted = (*BURIED, Apply(Policy("audit", ("approval",), mode="Audit")), Ask())
     rejected = (Push(approval), Fail(401, blob_of(approval)), Wait(REFUSAL_TTL + 1))
@@ -450,7 +450,7 @@ def test_a_neighbours_rejected_round_leaves_the_other_older_entries_in_use() -> 
 
 
 @pytest.mark.parametrize("namespace", ["shop", "bank"])
-def test_a_neighbours_rejected_round_leaves_the_earlier_evidence_of_other_sources_in_use(namespace: Namespace) -> None:
+def test_a_neighbors_rejected_round_leaves_the_earlier_evidence_of_other_sources_in_use(namespace: Namespace) -> None:
     approval = Piece("app", "approval", "fallback", age=3)
     policies = (Apply(Policy("corp", ("sbom",))), Apply(Policy("audit", ("approval",), namespace, mode="Audit")))
     admitted = (Push(Piece("app", "sbom")), Push(Piece("app", "scan", "fallback")), Push(approval), Ask(), EXPIRY)
@@ -622,7 +622,7 @@ def test_an_old_404_counts_until_the_manifest_is_back(*, is_back: bool, expected
     assert verdicts(*ALL_SCANS, *missing, Push(scan), fault, Ask()) == [Verdict.ALLOW, expected]
 
 
-def test_a_cached_pass_ends_when_a_neighbour_sees_a_missing_scan_return() -> None:
+def test_a_cached_pass_ends_when_a_neighbor_sees_a_missing_scan_return() -> None:
     scan = Piece("app", "bad-scan", "referrers")
     policies = (Apply(Policy("corp", ("all-scans",), "shop")), Apply(Policy("tenant", namespace="bank")))
     missing = (Push(Piece("app", "scan")), Push(scan), Lose(scan), Ask(), Wait(20))
@@ -701,11 +701,11 @@ def test_a_fallback_tag_that_is_empty_for_every_login_shows_a_removal() -> None:
     assert answer(*shared, *deleted, setup=Setup("different", has_shared_cache=True)).verdict is Verdict.DENY
 
 
-def test_a_neighbour_does_not_make_a_policy_depend_on_a_failed_search_for_a_login() -> None:
+def test_a_neighbor_does_not_make_a_policy_depend_on_a_failed_search_for_a_login() -> None:
     lenient = Policy("corp", platforms="IndexOrEach", on_unavailable="Warn")
-    neighbour = Policy("tenant", namespace="shop", mode="Audit", platforms="Each")
+    neighbor = Policy("tenant", namespace="shop", mode="Audit", platforms="Each")
     fault = Fail(path=Path("manifest", "amd64", host="registry"))
-    steps = (Apply(lenient), Apply(neighbour), Push(Piece("arm64")), fault, Ask(("multi",)))
+    steps = (Apply(lenient), Apply(neighbor), Push(Piece("arm64")), fault, Ask(("multi",)))
 
     assert answer(*steps, setup=Setup("different", mirror="images")).verdict is Verdict.DENY
 
@@ -786,11 +786,11 @@ def test_the_operator_renews_a_manifest_that_only_a_revocation_reads() -> None:
 
 def test_a_policy_in_mode_audit_does_not_use_up_the_time_of_a_lagging_replica_in_an_outage() -> None:
     corp = Policy("corp", ("newest-scan",), platforms="Each")
-    neighbour = Policy("audit", mode="Audit", platforms="IndexOrEach")
+    neighbor = Policy("audit", mode="Audit", platforms="IndexOrEach")
     stored = (Apply(corp), Push(Piece("app", "scan", "referrers")), Ask(process="operator"))
     outage = (Fail("hang"), SlowDown(0.1), Ask(), Wait(PROOF_UNDER_LAG), Ask())
 
-    report = answer(*stored, Apply(neighbour), *outage, setup=Setup(has_operator=True))
+    report = answer(*stored, Apply(neighbor), *outage, setup=Setup(has_operator=True))
 
     assert (report.verdict, report.stale) == (Verdict.AUDIT, True)
 
@@ -808,20 +808,20 @@ def test_a_dropped_payload_counts_only_for_the_requirements_that_need_its_source
 @pytest.mark.parametrize("on_unavailable", ["Deny", "Warn"])
 def test_it_does_not_matter_which_platform_searches_for_a_login_first(on_unavailable: Literal["Deny", "Warn"]) -> None:
     corp = Policy("corp", ("optional-sbom",), platforms="IndexOrEach", on_unavailable=on_unavailable)
-    neighbour = Policy("audit", mode="Audit", platforms="Each")
+    neighbor = Policy("audit", mode="Audit", platforms="Each")
     fault = Fail(path=Path("manifest", "amd64", host="registry"))
 
-    report = answer(Apply(neighbour), Apply(corp), fault, Ask(("multi",)), setup=Setup("blind", mirror="images"))
+    report = answer(Apply(neighbor), Apply(corp), fault, Ask(("multi",)), setup=Setup("blind", mirror="images"))
 
     assert codes(report) == {Code.NO_EVIDENCE}
 
 
 def test_it_does_not_matter_whether_a_rejected_index_searches_for_a_login_first() -> None:
     corp = Policy("corp", ("stored-sbom",), platforms="IndexOrEach", on_unavailable="Warn")
-    neighbour = Policy("a-neighbour", ("stored-sbom",), platforms="Each")
+    neighbor = Policy("a-neighbor", ("stored-sbom",), platforms="Each")
     fault = Fail(401, Path("manifest", "multi", host="registry"))
 
-    report = answer(Apply(neighbour), Apply(corp), fault, Ask(("multi",)), setup=Setup("equal", mirror="images"))
+    report = answer(Apply(neighbor), Apply(corp), fault, Ask(("multi",)), setup=Setup("equal", mirror="images"))
 
     assert codes(report) == {Code.NO_EVIDENCE}
 
@@ -966,7 +966,7 @@ def test_a_slow_registry_gets_the_whole_time_for_a_further_round() -> None:
 
 
 @pytest.mark.slow
-def test_a_rejected_older_entry_does_not_count_from_secrets_that_a_neighbour_has_just_read() -> None:
+def test_a_rejected_older_entry_does_not_count_from_secrets_that_a_neighbor_has_just_read() -> None:
     policies = (Apply(Policy("corp", ("sbom",))), Apply(Policy("scans", ("all-scans",), mode="Audit")))
     stored = (Push(OLDER_SBOM), Ask(process="operator"))
     buried = (Push(Piece("app", "bad-scan", "fallback")), EXPIRY, API_FAILS)

@@ -1,4 +1,4 @@
-"""Write OSV records and catalogues of exploited vulnerabilities, and build feeds from them."""
+"""Write OSV records and catalogs of exploited vulnerabilities, and build feeds from them."""
 
 import hashlib
 import json
@@ -56,7 +56,7 @@ INEFFECTIVE_RECORDS = (
 """Records that are not damaged, but miss the package that their author means."""
 
 
-def kev_catalogue(*names: str) -> dict[str, Any]:
+def kev_catalog(*names: str) -> dict[str, Any]:
     return {
         "catalogVersion": "2026.01.01",
         "dateReleased": "2026-01-01T12:00:00.0000Z",

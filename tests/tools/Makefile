@@ -66,17 +66,17 @@ define go_build
   -o $@.new $(or $($(@F)_PACKAGE),./) && mv $@.new $@
 endef
 
-# These programs are large and do little work in the tests. Without optimisation, they compile faster.
-UNOPTIMISED := -gcflags='all=-N -l -dwarf=false'
+# These programs are large and do little work in the tests. Without optimization, they compile faster.
+UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false'
 
 $(OUT)/%: %/go.mod %/go.sum
 	$(go_build)
 
 $(addprefix $(OUT)/,$(SIGSTORE)): sigstore/go.mod sigstore/go.sum
-	$(call go_build,$(UNOPTIMISED))
+	$(call go_build,$(UNOPTIMIZED))
 
 $(addprefix $(OUT)/,$(BUILDKIT)): buildkit/go.mod buildkit/go.sum
-	$(call go_build,$(UNOPTIMISED))
+	$(call go_build,$(UNOPTIMIZED))
 
 $(OUT)/referrers-registry: referrers-registry/main.go
 $(OUT)/crdcheck: crdcheck/main.go

@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 
 async def run_with_restarts(name: str, work: Callable[[], Awaitable[None]]) -> None:
-    """Run `work` until it returns or this task is cancelled.
+    """Run `work` until it returns or this task is canceled.
 
     An unexpected error would end a plain task without a message, because no other task awaits it. The process would continue
     and report itself ready, without the work of the task.
@@ -28,12 +28,12 @@ async def run_with_restarts(name: str, work: Callable[[], Awaitable[None]]) -> N
         try:
             return await work()
         except asyncio.CancelledError:
-            # `cancelling()` tells whether this task itself was cancelled. If not, the error came from a task that `work`
+            # `canceling()` tells whether this task itself was canceled. If not, the error came from a task that `work`
             # awaited, and is a failure like any other.
             task = asyncio.current_task()
             if task is None or task.cancelling():
                 raise
-            _LOG.exception("%s stopped, because a task that it waited for was cancelled; it starts again", name)
+            _LOG.exception("%s stopped, because a task that it waited for was canceled; it starts again", name)
         except Exception:  # noqa: BLE001 - the reason is in the docstring
             _LOG.exception("%s stopped with an unexpected error; it starts again", name)
         await asyncio.sleep(backoff.next())

@@ -140,7 +140,7 @@ class Budget:
         self._queues: dict[str, _Queue] = {}  # by namespace
         self._granted_units = 0  # since the start
         # While any of these three is set, an earlier reservation may have a claim on the free units, so new ones must queue.
-        # Each run of `_serve_queues` starts by clearing the two flags. `_starved` stays until it is granted or cancelled.
+        # Each run of `_serve_queues` starts by clearing the two flags. `_starved` stays until it is granted or canceled.
         self._is_serving_scheduled = False  # `_serve_queues` runs in the next turn of the event loop
         self._has_skipped = False  # the last run passed over a reservation that needs more units than were free
         self._starved: _Waiting | None = None  # a skipped reservation that must not be overtaken any further
@@ -185,7 +185,7 @@ class Budget:
                 return await granted
         except asyncio.CancelledError:
             if granted.done() and not granted.cancelled():
-                granted.result().release()  # the units were granted in the turn in which the task was cancelled
+                granted.result().release()  # the units were granted in the turn in which the task was canceled
             else:
                 self._dequeue(waiting)
                 self._schedule_serving()  # the reservations behind it may continue
@@ -256,7 +256,7 @@ class Budget:
         starved = self._starved
         if starved:  # it comes first: nothing else is granted until it has its units, or has left the queue
             namespace = self._namespace_with_room(starved.count, starved.holder, starved.namespaces)
-            # Stop if it does not fit yet, or was cancelled (`done`). The next release or dequeue schedules a new attempt.
+            # Stop if it does not fit yet, or was canceled (`done`). The next release or dequeue schedules a new attempt.
             if namespace is None or starved.count > self._free or starved.granted.done():
                 return
             self._grant(starved, namespace)
@@ -276,7 +276,7 @@ class Budget:
             return False
         for waiting in self._queues[namespace].first_of_each_holder():
             self.examined += 1
-            if waiting.granted.done():  # it was cancelled, and is about to leave the queue
+            if waiting.granted.done():  # it was canceled, and is about to leave the queue
                 continue
             if not self._holder_has_room(waiting.holder, waiting.count):
                 continue

@@ -73,7 +73,7 @@ class Requesters:
         "_delays",
         "_dependencies",
         "_last_delay",
-        "_last_delay_was_cancelled",
+        "_last_delay_was_canceled",
         "_preparation",
         "_queued_seconds",
         "namespaces",
@@ -84,7 +84,7 @@ class Requesters:
         self._dependencies: list[_Dependency] = []
         self._delays: list[Delay] = []  # the delays in progress
         self._last_delay = _LatestDelay()  # of those that have ended
-        self._last_delay_was_cancelled = False  # for example by a timeout
+        self._last_delay_was_canceled = False  # for example by a timeout
         self._queued_seconds = 0.0  # the sum of the waits in queues; infinite after a delay of any other kind
         self._preparation: _Preparation | None = None  # the latest block of `preparing`
 
@@ -152,11 +152,11 @@ class Requesters:
                 return preparation.description
 
         # 2. A delay is still in progress, or ended so recently that the registry has had less than half of the timeout.
-        # 3. The last delay was cancelled.
+        # 3. The last delay was canceled.
         ended, reason = self._latest_delay(seen=set())
         if ended == self._last_delay.ended and self._queued_seconds < seconds * _HARMLESS_QUEUE_SHARE:
             ended = -math.inf
-        return reason if now - ended < half_of_timeout or self._last_delay_was_cancelled else ""
+        return reason if now - ended < half_of_timeout or self._last_delay_was_canceled else ""
 
     @contextmanager
     def preparing(self, what: str) -> Iterator[None]:
@@ -186,9 +186,9 @@ class Requesters:
         reason = self.delay  # keep the text, because the reason may be gone when an error needs it
         try:
             yield
-            self._last_delay_was_cancelled = False
+            self._last_delay_was_canceled = False
         except asyncio.CancelledError:
-            self._last_delay_was_cancelled = True
+            self._last_delay_was_canceled = True
             raise
         finally:
             self._last_delay = _LatestDelay(asyncio.get_running_loop().time(), reason)

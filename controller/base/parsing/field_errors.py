@@ -104,11 +104,11 @@ class Problems:
 
 
 def problems_of(error: ValidationError, model: type[BaseModel]) -> list[Problem]:
-    """Describe the errors of pydantic. For a misspelt field, suggest the name that was probably meant."""
+    """Describe the errors of pydantic. For a misspelled field, suggest the name that was probably meant."""
     details = [detail for detail in error.errors(include_url=False) if not _is_caused_by_invalid_items(detail)]
-    # Missing fields go last: often a field is missing only because it is misspelt, and that error is the helpful one.
+    # Missing fields go last: often a field is missing only because it is misspelled, and that error is the helpful one.
     details.sort(key=lambda detail: detail["type"] == "missing")
-    # Describing is slow, and a tenant could submit a hundred thousand misspelt fields. So describe only the first few.
+    # Describing is slow, and a tenant could submit a hundred thousand misspelled fields. So describe only the first few.
     described = [_describe(detail, model) for detail in details[:MAX_DESCRIBED_PROBLEMS]]
     return described + [Problem(path(detail["loc"]), "is wrong") for detail in details[MAX_DESCRIBED_PROBLEMS:]]
 

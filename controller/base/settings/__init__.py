@@ -1,7 +1,7 @@
 """The settings file (`--config`). The chart renders it from its values.
 
 Start with `Settings`. Its limits are in `limits.py` and the files that it imports, and the settings of the operator in
-`controller/base/settings/operator.py`. An unknown key is an error, so that a misspelt limit does not keep its default.
+`controller/base/settings/operator.py`. An unknown key is an error, so that a misspelled limit does not keep its default.
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""`sigward advisories`: compile OSV records and the catalogue of exploited vulnerabilities into a feed."""
+"""`sigward advisories`: compile OSV records and the catalog of exploited vulnerabilities into a feed."""
 
 import argparse
 import os
@@ -62,7 +62,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         default=[],
         type=options.path,
         metavar="FILE",
-        help="CISA's catalogue of known exploited vulnerabilities, as JSON",
+        help="CISA's catalog of known exploited vulnerabilities, as JSON",
     )
     parser.add_argument("-o", "--into", type=options.path, required=True, metavar="FILE", help="the feed; is replaced")
     parser.add_argument("--skip-damaged", action="store_true", help="leave out damaged records with a warning, and go on")

@@ -122,7 +122,7 @@ class Parser(argparse.ArgumentParser):
 
 
 def suggest(written: str, known: Iterable[str]) -> str:
-    """Return advice to append to the error for an unknown command or flag: it may be cosign's, or misspelt."""
+    """Return advice to append to the error for an unknown command or flag: it may be cosign's, or misspelled."""
     return f"; {cosign_usage.ADVICE[written]}" if written in cosign_usage.ADVICE else did_you_mean(written, known)
 
 

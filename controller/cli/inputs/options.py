@@ -213,7 +213,7 @@ def settings(arguments: argparse.Namespace, installed: Settings | None = None) -
 
 
 def _update_registry(registries: dict[str, RegistrySettings], name: str, **updates: bool) -> None:
-    """Change or add the entry of a registry. `name` is canonical, but a key of `registries` may be spelt differently."""
+    """Change or add the entry of a registry. `name` is canonical, but a key of `registries` may be spelled differently."""
     for key, registry in registries.items():
         if registry_name(key, f"registries.{key}") == name:
             registries[key] = registry.model_copy(update=updates)

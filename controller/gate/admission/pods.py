@@ -90,7 +90,7 @@ class ImageTable:
         if not review.namespace and review.kind in BUILT_IN:
             raise Invalid(Code.INVALID_REVIEW, "is missing", field="request.namespace")
         old = review.old_object if review.operation is Operation.UPDATE else None
-        # `_has_same_pod_specs` validates nothing, so an object with malformed image fields can still be relabelled.
+        # `_has_same_pod_specs` validates nothing, so an object with malformed image fields can still be relabeled.
         if isinstance(old, dict) and self._has_same_pod_specs(review.kind, review.object, old):
             return ()
         request = AdmissionRequest(

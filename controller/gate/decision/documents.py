@@ -178,7 +178,7 @@ def as_platform_findings(
 
 
 def with_siblings(findings: Findings, platforms: Iterable[PlatformFindings]) -> Findings:
-    """Add the digests of the other platforms to a platform's findings, so that documents about them are recognised."""
+    """Add the digests of the other platforms to a platform's findings, so that documents about them are recognized."""
     image_hashes = findings.image_hashes
     siblings = {hex_digest: platform.name for platform in platforms for hex_digest in platform.image_hashes - image_hashes}
     return replace(findings, siblings=siblings)

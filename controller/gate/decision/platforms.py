@@ -101,7 +101,7 @@ def _evaluate_each_platform(task: Task, findings: Findings, needed_depth: Depth)
     results = []
     for platform in findings.platforms:
         if isinstance(platform.findings, Findings):
-            # With the digests of the other platforms (siblings), a document about one of them is recognised as such.
+            # With the digests of the other platforms (siblings), a document about one of them is recognized as such.
             result = task.evaluate(with_siblings(platform.findings, findings.platforms))
         else:
             result = task.unreadable_result(error=platform.findings)

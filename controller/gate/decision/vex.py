@@ -105,7 +105,7 @@ class VexStatements:
         """Return the OpenVEX documents on which the result of these scans depends, for the caches.
 
         If a document is unreadable, nothing is suppressed, and the result depends on this document alone.
-        `needs_all_statements` says that a further document could turn a pass into a failure, by cancelling a suppression.
+        `needs_all_statements` says that a further document could turn a pass into a failure, by canceling a suppression.
         """
         # The `content` of a scan is its findings. OpenVEX matters only for a scan that has findings and no other problem.
         if not any(scan.content and scan.problem is None for scan in scans):

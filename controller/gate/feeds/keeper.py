@@ -182,7 +182,7 @@ class _Keeper:
         return self._clock() - self._kept.feed.content.built_at if self._kept else math.inf
 
     async def _run(self, definition: _Definition, signer: Snapshot) -> None:
-        """Refresh until cancelled: at the usual interval, sooner after a failure, and when a refresh is due."""
+        """Refresh until canceled: at the usual interval, sooner after a failure, and when a refresh is due."""
         await self._discard_unless_trusted(definition, signer)
         schedule = RefreshSchedule(self._settings.limits.feed_refresh)
         while True:

@@ -146,7 +146,7 @@ class RootKeeper:
         return await shared_result(self._running)
 
     async def run(self) -> None:
-        """Refresh at intervals until cancelled. Return at once if refreshing is disabled, or if there are no mirrors."""
+        """Refresh at intervals until canceled. Return at once if refreshing is disabled, or if there are no mirrors."""
         interval = self._settings.refresh
         if not interval or not self._mirrors:
             return

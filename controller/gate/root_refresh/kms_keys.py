@@ -111,7 +111,7 @@ class RefreshedKmsKeys:
         return True
 
     async def _keep_fresh(self, name: KmsKeyName) -> None:
-        """Refresh a key until cancelled: at the usual interval, and sooner after a failure."""
+        """Refresh a key until canceled: at the usual interval, and sooner after a failure."""
         schedule = RefreshSchedule(self._settings.kms.refresh)
         while True:
             has_answered = await self.refresh(name)

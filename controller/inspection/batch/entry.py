@@ -113,7 +113,7 @@ def _field_problem(allowed: _AllowedFields, fields: Mapping[str, Any]) -> Reason
     allowed_names = [name for group in (*required, allowed.optional, *allowed.signer_forms) for name in group]
     allowed_names += [option for option, form in _SIGNER_OPTIONS.items() if form in allowed.signer_forms]
     for name, content in fields.items():
-        # Reject an unknown field. If we ignored a misspelt restriction, the entry would be verified without it.
+        # Reject an unknown field. If we ignored a misspelled restriction, the entry would be verified without it.
         if name not in allowed_names:
             expected = ", ".join(allowed_names)
             return Reason(Code.INVALID_MANIFEST, "unknown field for this type", expected=expected, found=repr(name[:64]))

@@ -175,7 +175,7 @@ def _container_problem(entry_type: str, value: Mapping[str, Any]) -> Reason | No
         return Reason(Code.INVALID_MANIFEST, "unknown type", expected=_TYPE_NAMES, found=repr(entry_type[:64]))
     allowed_names = {"type", "image", *_SIGNER_FIELDS, _ROOT_FIELD, _NAME_FIELD}
     for name in value:
-        # Reject an unknown field. If we ignored a misspelt restriction, the entry would be verified without it.
+        # Reject an unknown field. If we ignored a misspelled restriction, the entry would be verified without it.
         if name not in allowed_names:
             expected = ", ".join(("image", *_SIGNER_FIELDS))
             return Reason(Code.INVALID_MANIFEST, "unknown field", expected=expected, found=repr(name[:64]))

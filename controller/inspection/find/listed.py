@@ -28,7 +28,7 @@ def document(value: Any) -> Mapping[str, Any]:
 
 
 def components(sbom: Mapping[str, Any]) -> Iterator[Component]:
-    """Yield the packages of an SBOM, with names, versions, package URLs and licences."""
+    """Yield the packages of an SBOM, with names, versions, package URLs and licenses."""
     return (component(name, entry) for name, entry in named_entries(sbom))
 
 
@@ -46,7 +46,7 @@ def named_entries(sbom: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, A
 
 def component(name: str, entry: Mapping[str, Any]) -> Component:
     """Read a result of `named_entries`."""
-    return Component(name, _version(entry), _purls(entry), tuple(_licences(entry)))
+    return Component(name, _version(entry), _purls(entry), tuple(_licenses(entry)))
 
 
 def description(name: str, entry: Mapping[str, Any]) -> str:
@@ -66,11 +66,11 @@ def _purls(entry: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(purl for purl in candidates if purl.startswith("pkg:"))
 
 
-def _licences(entry: Mapping[str, Any]) -> Iterator[str]:
+def _licenses(entry: Mapping[str, Any]) -> Iterator[str]:
     stated = [text(entry.get("licenseConcluded")), text(entry.get("licenseDeclared"))]
     stated += [
-        _first_text(licence, "expression", "spdxExpression") or _first_text(_at(licence, "license"), "id", "name")
-        for licence in _objects(entry, "licenses")
+        _first_text(license, "expression", "spdxExpression") or _first_text(_at(license, "license"), "id", "name")
+        for license in _objects(entry, "licenses")
     ]
     return filter(None, stated)
 

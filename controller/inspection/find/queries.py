@@ -71,7 +71,7 @@ class QueryAnswer(Struct, frozen=True):
     """The answer of a document.
 
     Attributes:
-        hits: The packages, licences, vulnerabilities, sources or signers that match.
+        hits: The packages, licenses, vulnerabilities, sources or signers that match.
         note: A caveat for the user, such as "the scan does not say when it was made".
         scanned_at: When the scan or its database was made, whichever is earlier (POSIX seconds), if it says so.
         similar: Packages or images that do not match, but have a similar name.

@@ -1,4 +1,4 @@
-"""Search SBOMs for packages and licences. A document matches if a policy that denies them would refuse it.
+"""Search SBOMs for packages and licenses. A document matches if a policy that denies them would refuse it.
 
 `sigward find --package` and `--license` build the same `SbomRule` as a policy's `packages.deny` or `licenses.deny`. The
 rule says whether an SBOM violates it. If so, `_list_hits` goes through the SBOM again, and lists the components.
@@ -85,11 +85,11 @@ class SbomQuery(PredicateQuery):
             problem = inconclusive_reason(problem.message)
         else:
             hits = tuple(dict.fromkeys(self._list_hits(rule, sbom, self._candidates(rule, sbom))))
-            # A denied package or licence is a hit. Only a defect of the SBOM remains a problem.
+            # A denied package or license is a hit. Only a defect of the SBOM remains a problem.
             if hits and problem.code in _DENIAL_CODES:
                 problem = None
-        # The rule leaves a note only if it met licences that it does not recognise.
-        note = "some licences are not recognised, and may be the one you look for" if result.note else ""
+        # The rule leaves a note only if it met licenses that it does not recognize.
+        note = "some licenses are not recognized, and may be the one you look for" if result.note else ""
         return ReadResult(problem, content=(QueryAnswer(hits, note),), subject_digests=result.subject_digests)
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:  # noqa: ARG002 - for subclasses
@@ -204,7 +204,7 @@ class PackageQuery(SbomQuery):
 
 
 class LicenseQuery(SbomQuery):
-    """Finds licences by entries of `licenses.deny`."""
+    """Finds licenses by entries of `licenses.deny`."""
 
     field = "licenses"
 
@@ -217,24 +217,24 @@ class LicenseQuery(SbomQuery):
         super().__init__(
             values,
             SbomRule(
-                denied=(), licences=LicenseLists(deny=denied), requires_supplier=False, max_components=limits.sbom_components
+                denied=(), licenses=LicenseLists(deny=denied), requires_supplier=False, max_components=limits.sbom_components
             ),
         )
 
     def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:
-        """Return a problem if no package states a licence: such an SBOM passes every list of denied licences."""
+        """Return a problem if no package states a license: such an SBOM passes every list of denied licenses."""
         for component in components(sbom, self._rule.max_components, ComponentFilter.skipping_nothing()):
-            if component.is_package and is_stated(component.licences):
+            if component.is_package and is_stated(component.licenses):
                 return None
-        return inconclusive_reason("the SBOM states no licence of any package")
+        return inconclusive_reason("the SBOM states no license of any package")
 
     def _candidates(self, rule: SbomRule, sbom: Mapping[str, Any]) -> Iterator[Component]:
-        # SPDX lists files with their licences apart from the packages. `bomFormat` marks CycloneDX, which does not.
+        # SPDX lists files with their licenses apart from the packages. `bomFormat` marks CycloneDX, which does not.
         return chain(super()._candidates(rule, sbom), () if "bomFormat" in sbom else spdx.files(sbom, "the SBOM"))
 
     def _list_hits(self, rule: SbomRule, sbom: Mapping[str, Any], candidates: Iterable[Component]) -> Iterator[Hit]:  # noqa: ARG002 - inherited
-        evaluation = LicenseEvaluation(rule.licences)
+        evaluation = LicenseEvaluation(rule.licenses)
         for component in candidates:
-            for licence in component.licences:
-                if denied := evaluation.problem(licence):
+            for license in component.licenses:
+                if denied := evaluation.problem(license):
                     yield Hit(f"{denied} ({component})")

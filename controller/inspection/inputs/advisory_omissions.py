@@ -55,8 +55,8 @@ def omission_lines(builder: FeedBuilder, sources: AdvisorySources) -> Iterator[s
         yield f"left out a part of {counted(count, 'record')}: {reason}"
     if other_files := sources.other_files:
         yield f"left out {counted(len(other_files), 'file')}: not *.json ({_examples(other_files)})"
-    if capitalised := builder.capitalised():
-        yield f"an npm name with capital letters does not match the package in lower case ({_examples(capitalised)})"
+    if capitalized := builder.capitalized():
+        yield f"an npm name with capital letters does not match the package in lower case ({_examples(capitalized)})"
     if unordered := builder.unordered():
         subject = f"a range of {counted(len(unordered), 'record')}"
         yield f"cannot order the versions in {subject}; it matches only as an unknown version ({_examples(unordered)})"

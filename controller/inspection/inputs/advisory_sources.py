@@ -1,4 +1,4 @@
-"""Read OSV records from files, folders and zip archives, and catalogues of exploited vulnerabilities."""
+"""Read OSV records from files, folders and zip archives, and catalogs of exploited vulnerabilities."""
 
 import os
 import zipfile
@@ -67,14 +67,14 @@ class AdvisorySources:
             raise Invalid(Code.INVALID_FILE, f"{path} has no record", field=flag, expected=expected)
 
     def add_kev(self, path: Path) -> None:
-        """Add the vulnerabilities in a catalogue.
+        """Add the vulnerabilities in a catalog.
 
         Raises:
             Invalid: The file cannot be read, has no entry, or has a damaged entry.
         """
-        raw = read_file(path, limit=kev.MAX_CATALOGUE_BYTES, field="--kev")
+        raw = read_file(path, limit=kev.MAX_CATALOG_BYTES, field="--kev")
         try:
-            names, errors = kev.read_catalogue(raw)
+            names, errors = kev.read_catalog(raw)
         except Invalid as error:
             raise with_origin(error, str(path)) from None
         for damaged in errors:

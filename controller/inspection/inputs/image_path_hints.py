@@ -115,7 +115,7 @@ def hint_for_paths(kind: GroupKind, document: Mapping[str, Any], entries: Sequen
     """Return hints for an object of a kind that has entries; empty if all is well.
 
     `has_images` says whether any path found an image in the object. If none did, the hint lists the paths. In either case, a
-    step of a path that looks misspelt is named.
+    step of a path that looks misspelled is named.
     """
     paths = {index: FieldPath.of(entry) for index, entry in enumerate(entries) if (entry.group, entry.kind) == kind}
     hints = []
@@ -129,7 +129,7 @@ def hint_for_paths(kind: GroupKind, document: Mapping[str, Any], entries: Sequen
 
 
 def _typos(value: Any, tokens: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Follow the steps of a path (`tokens`) through an object, and yield the steps that look misspelt.
+    """Follow the steps of a path (`tokens`) through an object, and yield the steps that look misspelled.
 
     A result is the name in the path and the similar name in the object, such as `("contianers", "containers")`.
     """

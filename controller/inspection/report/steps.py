@@ -62,7 +62,7 @@ _TITLE_BY_CODE: Final[Mapping[str, str]] = {
     Code.VULNERABLE: "Fix known vulnerabilities",
     Code.PACKAGE_DENIED: "Replace denied packages",
     Code.ADVISORY_MATCH: "Replace packages with advisories",
-    Code.LICENSE_DENIED: "Replace packages with denied licences",
+    Code.LICENSE_DENIED: "Replace packages with denied licenses",
     Code.SBOM_INCOMPLETE: "Attest complete SBOMs",
     Code.INVALID_POLICY: "Correct invalid policies",
     Code.NOT_FOUND: "Correct the names of missing images",

@@ -1,6 +1,6 @@
 """Rate the maturity of artifact signing: 1 Ad hoc, 2 Repeatable, 3 Defined, 4 Managed, 5 Optimising. No I/O.
 
-The levels describe an organisation, and Sigward sees only images and policies. So a level lists the observations, and the
+The levels describe an organization, and Sigward sees only images and policies. So a level lists the observations, and the
 criteria that cannot be observed. An image that was not read, or that needs an unknown key, counts neither as signed nor as
 unsigned. `ClusterEnforcement` counts the images for which the cluster's policies demand a signature or several signers.
 
@@ -27,7 +27,7 @@ def assess(images: Sequence[ObservedImage], enforcement: ClusterEnforcement | No
         _repeatable(counts),
         _defined(counts, enforcement),
         _managed(counts, enforcement),
-        _optimising(counts, enforcement),
+        _optimizing(counts, enforcement),
     ]
     # The true level lies between `reached` and `at_most`. If levels 1 and 2 are Reached, 3 is Unknown and 4 is NotReached,
     # they are 2 and 3. If even level 1 is Unknown, no level is reported as reached (None).
@@ -124,7 +124,7 @@ def _managed(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> M
     return MaturityLevel(4, "Managed", goal, state, f"signers: {signer_count}; {changes}", not_observable)
 
 
-def _optimising(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> MaturityLevel:
+def _optimizing(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> MaturityLevel:
     """Assess level 5. It is reached if some image needs several signers, and all images are in a transparency log.
 
     Only keyless signatures count as logged. For a signature by a key, `suggest` knows no log in which to verify it.

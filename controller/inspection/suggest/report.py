@@ -1,7 +1,7 @@
 """The report of `sigward suggest`: shares of signed images, signers, and the maturity level. No I/O.
 
 The report has two scales. `_levels` are five practical levels, from "some images are signed" to "all have a scan", with
-the numbers of images that miss them. `maturity.py` rates the organisation, from "Ad hoc" to "Optimising".
+the numbers of images that miss them. `maturity.py` rates the organization, from "Ad hoc" to "Optimising".
 """
 
 from collections import Counter, defaultdict

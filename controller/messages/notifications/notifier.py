@@ -130,7 +130,7 @@ class Notifier:
         return self._queue.get_nowait()
 
     async def run(self) -> None:
-        """Send until cancelled."""
+        """Send until canceled."""
         connector = TCPConnector(ssl=self._context, limit=1)
         headers = {"User-Agent": f"sigward/{__version__}", "Content-Type": "application/json"}
         timeout = ClientTimeout(total=self._limits.notification_timeout)

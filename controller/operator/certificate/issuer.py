@@ -174,7 +174,7 @@ class CertificateIssuer:
         return chains_to(chain, cas) if chain else bool(cas)
 
     async def run(self) -> None:
-        """Keep the certificate valid until cancelled."""
+        """Keep the certificate valid until canceled."""
         watches = [self._serving_watch]
         if self._issues_certificates:
             watches += [self._ca_watch, *self._webhook_watches]

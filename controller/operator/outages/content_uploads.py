@@ -80,7 +80,7 @@ class ContentUploads:
         self._just_rejected.clear()
 
     async def run(self) -> None:
-        """Upload until cancelled."""
+        """Upload until canceled."""
         while await self._woken.wait():
             try:
                 results = await self._server.write_some(self._queue)

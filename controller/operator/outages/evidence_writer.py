@@ -144,7 +144,7 @@ class EvidenceWriter:
         self._note_change()
 
     async def run(self) -> None:
-        """Write until cancelled."""
+        """Write until canceled."""
         async with asyncio.TaskGroup() as group:
             if self._uploads:
                 group.create_task(self._uploads.run())

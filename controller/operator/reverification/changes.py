@@ -49,10 +49,10 @@ class Change:
         self.edited_namespaces = {
             name for name in {*old.namespaces, *new.namespaces} if old.namespaces.get(name) != new.namespaces.get(name)
         }
-        self._relabelled = set(filter(self._readers_of, self.edited_namespaces))
-        self.namespaces = self._relabelled | {policy.scope.namespace for policy in self.policies if not policy.is_cluster}
+        self._relabeled = set(filter(self._readers_of, self.edited_namespaces))
+        self.namespaces = self._relabeled | {policy.scope.namespace for policy in self.policies if not policy.is_cluster}
         self.is_only_of_feeds = old.policy_fingerprint == new.policy_fingerprint and not (
-            self._exceptions or self._relabelled
+            self._exceptions or self._relabeled
         )
         # The policies of an image's original name can change the advice for its copy, even if they do not apply to it.
         self._index = PolicyIndex(
@@ -69,7 +69,7 @@ class Change:
     def unsettled_counts(self) -> Iterator[tuple[PolicyId, str]]:
         """Yield the policies whose counts may change, each with a namespace whose work decides; empty for all."""
         yield from ((policy.id, policy.scope.namespace) for policy in self.policies)
-        for name in self._relabelled:
+        for name in self._relabeled:
             yield from ((policy.id, name) for policy in self._readers_of(name))
         for each in self._exceptions:
             named = (policy.id for policy in self._new.policies if each.applies_to(policy.id, ()))
@@ -78,7 +78,7 @@ class Change:
     def affects(self, group: Group) -> bool:
         """Whether the result of a group may differ."""
         shape = group.shape
-        if shape.namespace in self._relabelled:
+        if shape.namespace in self._relabeled:
             return True
         selector = PolicySelector(shape.workload(), self._new, self._settings.limits, None)
         for image in shape.image_names:

@@ -86,7 +86,7 @@ class HistoryWriter:
             self._due.set()
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Work until canceled."""
         history = await self._load()
         while True:
             with contextlib.suppress(TimeoutError):

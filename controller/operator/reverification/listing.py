@@ -117,7 +117,7 @@ class Listing:
         self._changed()
 
     async def run(self) -> None:
-        """List the stale scopes until cancelled."""
+        """List the stale scopes until canceled."""
         while True:
             while self._stale:
                 await self.list(ALL if ALL in self._stale else next(iter(self._stale)))

@@ -86,7 +86,7 @@ class Reports:
         self._woken.set()
 
     async def run(self, with_results: Callable[[], Collection[str]], results_of: ResultsOf) -> None:
-        """Write reports until cancelled. Re-verification does not wait for them, and continues if they cannot be written."""
+        """Write reports until canceled. Re-verification does not wait for them, and continues if they cannot be written."""
         while True:
             await self._wait_for_work()
             if self._failed and time.monotonic() >= self._retry_at:

@@ -127,7 +127,7 @@ class RegistryProbes:
         return hosts_by_policy
 
     async def run(self) -> None:
-        """Probe the registries with the most Pods until cancelled.
+        """Probe the registries with the most Pods until canceled.
 
         Their number is bounded by `limits.scannedImages`, the limit for simultaneous verifications of running images.
         """

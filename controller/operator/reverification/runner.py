@@ -165,7 +165,7 @@ class Reverification:
         self.outages: Mapping[PolicyId, Sequence[str]] = {}
 
     async def run(self, last_list: Sequence[FailingImage] | None) -> None:
-        """Verify Pods until cancelled. `last_list` has the failing images of an earlier leader, if it knew them all."""
+        """Verify Pods until canceled. `last_list` has the failing images of an earlier leader, if it knew them all."""
         loops = [self._listing.run, self._start_rounds, self._work, self._publish_news, self._probes.run]
         if self._reports is not None:
             loops.append(partial(self._reports.run, self._summaries.reported_namespaces, self._summaries.report_results))

@@ -88,7 +88,7 @@ class WorkloadPublisher:
         self.outages: OutageCoverage | None = None
 
     async def run(self) -> None:
-        """Publish until cancelled."""
+        """Publish until canceled."""
         while True:
             self.changed.clear()
             try:

@@ -272,7 +272,7 @@ def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, An
 
 
 def _policy_warning(policy: CompiledPolicy, counts: Mapping[str, Any], state: State) -> list[dict[str, Any]]:
-    """Return a warning if a valid policy matches no image, or names a missing namespace. Either may be misspelt."""
+    """Return a warning if a valid policy matches no image, or names a missing namespace. Either may be misspelled."""
     if policy.invalid_reason is not None:
         return []
     messages = {}

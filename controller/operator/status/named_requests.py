@@ -52,7 +52,7 @@ class NamedRequests:
         self._woken.set()
 
     async def run(self) -> None:
-        """Read until cancelled."""
+        """Read until canceled."""
         while True:
             self._woken.clear()
             missing = set()

@@ -88,7 +88,7 @@ class StatusWriter:
         self._exported_labels: set[tuple[str, str]] = set()  # the labels (policy, authority) that the key expiry metric has
 
     async def run(self) -> None:
-        """Write statuses until cancelled."""
+        """Write statuses until canceled."""
         while True:
             pause = await self._write_all()
             try:

@@ -219,7 +219,7 @@ class OpenStart(Struct, frozen=True):
         return failure
 
     async def run(self, grace: float, export: Callable[[tuple[Difference, ...]], None], warn: Callable[[str], None]) -> None:
-        """Check until the first success, and whenever the RoleBinding exists. It runs in the leader until cancelled.
+        """Check until the first success, and whenever the RoleBinding exists. It runs in the leader until canceled.
 
         Another grant of `start-open` is only reported: a person must delete it.
 

@@ -54,7 +54,7 @@ class Reachability:
         self.outage: Failure | None = None
 
     async def run(self) -> None:
-        """Check until cancelled."""
+        """Check until canceled."""
         while True:
             await self._check()
             await asyncio.sleep(PAUSE if self._failing_since is None else min(PAUSE, _PAUSE_AFTER_FAILURE))

@@ -56,7 +56,7 @@ class WebhookRemoval:
         self._configurations = (watch(resources.VALIDATING_WEBHOOKS, name), watch(resources.MUTATING_WEBHOOKS, name))
 
     async def run(self) -> None:
-        """Watch until cancelled."""
+        """Watch until canceled."""
         reflectors, retry = (self._namespace, *self._configurations), RetryPause(_LONGEST_PAUSE)
         for reflector in reflectors:
             reflector.start()

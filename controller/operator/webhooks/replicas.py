@@ -44,7 +44,7 @@ class ReplicaWatch:
         )
 
     async def run(self) -> None:
-        """Watch until cancelled."""
+        """Watch until canceled."""
         self._reflector.start()
         try:
             while True:

@@ -121,7 +121,7 @@ class WebhookWatch:
             self._changed.set()
 
     async def run(self) -> None:
-        """Watch until cancelled."""
+        """Watch until canceled."""
         for reflector in self._reflectors:
             reflector.start()
         try:

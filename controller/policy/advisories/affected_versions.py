@@ -120,9 +120,9 @@ def _is_within(kind: str, version: str, interval: Interval) -> bool | None:
     answer: bool | None = True
     for operator, limit in interval.bounds:
         # `compare_versions` drops the `-jre` of Guava's `32.0.0-jre`, which would then precede `32.0.0-android`.
-        # A last affected version includes both flavours.
-        keeps_flavour = kind == "maven" and operator != "<=" and limit.endswith("-android")
-        compare = versions.order if keeps_flavour else compare_versions
+        # A last affected version includes both flavors.
+        keeps_flavor = kind == "maven" and operator != "<=" and limit.endswith("-android")
+        compare = versions.order if keeps_flavor else compare_versions
         order = compare(SEMANTIC_ORDER if interval.is_semantic else kind, version, limit)
         if order is None:
             answer = None

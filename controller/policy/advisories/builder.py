@@ -75,7 +75,7 @@ class FeedBuilder:
         """Return the user's own records that can match nothing, as a whole or in a part."""
         return [each for each in self._current() if each.id in self._own and (each.mistakes or not each.entries)]
 
-    def capitalised(self) -> list[str]:
+    def capitalized(self) -> list[str]:
         """Return the npm names with capital letters in the user's own records, each with its record."""
         own = (record for record in self._current() if record.id in self._own)
         entries = (entry for record in own for key, entry in record.entries if key.startswith(b"npm/"))
@@ -136,7 +136,7 @@ class FeedBuilder:
         return record.withdrawn is not None and record.withdrawn < self._built_at + 1
 
     def _exploited_names(self, records: Sequence[Record], groups: Mapping[str, list[str]]) -> dict[str, str]:
-        """Return the catalogue's name for every name of an exploited vulnerability."""
+        """Return the catalog's name for every name of an exploited vulnerability."""
         names = {name: name for name in self._exploited}
         for name in sorted(self._exploited):
             for alias in groups.get(name, ()):

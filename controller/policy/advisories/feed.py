@@ -109,7 +109,7 @@ class Feed:
         return f"Feed({self.digest})"
 
     def exploited(self, names: Iterable[str]) -> str:
-        """Return the catalogue's name of the vulnerability with any of these names; empty if it is not listed."""
+        """Return the catalog's name of the vulnerability with any of these names; empty if it is not listed."""
         return next(filter(None, (self._exploited.get(name.strip().upper()) for name in names)), "")
 
     def lookup(self, kind: str, name: str, version: str = "") -> tuple[Match, ...]:

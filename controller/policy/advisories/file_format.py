@@ -3,7 +3,7 @@
     MAGIC | format version | length of the header | header | blocks | SHA-256 of all that
 
 A *key* is `TYPE/NAME` of a package, with the folded name in percent-encoding. A *block* has the lines `KEY <tab> ENTRY` of
-neighbouring keys, compressed. Keys ascend through the file, and all lines of a key are in one block.
+neighboring keys, compressed. Keys ascend through the file, and all lines of a key are in one block.
 """
 
 import struct
@@ -57,7 +57,7 @@ class Header(Struct, frozen=True, rename="camel", gc=False):
     Attributes:
         built_at: The build time, in seconds since 1970.
         counts: The size of the content.
-        exploited: For each name of an exploited vulnerability, in upper case, the name in the catalogue.
+        exploited: For each name of an exploited vulnerability, in upper case, the name in the catalog.
         blocks: The compressed length of each block, in bytes.
         keeps_listed: Whether npm's entries for all versions also have the versions that their records name.
     """

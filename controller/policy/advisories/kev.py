@@ -1,4 +1,4 @@
-"""Read CISA's catalogue of known exploited vulnerabilities (https://github.com/cisagov/kev-data)."""
+"""Read CISA's catalog of known exploited vulnerabilities (https://github.com/cisagov/kev-data)."""
 
 import re
 from typing import Any, Final
@@ -7,21 +7,21 @@ from controller.base.errors import Code, Invalid
 from controller.base.parsing import text_files
 from controller.base.parsing.strict_json import json_type
 
-MAX_CATALOGUE_BYTES: Final = 64 << 20
+MAX_CATALOG_BYTES: Final = 64 << 20
 _CVE: Final = re.compile(r"CVE-\d{4}-\d{4,19}", re.ASCII | re.IGNORECASE)
 
 
-def read_catalogue(raw: bytes) -> tuple[list[str], list[Invalid]]:
+def read_catalog(raw: bytes) -> tuple[list[str], list[Invalid]]:
     """Return the names of the vulnerabilities, and an error for each damaged entry.
 
     Raises:
-        Invalid: `InvalidFile` if the text is not a catalogue, or `LimitExceeded`.
+        Invalid: `InvalidFile` if the text is not a catalog, or `LimitExceeded`.
     """
-    document = text_files.read_json(raw, "the catalogue", MAX_CATALOGUE_BYTES)
+    document = text_files.read_json(raw, "the catalog", MAX_CATALOG_BYTES)
     entries = document.get("vulnerabilities") if isinstance(document, dict) else None
     if not isinstance(entries, list):
         expected = "a JSON object with the list `vulnerabilities`"
-        raise Invalid(Code.INVALID_FILE, "not a catalogue of known exploited vulnerabilities", expected=expected)
+        raise Invalid(Code.INVALID_FILE, "not a catalog of known exploited vulnerabilities", expected=expected)
     names, errors = [], []
     for position, entry in enumerate(entries):
         name: Any = entry.get("cveID") if isinstance(entry, dict) else None

@@ -1,4 +1,4 @@
-"""Recognise names and versions that the OSV schema allows, but that no package of the ecosystem can have."""
+"""Recognize names and versions that the OSV schema allows, but that no package of the ecosystem can have."""
 
 import re
 from typing import Final

@@ -147,13 +147,13 @@ class IgnoredPackage(Part):
 
 
 class LicenseRules(Part):
-    """Rules for the licences in an SBOM."""
+    """Rules for the licenses in an SBOM."""
 
     deny: tuple[Short, ...] = Field(
         default=(),
         max_length=256,
         description=(
-            "SPDX licences that no component may need. `*` matches any text. `A OR B` passes if one of the two is not "
+            "SPDX licenses that no component may need. `*` matches any text. `A OR B` passes if one of the two is not "
             "denied."
         ),
     )
@@ -161,15 +161,15 @@ class LicenseRules(Part):
         default=(),
         max_length=256,
         description=(
-            "The only SPDX licences that components may have. A component without a licence fails. By default all licences "
+            "The only SPDX licenses that components may have. A component without a license fails. By default all licenses "
             "are allowed."
         ),
     )
     on_unrecognized: OnFinding | None = Field(
         default=None,
         description=(
-            "Effect of a licence that Sigward does not recognise, so that `deny` may miss it. By default it is ignored, and "
-            "the result of `deny` contains the number of such licences."
+            "Effect of a license that Sigward does not recognize, so that `deny` may miss it. By default it is ignored, and "
+            "the result of `deny` contains the number of such licenses."
         ),
     )
     ignore: Annotated[tuple[IgnoredPackage, ...], Field(max_length=256)] | None = Field(
@@ -191,7 +191,7 @@ class Sbom(Part):
         max_length=8,
         description="Names of AdvisoryFeeds. The SBOM must not list a package that one of their records affects.",
     )
-    licenses: LicenseRules = Field(default_factory=LicenseRules, description="Rules for licences.")
+    licenses: LicenseRules = Field(default_factory=LicenseRules, description="Rules for licenses.")
     require_supplier: Flag = Field(default=False, description="Require that every component has a supplier.")
     allow_empty: Flag = Field(
         default=False, description="Accept an SBOM without components, as tools write it for a single static program."

@@ -195,7 +195,7 @@ def _blank_out_strings(text: str) -> str:
 
 
 def _to_check_error(text: str, variable_types: Mapping[str, str]) -> CheckError:
-    """Shorten the errors of the library, and add a declared name that resembles a misspelt name."""
+    """Shorten the errors of the library, and add a declared name that resembles a misspelled name."""
     errors = [f"at {line}:{column} {message}" for line, column, message in _ERROR.findall(text)]
     shortened_errors = [error.replace(" (in container '')", "")[:_MAX_ERROR_LENGTH] for error in errors[:_MAX_ERRORS]]
     similar_names: list[str] = []

@@ -173,8 +173,8 @@ def _resolve_function(node: CallNode) -> tuple[Callable[..., Any], tuple[Node, .
     """Return the function of a call, and the arguments to evaluate for it.
 
     A regular expression must be a literal, as in `text.matches('^v')`. It is compiled here, and so is not among the returned
-    arguments. A literal time zone, as in `now.getHours('Europe/Berlin')`, is checked here, so that a misspelt zone makes the
-    policy invalid at once.
+    arguments. A literal time zone, as in `now.getHours('Europe/Berlin')`, is checked here, so that a misspelled zone makes
+    the policy invalid at once.
     """
     match node.function, node.arguments:
         case "matches" | "find" | "findAll", (text, Literal(value=str(pattern)), *further_arguments):

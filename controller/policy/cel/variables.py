@@ -1,6 +1,7 @@
 """The variables of expressions, and their types for the checker.
 
-Structured variables are declared field by field (`image.tag`), so that a misspelt field is found when the policy is applied.
+Structured variables are declared field by field (`image.tag`), so that a misspelled field is found when the policy is
+applied.
 
 A table maps names to types. `dyn` is any JSON value, `map` a map of strings, `list` a list of strings, and `subjects` the
 list of subjects of an in-toto statement. `compile_expression` takes `CONDITION`, or a table for validations.

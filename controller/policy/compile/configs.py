@@ -45,7 +45,7 @@ def compile_validations(
 
 
 def _check_claim_names(expression: CompiledExpression, field: str) -> None:
-    """Refuse a misspelt claim. It would be absent from every certificate, so a rule with `has` could always be true."""
+    """Refuse a misspelled claim. It would be absent from every certificate, so a rule with `has` could always be true."""
     for name in (path[1] for path in expression.paths if path[0] == "signer.claims" and len(path) > 1):
         if name not in certificates.FULCIO_CLAIMS:
             similar = difflib.get_close_matches(name, certificates.FULCIO_CLAIMS, n=1)

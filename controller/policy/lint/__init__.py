@@ -32,7 +32,7 @@ from controller.policy.lint import (
     trust_roots,
 )
 from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintRule, LintSeverity, finding
-from controller.policy.lint.neighbours import Neighbours
+from controller.policy.lint.neighbors import Neighbors
 from controller.policy.lint.revoked_keys import RevokedKeys
 
 __all__ = ["EXPIRES_SOON", "INVALID", "RULES", "LintFinding", "LintRule", "LintSeverity", "lint"]
@@ -88,14 +88,14 @@ def _check_documents(
             yield from _report_invalid(document, error)
     given_objects = {ObjectRef(document.kind, document.namespace, document.name) for document in documents}
     feed_documents = {document.name: document for document in documents if document.kind == ADVISORY_FEED}
-    neighbours = Neighbours(policies)
+    neighbors = Neighbors(policies)
     revoked_keys = RevokedKeys(policy.compiled for policy in policies)
     for policy in policies:
         # A Secret or ConfigMap that is not among the documents may still exist in the cluster, so its absence is no mistake.
         has_all_referenced_objects = references_of(policy.document, limits).keys() <= given_objects
         if has_all_referenced_objects:
             yield from authorities.unavailable_keys(policy)
-        related_policies = [policies[index] for index in neighbours.find_indexes(policy)]
+        related_policies = [policies[index] for index in neighbors.find_indexes(policy)]
         yield from matching.check(policy, related_policies)
         yield from modes.check(policy, related_policies)
         yield from copies.check(policy, policies, remap)
@@ -106,7 +106,7 @@ def _check_documents(
         yield from feeds.unknown_names(policy, feed_documents)
         yield from expressions.check(policy, limits)
         yield from image_conditions.check(policy, limits)
-    yield from conflicts.check(policies, neighbours, documents)
+    yield from conflicts.check(policies, neighbors, documents)
     yield from _check_feeds(feed_documents.values(), policies, roots, limits, now, soon)
     for document in documents:
         if document.kind == TRUST_EXCEPTION:

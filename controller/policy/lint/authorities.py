@@ -22,7 +22,7 @@ from controller.verify.authorities.identity import IdentityPattern, Kind
 from controller.verify.authorities.x509_options import Level, Revocation
 
 _AWS_SIGNER: Final = re.compile(r"\b(?:CN ?= ?AWS Signer|OU ?= ?AWS Cryptography) *(?:,|$)")
-"""Recognises the subject of AWS Signer's certificates, which is the same for all its customers."""
+"""Recognizes the subject of AWS Signer's certificates, which is the same for all its customers."""
 _FOREIGN_ISSUERS: Final = ("https://zq-stranger.example.org", "https://zq.example.org/auth")
 """Issuers that another person could run. No policy names them, so only a wide pattern matches."""
 

@@ -19,7 +19,7 @@ from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.effect import Effect
 from controller.policy.lint import revocations, wildcards
 from controller.policy.lint.finding import LintedPolicy, LintFinding, finding
-from controller.policy.lint.neighbours import Neighbours
+from controller.policy.lint.neighbors import Neighbors
 from controller.policy.lint.patterns import overlap
 from controller.policy.lint.requirements import required_digests, requires_evidence
 from controller.policy.lint.work import spend
@@ -27,19 +27,19 @@ from controller.policy.lint.work import spend
 _EVERY_IMAGE = "*/**"
 
 
-def check(policies: Sequence[LintedPolicy], neighbours: Neighbours, documents: Sequence[Document]) -> Iterator[LintFinding]:
+def check(policies: Sequence[LintedPolicy], neighbors: Neighbors, documents: Sequence[Document]) -> Iterator[LintFinding]:
     """Report contradictions between policies, and the TrustRoots among `documents` to which no policy refers.
 
-    `neighbours` is an index of `policies`. It finds the policies with similar image patterns, to avoid comparing all pairs.
+    `neighbors` is an index of `policies`. It finds the policies with similar image patterns, to avoid comparing all pairs.
     """
     # A pair has the lower index first, so that two policies are compared only once.
     index_pairs: set[tuple[int, int]] = set()
     for index, policy in enumerate(policies):
         if not _may_contradict(policy):
             continue
-        for neighbour_index in neighbours.find_indexes(policy):
-            if neighbour_index != index:
-                index_pairs.add((min(index, neighbour_index), max(index, neighbour_index)))
+        for neighbor_index in neighbors.find_indexes(policy):
+            if neighbor_index != index:
+                index_pairs.add((min(index, neighbor_index), max(index, neighbor_index)))
     for earlier_index, later_index in sorted(index_pairs):
         earlier, later = policies[earlier_index], policies[later_index]
         if _can_match_same_image(earlier, later):
@@ -109,7 +109,7 @@ def _check_exception_names(
         similar = difflib.get_close_matches(name, peers, n=1, cutoff=0.6)
         hint = f"; expected {similar[0]} (did you mean it?)" if similar else ""
         yield finding(document, "exception-names-nothing", "spec.policies", f"{name}{hint}")
-    if unknown_names:  # a requirement may belong to a misspelt policy, so its name cannot be checked
+    if unknown_names:  # a requirement may belong to a misspelled policy, so its name cannot be checked
         return
     named_policies = (
         policies_by_name.values() if compiled.policies is None else [policies_by_name[name] for name in compiled.policies]

@@ -225,7 +225,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "wide-subject": LintRule(
             _ERROR,
             "the subject also matches workflows or email addresses of other people, so they can sign",
-            "write the full name of your organisation (in a regex including the / after it), or set the claim "
+            "write the full name of your organization (in a regex including the / after it), or set the claim "
             "sourceRepositoryOwnerURI",
         ),
         "any-caller": LintRule(
@@ -346,12 +346,12 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "unrecognized-licenses-pass": LintRule(
             _INFO,
-            "a licence that Sigward does not recognise passes, although it may be one of the denied licences",
+            "a license that Sigward does not recognize passes, although it may be one of the denied licenses",
             "set licenses.onUnrecognized to Warn or Deny, or to Ignore if this is intended",
         ),
         "license-without-version-passes": LintRule(
             _INFO,
-            "a GNU licence without a version permits every version, and passes this list",
+            "a GNU license without a version permits every version, and passes this list",
             "deny the pattern GPL-*, LGPL-* or AGPL-*",
         ),
         "ecosystem-exempted": LintRule(

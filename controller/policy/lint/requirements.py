@@ -133,18 +133,18 @@ def _check_expired_ignores(policy: LintedPolicy, requirement: Requirement, field
 
 
 def _check_unrecognized_licenses(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
-    """Report a deny list without `onUnrecognized` and without an allow list: a misspelt denied licence would pass."""
-    licences = requirement.sbom.licenses if requirement.sbom else None
-    if licences and licences.deny and not licences.allow and licences.on_unrecognized is None:
+    """Report a deny list without `onUnrecognized` and without an allow list: a misspelled denied license would pass."""
+    licenses = requirement.sbom.licenses if requirement.sbom else None
+    if licenses and licenses.deny and not licenses.allow and licenses.on_unrecognized is None:
         yield policy.finding(
-            "unrecognized-licenses-pass", f"{field}.sbom.licenses.deny", ", ".join(licences.deny)[:MAX_FOUND_LENGTH]
+            "unrecognized-licenses-pass", f"{field}.sbom.licenses.deny", ", ".join(licenses.deny)[:MAX_FOUND_LENGTH]
         )
 
 
 def _check_versionless_licenses(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
-    """Report a list that denies `GPL-3.0-only` but not `GPL-*`: a component with the bare licence `GPL` would pass."""
-    licences = requirement.sbom.licenses if requirement.sbom else None
-    denied = licences.deny if licences else ()
+    """Report a list that denies `GPL-3.0-only` but not `GPL-*`: a component with the bare license `GPL` would pass."""
+    licenses = requirement.sbom.licenses if requirement.sbom else None
+    denied = licenses.deny if licenses else ()
     license_lists = LicenseLists(deny=tuple(name for entry in denied for name in parse_list_entry(entry, field)))
     for family in ("GPL", "LGPL", "AGPL"):
         denied_versions = [entry for entry in denied if entry.upper().startswith(f"{family}-") and "*" not in entry]

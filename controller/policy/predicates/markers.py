@@ -1,4 +1,4 @@
-"""Fixed values in the results of the readers. The decision recognises a result by them, without loading its reader."""
+"""Fixed values in the results of the readers. The decision recognizes a result by them, without loading its reader."""
 
 from typing import Final
 

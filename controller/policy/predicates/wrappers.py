@@ -1,7 +1,7 @@
-"""Recognise a document inside an unexpected wrapper, to name the mistake. The document is never read from there.
+"""Recognize a document inside an unexpected wrapper, to name the mistake. The document is never read from there.
 
 For example, a user attests `{"sbom": {"bomFormat": …}}` instead of the SBOM itself. The refusal then says "the document in
-predicate.sbom". A document is recognised by its `members`, such as `bomFormat`.
+predicate.sbom". A document is recognized by its `members`, such as `bomFormat`.
 """
 
 from collections.abc import Sequence
@@ -27,7 +27,7 @@ def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: 
     Args:
         predicate: The value that should be the document.
         label: The document's name in the message, such as `the scan`.
-        members: The names by which the document is recognised.
+        members: The names by which the document is recognized.
         path: The position of `predicate` in the statement, for the message.
 
     Raises:

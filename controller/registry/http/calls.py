@@ -189,7 +189,7 @@ class Answer(Struct, frozen=True):
 
     @property
     def may_reject_own_token(self) -> bool:
-        """Whether this is a 401 for a token from the host's own token service, labelled as a web page. Quay sends that.
+        """Whether this is a 401 for a token from the host's own token service, labeled as a web page. Quay sends that.
 
         A `registry_token` is not such a token: whoever writes a pull secret can invent it.
         """

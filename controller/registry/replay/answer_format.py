@@ -57,7 +57,7 @@ ABSENT: Final = AnswerContent(b"")
 PRESENT: Final = AnswerContent(b"present")
 """The answer that a blob exists. It is never written to the storage.
 
-A process notes it in memory under the blob's absence key, so that a stored `ABSENT` can be recognised as outdated.
+A process notes it in memory under the blob's absence key, so that a stored `ABSENT` can be recognized as outdated.
 """
 
 

@@ -1,4 +1,4 @@
-"""Signatures in files of their own: recognise the format, and call its reader."""
+"""Signatures in files of their own: recognize the format, and call its reader."""
 
 import base64
 import binascii

@@ -15,7 +15,7 @@ _TOOL: Final = "sigward-demo"
 
 
 class DemoComponent(Struct, frozen=True):
-    """A package in the image: name, version, ecosystem (`npm`, `pypi`, `golang`), SPDX licence and supplier."""
+    """A package in the image: name, version, ecosystem (`npm`, `pypi`, `golang`), SPDX license and supplier."""
 
     name: str
     version: str
@@ -84,7 +84,7 @@ def spdx(image: Image, created: datetime, components: Sequence[DemoComponent] = 
     image_id = "SPDXRef-Image"
     package_ids = [f"SPDXRef-Package-{number}" for number in range(len(components))]
     image_package = _spdx_package(
-        image_id, str(image.repository), str(image.digest), _purl(image), licence="NOASSERTION", supplier=""
+        image_id, str(image.repository), str(image.digest), _purl(image), license="NOASSERTION", supplier=""
     )
     image_package["checksums"] = [{"algorithm": "SHA256", "checksumValue": image.digest.hex}]
     image_package["primaryPackagePurpose"] = "CONTAINER"
@@ -201,15 +201,15 @@ def _cyclonedx_component(component: DemoComponent) -> dict[str, Any]:
     return {**document, "supplier": {"name": component.supplier}} if component.supplier else document
 
 
-def _spdx_package(identifier: str, name: str, version: str, purl: str, licence: str, supplier: str) -> dict[str, Any]:
+def _spdx_package(identifier: str, name: str, version: str, purl: str, license: str, supplier: str) -> dict[str, Any]:
     return {
         "SPDXID": identifier,
         "name": name,
         "versionInfo": version,
         "downloadLocation": "NOASSERTION",
         "filesAnalyzed": False,
-        "licenseConcluded": licence,
-        "licenseDeclared": licence,
+        "licenseConcluded": license,
+        "licenseDeclared": license,
         "copyrightText": "NOASSERTION",
         "supplier": f"Organization: {supplier}" if supplier else "NOASSERTION",
         "externalRefs": [

@@ -162,7 +162,7 @@ class EmbeddedRegistry(Store):
 
     @web.middleware
     async def _serve_and_record(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Serve a request, and add it to `requests` with its status: 0 if it was cancelled before an answer."""
+        """Serve a request, and add it to `requests` with its status: 0 if it was canceled before an answer."""
         status = 0
         try:
             response = await self.serve(request, handler)

@@ -30,8 +30,8 @@ def require(run: Translation, drafts: Sequence[Draft], verifier: Node, parameter
         raise UntranslatableError(parameters["disallowedPackages"], "Sigward names packages by their URL", advice)
     rule: Json = {"storedAs": ["SignedManifest"], "formats": ["SPDX"], "select": "All"}
     if licenses := parameters["disallowedLicenses"].texts():
-        rule["licenses"] = {"deny": [f"*{name}*" for name in licenses]}  # Ratify searches the licence for each name
-        problem = "`A OR B` passes if one of the two licences is not denied"
+        rule["licenses"] = {"deny": [f"*{name}*" for name in licenses]}  # Ratify searches the license for each name
+        problem = "`A OR B` passes if one of the two licenses is not denied"
         run.laxer(parameters["disallowedLicenses"], problem, "see 'SBOMs' in the manual")
     run.laxer(verifier, "an SBOM without a trusted signature is ignored beside a signed one", "sign every SBOM")
     if not is_required:

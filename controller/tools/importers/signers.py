@@ -190,13 +190,13 @@ def x509_authority(
 
     `subjects` are the distinguished names of the trusted signers; with AWS Signer's plugin, the ARNs of signing profiles.
     Without `subjects`, the original trusts every subject under its CAs. Sigward does not allow that, so the authority trusts
-    only subjects with the country and organisation of one of the CAs.
+    only subjects with the country and organization of one of the CAs.
 
     `more` has further fields of `x509`, such as `revocation`.
     """
     if not subjects:
         anchors = [anchor for name, store in stores.items() if name != "tsa" for anchor in store]
-        subjects = sorted({_organisation(anchor) for anchor in anchors} - {""})
+        subjects = sorted({_organization(anchor) for anchor in anchors} - {""})
         problem, advice = "Sigward cannot trust every subject under a CA", "list your signers in x509.identities"
         if not subjects:
             raise UntranslatableError(node, f"{problem}, and the CA's own subject lacks C or O", advice)
@@ -215,7 +215,7 @@ def x509_authority(
     return validate_authority(run, node, {"x509": {"stores": pems, **signers, **more}})
 
 
-def _organisation(certificate: x509.Certificate) -> str:
+def _organization(certificate: x509.Certificate) -> str:
     """Return `C=DE, O=Acme` from the subject, with the escapes of RFC 4514; empty unless C and O both appear once."""
     parts = []
     for name, oid in (("C", NameOID.COUNTRY_NAME), ("O", NameOID.ORGANIZATION_NAME)):

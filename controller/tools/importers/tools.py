@@ -1,6 +1,6 @@
 """Groups the documents by the tool that they belong to, and translates them group by group.
 
-This is the entry of `sigward import`. A Kubernetes object is recognised by its API group and kind (`_BY_KIND`), and a
+This is the entry of `sigward import`. A Kubernetes object is recognized by its API group and kind (`_BY_KIND`), and a
 configuration file by a field at its top (`_BY_FIELD`). The tool's module adds drafts of policies and notes for the user to
 `run`, and `output` turns the drafts into resources.
 """

@@ -107,7 +107,7 @@ class _Service:
         stack.push_async_callback(self._roots.close)
         stack.push_async_callback(self._kms_keys.close)
         await self._start_servers(stack)
-        # The stack unwinds in reverse: the election is cancelled first, and then the Lease is released.
+        # The stack unwinds in reverse: the election is canceled first, and then the Lease is released.
         stack.push_async_callback(self._election.release)
         election = run_with_restarts("the Lease", partial(self._election.run, self._lead))
         stack.push_async_callback(cancel, asyncio.create_task(election))
@@ -141,7 +141,7 @@ class _Service:
             raise Invalid(Code.INVALID_SETTINGS, f"cannot listen: {error.strerror or error}") from None
 
     async def _lead(self) -> None:
-        """Run the leader's tasks until cancelled: advance requests, check Signers, renew the certificate, send Events."""
+        """Run the leader's tasks until canceled: advance requests, check Signers, renew the certificate, send Events."""
         interval, limits = self._options.interval, self._settings.limits
         triggers = Triggers(self._workflow, self._cluster, self._announce, interval, limits)
         issuer = CertificateIssuer(

@@ -80,7 +80,7 @@ class SignerStatuses:
         self._next_check_at: dict[tuple[str, int], float] = {}
 
     async def run(self) -> None:
-        """Keep the statuses up to date, until cancelled."""
+        """Keep the statuses up to date, until canceled."""
         while True:
             try:
                 await self._update_all()

@@ -78,7 +78,7 @@ class Triggers:
         kopf.on.update(*kind, registry=registry, when=request_is_waiting, field=_CHECK_ANNOTATION)(on_change)
 
     async def run(self) -> None:
-        """Advance all waiting requests at intervals, until cancelled."""
+        """Advance all waiting requests at intervals, until canceled."""
         while True:
             await asyncio.sleep(self._interval)
             # Start with all known requests and strike out those that the listing shows. The rest have been deleted.

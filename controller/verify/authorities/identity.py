@@ -30,7 +30,7 @@ _NAME_KINDS: Final = frozenset({"URI", "email", "DNS", "otherName"})
 _MAX_PATTERN_LENGTH: Final = 1024
 _MAX_WILDCARDS: Final = 16
 _MAX_CHARACTERS_IN_MESSAGE: Final = 512  # of a certificate's issuer or subject
-# These two recognise the user's regular expressions that `_widen_regex` can widen: a URL prefix such as
+# These two recognize the user's regular expressions that `_widen_regex` can widen: a URL prefix such as
 # `^https://github.com/acme/`, and a mail domain such as `@acme.com$`.
 _PATH_PREFIX: Final = re2.compile(r"\^?\w+://([-\w]|\\?\.)+(/([-\w]|\\?\.)+)+[/@]")
 _MAIL_DOMAIN: Final = re2.compile(r"@([-\w]|\\?\.)+\$?")

@@ -21,7 +21,7 @@ _ENVELOPE_MEMBER: Final = b'"payloadType"'
 
 
 def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:  # noqa: PLR0911 - one return per format
-    """Parse an attachment by the media type of its layer; bundles are also recognised by the type of their manifest.
+    """Parse an attachment by the media type of its layer; bundles are also recognized by the type of their manifest.
 
     Returns:
         The evidence, or nothing if the attachment has another type (an SBOM, an unsigned statement).

@@ -14,7 +14,7 @@ tests:
     expect:
       verdict: Deny
       because: [{policy: sbom-required, requirement: bill-of-materials, code: PackageDenied}]
-  - name: with a denied licence
+  - name: with a denied license
     image: registry.example.com/catalog/search:agpl
     expect:
       verdict: Deny

@@ -47,7 +47,7 @@
 - name: detection mode
   documents: [{application: {validators: *validators, policy: [{pattern: "*:*", validator: deny}], features: {detectionMode: true}}}]
   verdicts: {shop/web: Warn}
-- name: only labelled namespaces
+- name: only labeled namespaces
   documents:
   - application: {validators: *validators, policy: [{pattern: "*:*", validator: deny}], features: {namespacedValidation: {mode: validate}}}
   verdicts: {shop/web: Deny, shop/web in=lab: Allow}

@@ -103,7 +103,7 @@
 - name: key in a Secret
   spec: {authorities: [{key: {secretRef: {name: alice}}}]}
   verdicts: {shop/web alice: Allow, shop/web bob: Deny}
-- name: labelled Pods, with no-match-policy allow
+- name: labeled Pods, with no-match-policy allow
   spec: {match: [{resource: pods, version: v1, selector: {matchLabels: {tier: prod}}}]}
   documents: [{apiVersion: v1, kind: ConfigMap, metadata: {name: config-policy-controller}, data: {no-match-policy: allow}}]
   verdicts: {shop/web label=tier=prod: Deny, shop/web alice label=tier=prod: Allow, shop/web: Allow}

@@ -72,7 +72,7 @@
   - *key
   - {apiVersion: apps/v1, kind: Deployment, metadata: {name: ratify}}
   verdicts: {shop/web alice: Allow, "shop/web notation:Acme": Deny}
-- name: signed SBOMs without a licence
+- name: signed SBOMs without a license
   documents:
   - *notation
   - *ca

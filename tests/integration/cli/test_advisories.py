@@ -13,7 +13,7 @@ import pytest
 
 from controller.policy.advisories.feed import Counts, Feed
 from controller.policy.advisories.osv import MAX_RECORD_BYTES
-from tests.support.advisories import INEFFECTIVE_RECORDS, kev_catalogue, osv_record
+from tests.support.advisories import INEFFECTIVE_RECORDS, kev_catalog, osv_record
 from tests.support.drivers.commandline import CommandResult, sigward
 
 GOOD = json.dumps(osv_record("MAL-1", "npm", "a")).encode()
@@ -74,7 +74,7 @@ async def test_all_inputs_are_compiled_and_counted() -> None:
     answer = file("answer", {"vulns": [osv_record("DSA-1", "Debian:12", "curl")]})
     started = int(time.time())
 
-    ran = await build("--osv", "own", "--osv", packed, "--osv", answer, "--kev", file("kev", kev_catalogue("CVE-2026-1000")))
+    ran = await build("--osv", "own", "--osv", packed, "--osv", answer, "--kev", file("kev", kev_catalog("CVE-2026-1000")))
 
     assert (ran.code, re.findall(r"record (\S+) cannot match", ran.err)) == (0, ["OSV-1", "DSA-1"])
     assert ran.out.splitlines()[1:] == [
@@ -103,7 +103,7 @@ async def test_all_inputs_are_compiled_and_counted() -> None:
 
 
 async def test_each_input_is_optional_but_one_is_needed() -> None:
-    assert (await build("--kev", file("kev.json", kev_catalogue("CVE-2026-1000")))).code == 0
+    assert (await build("--kev", file("kev.json", kev_catalog("CVE-2026-1000")))).code == 0
     assert written().counts == Counts(0, 0, 1)
     assert (await build("--osv", file("a.json", GOOD))).code == 0
     assert written().counts == Counts(1, 1, 0)
@@ -148,20 +148,20 @@ async def test_a_record_that_could_match_nothing_is_an_error(name: str, version:
     assert f"a.json: affected[0].{field}" in await error("--osv", record)
 
 
-async def test_a_damaged_catalogue() -> None:
-    catalogue = file("kev.json", kev_catalogue("CVE-2026-1000", "2026-2000"))
-    assert "kev.json: vulnerabilities[1].cveID" in await error("--kev", catalogue)
-    assert (await build("--kev", catalogue, "--skip-damaged")).code == 0
+async def test_a_damaged_catalog() -> None:
+    catalog = file("kev.json", kev_catalog("CVE-2026-1000", "2026-2000"))
+    assert "kev.json: vulnerabilities[1].cveID" in await error("--kev", catalog)
+    assert (await build("--kev", catalog, "--skip-damaged")).code == 0
     assert written().counts.exploited == 1
-    assert "a.json: not a catalogue" in await error("--kev", file("a.json", GOOD), "--skip-damaged")
-    assert "kev.csv: the catalogue is not JSON" in await error("--kev", file("kev.csv", b"cveID\nCVE-2026-1000\n"))
+    assert "a.json: not a catalog" in await error("--kev", file("a.json", GOOD), "--skip-damaged")
+    assert "kev.csv: the catalog is not JSON" in await error("--kev", file("kev.csv", b"cveID\nCVE-2026-1000\n"))
 
 
 async def test_an_input_without_a_record_is_always_an_error() -> None:
     good = ("--osv", file("a.json", GOOD), "--skip-damaged")
     for source in (file("own/README.md", b"").parent, archive({}), file("list.json", []), file("page.json", b"<html>")):
         assert f"{source} has no record" in await error(*good, "--osv", source)
-    assert "kev.json has no record" in await error(*good, "--kev", file("kev.json", kev_catalogue()))
+    assert "kev.json has no record" in await error(*good, "--kev", file("kev.json", kev_catalog()))
     assert "missing cannot be read" in await error(*good, "--osv", "missing")
 
 

@@ -19,7 +19,7 @@ async def test_each_image_and_file_is_verified_with_its_own_key(bench: Bench) ->
     ran = await bench.run(
         bench.image("shop/web:1", **KEY),
         bench.file("raw", content, raw, **KEY),
-        bench.file("armoured", content, base64.b64encode(raw) + b"\n", **KEY),
+        bench.file("armored", content, base64.b64encode(raw) + b"\n", **KEY),
         bench.file("wrapped", content, base64.encodebytes(raw), public_key=bench.key.public_pem),
     )
     assert ran.code == 0

@@ -169,7 +169,7 @@ async def test_following_the_advice_for_a_skipped_kind_admits_nothing_more(scene
     assert (document["exitCode"], document["leftOut"], document["images"][1]["reason"]["code"]) == (1, [], "Unmatched")
 
 
-async def test_a_misspelt_entry_of_image_paths_makes_a_search_incomplete(scene: SearchScene) -> None:
+async def test_a_misspelled_entry_of_image_paths_makes_a_search_incomplete(scene: SearchScene) -> None:
     entry = {"group": "argoproj.io", "kind": "Rollouts", "template": "/spec/template"}
     flags = (
         "-f",

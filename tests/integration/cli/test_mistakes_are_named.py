@@ -66,7 +66,7 @@ def test_a_typo_in_image_paths_is_named(
     assert "set later" not in text
 
 
-def test_a_misspelt_path_is_named_beside_one_that_matches(tmp_path: Path) -> None:
+def test_a_misspelled_path_is_named_beside_one_that_matches(tmp_path: Path) -> None:
     _, text = verify(tmp_path, [ENTRY, ENTRY | {"image": "/spec/tools/*/toolimage"}], CLUSTER)
     assert 'imagePaths[1] has "toolimage"' in text
 

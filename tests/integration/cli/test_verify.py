@@ -461,8 +461,11 @@ def test_usage_errors_of_argparse_are_json_if_the_output_is_json(json: tuple[str
     ran = run("verify", "x", *json, "--timeout", "0")
     assert (ran.code, ran.err) == (2, "")
     assert (ran.document["field"], ran.document["reason"]["code"]) == ("--timeout", "InvalidUsage")
-    misspelt = run("verify", "x", "--polcy", *json).document
-    assert (misspelt["field"], misspelt["reason"]["message"]) == ("--polcy", "--polcy: no such flag; did you mean --policy?")
+    misspelled = run("verify", "x", "--polcy", *json).document
+    assert (misspelled["field"], misspelled["reason"]["message"]) == (
+        "--polcy",
+        "--polcy: no such flag; did you mean --policy?",
+    )
 
 
 async def test_the_default_for_unmatched_images_is_explained(world: World, tmp_path: Path) -> None:

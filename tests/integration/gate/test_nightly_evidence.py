@@ -208,7 +208,7 @@ async def test_a_year_of_scans_costs_a_signature_policy_no_request() -> None:
 
 @pytest.mark.parametrize("limits", [SMALL, Limits(evidence_rounds=1)], ids=["rounds", "one round"])
 @pytest.mark.parametrize(("by", "expected"), [("release", ADMITTED), ("other", (Verdict.DENY, ["WrongKey"]))])
-async def test_a_signature_that_is_labelled_as_a_scan_is_found(limits: Limits, by: str, expected: Result) -> None:
+async def test_a_signature_that_is_labeled_as_a_scan_is_found(limits: Limits, by: str, expected: Result) -> None:
     async with nightly(limits) as night:
         subject = payloads.subject(night.image.digest, "web")
         envelope = payloads.envelope(payloads.statement([subject], COSIGN_SIGN_PREDICATE, {}), signing_key(by))

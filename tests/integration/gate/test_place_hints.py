@@ -226,11 +226,11 @@ async def test_a_place_that_is_asked_late_is_no_outage(
     """Otherwise a slow first step would let `onUnavailable: Warn` admit an image with an untrusted signature."""
     loop = asyncio.get_running_loop()
 
-    def taking(seconds: float, behaviour: faults.Behaviour) -> faults.Behaviour:
+    def taking(seconds: float, behavior: faults.Behavior) -> faults.Behavior:
         async def behave(call: faults.Call) -> Any:
             before = loop.time
             monkeypatch.setattr(loop, "time", lambda: before() + seconds)
-            return await behaviour(call)
+            return await behavior(call)
 
         return behave
 

@@ -17,7 +17,7 @@ from controller.verify.formats import statement
 from tests.support.builders.documents import syft_components
 from tests.support.builders.evidence import bill
 from tests.support.drivers.gates import RunningGate, authority, codes, local, policy, snapshot
-from tests.support.servers.faults import Behaviour, Call
+from tests.support.servers.faults import Behavior, Call
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
@@ -72,7 +72,7 @@ async def test_every_requirement_gets_its_own_result_from_a_single_parse(
     assert parsed.count(CYCLONEDX) == 1
 
 
-def together(count: int) -> Behaviour:
+def together(count: int) -> Behavior:
     """Answer only when `count` such requests are open at the same time."""
     barrier = asyncio.Barrier(count)
 

@@ -87,7 +87,7 @@ async def test_an_empty_signature_repository_does_not_change_the_verdict(
 
 @pytest.mark.parametrize("fault", [faults.status(503), faults.hang()])
 async def test_a_failing_signature_repository_is_undecided_only_for_policies_that_name_it(
-    registry: EmbeddedRegistry, signer: Signer, faulty_registry: FaultyRegistry, image: Image, fault: faults.Behaviour
+    registry: EmbeddedRegistry, signer: Signer, faulty_registry: FaultyRegistry, image: Image, fault: faults.Behavior
 ) -> None:
     signer.sign(image, RELEASE)
     injected = faulty_registry.inject(fault)

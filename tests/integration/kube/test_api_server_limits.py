@@ -1,4 +1,4 @@
-"""Documented behaviour of the API server: 429 with `Retry-After`, 403 by admission, valid names, and the size of objects."""
+"""Documented behavior of the API server: 429 with `Retry-After`, 403 by admission, valid names, and the size of objects."""
 
 import asyncio
 import json

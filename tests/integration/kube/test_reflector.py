@@ -74,8 +74,8 @@ async def test_a_change_of_status_or_metadata_is_not_reported_as_a_change(api: A
     async with reflecting(api, tmp_path, changed=lambda: changes.append(1)) as reflector:
         await until(lambda: api.watching)
         api.put(CTP, {**ctp("corp"), "status": {"conditions": []}})
-        labelled = {"labels": {"team": "a"}, "annotations": {"a": "b"}}
-        api.put(CTP, {**ctp("corp"), "metadata": {**ctp("corp")["metadata"], **labelled}})
+        labeled = {"labels": {"team": "a"}, "annotations": {"a": "b"}}
+        api.put(CTP, {**ctp("corp"), "metadata": {**ctp("corp")["metadata"], **labeled}})
         api.put(CTP, ctp("last"))
         await until(lambda: names(reflector) == ["corp", "last"])
         assert len(changes) == 2

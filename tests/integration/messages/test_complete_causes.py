@@ -37,7 +37,7 @@ async def test_explain_lists_everything_and_a_single_line_counts_what_it_leaves_
             part for part in ("event-stream", "pdfkitx", *(each.identifier for each in SEVEN)) if part not in shown
         ] == [], form
     await scenario.ask()
-    assert scenario.kinds == [Kind.PACKAGE, Kind.LICENCE, Kind.VULNERABILITY, Kind.MISSING]
+    assert scenario.kinds == [Kind.PACKAGE, Kind.LICENSE, Kind.VULNERABILITY, Kind.MISSING]
     assert describe_refusal(scenario.reports[0]).count("policy corp") == 4
     for limit in range(100, 500, 20):
         line = describe_refusal(scenario.reports[0], limit)

@@ -130,7 +130,7 @@ async def test_one_signed_platform_is_not_enough(scenario: Scenario) -> None:
         ("^https://github.com/acme/", "https://github.com/evil/ci", ""),
     ],
 )
-async def test_a_proposed_pattern_trusts_no_neighbour(scenario: Scenario, regex: str, subject: str, advice: str) -> None:
+async def test_a_proposed_pattern_trusts_no_neighbor(scenario: Scenario, regex: str, subject: str, advice: str) -> None:
     ci = keyless.Pipeline(scenario, subject={"regex": regex})
     ci.sign(holder=ci.sigstore.holder(Identity(subject)))
     refusal = await scenario.ask()

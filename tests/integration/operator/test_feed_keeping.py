@@ -396,7 +396,7 @@ async def test_a_new_feed_does_not_bring_back_the_policies_of_an_abandoned_compi
     old = [Document(advisory_feed(site.registry))]
     in_force = InForce(newest := engine.compile([*old, Document(policy())]))
     engine.use(newest)
-    engine.compile(old)  # a thread runs to its end, even after its task is cancelled
+    engine.compile(old)  # a thread runs to its end, even after its task is canceled
     await engine.refresh_feeds()
     await engine.recompile_if_roots_changed(in_force)
     assert in_force.current

@@ -95,7 +95,7 @@ async def test_each_change_fetches_only_the_images_that_it_can_affect(cluster: C
     cluster.run("web")
     cluster.run("till", namespace="pay")
     selected = {"images": ["*/**"], "namespaceSelector": {"matchLabels": {"verify": "on"}}}
-    put(api, policy("labelled", match=selected, authorities=[authority("other", LEAKED)]))
+    put(api, policy("labeled", match=selected, authorities=[authority("other", LEAKED)]))
     async with cluster.operating():
         assert await cluster.settled() == {"shop/web", "pay/till"}
 
@@ -237,7 +237,7 @@ async def test_huge_pods_that_a_tenants_policy_reads_are_left_out(cluster: Clust
         await until(lambda: status_of(api).get("failing") == 0)
 
 
-async def test_a_policy_shows_no_zero_while_a_namespace_is_labelled_into_it(cluster: Cluster, api: ApiServer) -> None:
+async def test_a_policy_shows_no_zero_while_a_namespace_is_labeled_into_it(cluster: Cluster, api: ApiServer) -> None:
     cluster.run("web", None)
     put(api, policy(match={"images": ["*/**"], "namespaceSelector": {"matchLabels": {"verify": "on"}}}, authorities=TRUSTED))
     answering = asyncio.Event()

@@ -163,7 +163,7 @@ async def test_kopf_is_not_restarted_while_it_still_shows_objects(
     assert "it is started again" not in caplog.text
 
 
-async def test_kopf_leaves_no_connection_open_if_it_is_cancelled(
+async def test_kopf_leaves_no_connection_open_if_it_is_canceled(
     api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sessions: list[ClientSession] = []

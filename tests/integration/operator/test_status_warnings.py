@@ -90,18 +90,18 @@ async def test_an_exception_warns_of_names_that_do_not_exist(
         return [condition(api, EXCEPTIONS, name, kind).get("reason", "") for kind in ("Ready", "Warning")]
 
     monkeypatch.setattr("controller.operator.status.named_requests._REPEAT", 0.2)
-    for name, namespaces in (("misspelt", ["shpo"]), ("partly", ["shop", "shpo"]), ("all", ["*"])):
+    for name, namespaces in (("misspelled", ["shpo"]), ("partly", ["shop", "shpo"]), ("all", ["*"])):
         api.put(EXCEPTIONS, policies.exception(name, match={"images": ["*/**"], "namespaces": namespaces}).value)
     api.put(EXCEPTIONS, policies.exception("urgent", signingRequest="shop/release").value)
     async with operating(api, tmp_path, settings):
-        await until(lambda: reasons("misspelt") == ["NoEffect", "UnknownNamespace"])
+        await until(lambda: reasons("misspelled") == ["NoEffect", "UnknownNamespace"])
         await until(lambda: reasons("partly") == ["Active", "UnknownNamespace"])
         await until(lambda: reasons("urgent") == ["Active", "UnknownSigningRequest"])
         await until(lambda: reasons("all") == ["Active", ""])
         api.put("signingrequests", {"metadata": {"name": "release", "namespace": "shop"}})
         await until(lambda: reasons("urgent") == ["Active", ""])
         api.put("namespaces", {"metadata": {"name": "shpo"}})
-        await until(lambda: all(reasons(name) == ["Active", ""] for name in ("misspelt", "partly", "urgent")))
+        await until(lambda: all(reasons(name) == ["Active", ""] for name in ("misspelled", "partly", "urgent")))
 
 
 @pytest.mark.slow
@@ -136,7 +136,9 @@ def test_a_full_backlog_drops_from_the_largest_namespace() -> None:
 
 
 @pytest.mark.slow
-async def test_a_misspelt_name_in_namespace_modes_gets_a_warning(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
+async def test_a_misspelled_name_in_namespace_modes_gets_a_warning(
+    api: ApiServer, tmp_path: Path, settings: Settings
+) -> None:
     corp = policy(mode="Warn", authorities=TRUSTED, namespaceModes=[{"namespaces": ["biling", "shop"], "mode": "Enforce"}])
     api.put(CTP, corp)
     async with webhook_in_cluster(

@@ -20,7 +20,7 @@ from controller.tools.demo.signer import Signer, Style
 from tests.support.drivers.gates import RunningGate, authority, codes, local, policy, snapshot
 from tests.support.servers import faults
 from tests.support.servers.authentication import Account, TokenAuthentication
-from tests.support.servers.faults import Behaviour, Call
+from tests.support.servers.faults import Behavior, Call
 from tests.support.servers.registry import FaultyRegistry, sign_elsewhere
 from tests.support.signers.keys import signing_key
 
@@ -208,7 +208,7 @@ class AsAlice(Anonymous):
         return Credential(ALICE.name, ALICE.password)
 
 
-def refuse_stale_tokens_with_403() -> Behaviour:
+def refuse_stale_tokens_with_403() -> Behavior:
     """A registry that answers 403, and not 401, to a login that has expired."""
 
     async def behave(call: Call) -> web.StreamResponse:

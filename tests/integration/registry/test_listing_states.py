@@ -204,10 +204,10 @@ async def test_a_replica_without_history_passes_nothing_wrong_to_the_shared_cach
 
 @pytest.mark.slow
 async def test_stored_evidence_repeats_the_verdict_of_the_last_round() -> None:
-    relabelled = [State(each, (), is_in_secrets=True) for each in ((Says.LISTS,) * 4, (Says.MISLABELS, *[Says.FAILS] * 3))]
+    relabeled = [State(each, (), is_in_secrets=True) for each in ((Says.LISTS,) * 4, (Says.MISLABELS, *[Says.FAILS] * 3))]
     async with scene_with() as scene:
         engines = scene.engines
-        for earlier, state in itertools.pairwise([*relabelled, *sample(250)]):
+        for earlier, state in itertools.pairwise([*relabeled, *sample(250)]):
             await scene.enter(earlier._replace(is_in_secrets=True))
             await engines.admits(engines.operator, scene.image)
             scene.answer(state.listings)
@@ -215,6 +215,6 @@ async def test_stored_evidence_repeats_the_verdict_of_the_last_round() -> None:
             scene.answer(itertools.repeat(Says.FAILS))
             in_outage = await engines.admits(engines.first, scene.image)
             assert in_round or not in_outage, (earlier, state)
-            # A stored entry has one type for both listings. So it may still be read after the registry has relabelled it.
+            # A stored entry has one type for both listings. So it may still be read after the registry has relabeled it.
             if set(state.listings[2:]) & set(WITH_GOOD) and Says.MISLABELS not in earlier.listings[:2]:
                 assert in_outage is in_round, (earlier, state)

@@ -1,4 +1,4 @@
-"""Digests, credentials, addresses and stored evidence: inputs with exactly one fault, each beside its valid neighbour."""
+"""Digests, credentials, addresses and stored evidence: inputs with exactly one fault, each beside its valid neighbor."""
 
 import json
 import zlib

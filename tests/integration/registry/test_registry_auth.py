@@ -108,7 +108,7 @@ async def test_simultaneous_requests_share_a_token_request(token_registry: Fault
         assert _tokens(token_registry) == 1
 
 
-async def test_a_cancelled_request_does_not_cancel_the_shared_token_request(
+async def test_a_canceled_request_does_not_cancel_the_shared_token_request(
     token_registry: FaultyRegistry, image: Image
 ) -> None:
     given_up = asyncio.Event()

@@ -28,7 +28,7 @@ from tests.support.drivers.clients import QUICK, transport
 from tests.support.drivers.clocks import settled, timed_out
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers import faults
-from tests.support.servers.faults import Behaviour, Call
+from tests.support.servers.faults import Behavior, Call
 from tests.support.servers.names import Names
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.servers.servers import HangingListener, Recorder
@@ -91,8 +91,8 @@ async def test_only_404_means_that_content_is_absent(
 
 
 async def test_a_request_is_retried_after_a_temporary_failure(registry: FaultyRegistry, image: Image) -> None:
-    for behaviour in (faults.status(503), faults.too_many_requests("0"), faults.truncated(), faults.reset()):
-        registry.inject(behaviour, Kind.MANIFEST, times=1)
+    for behavior in (faults.status(503), faults.too_many_requests("0"), faults.truncated(), faults.reset()):
+        registry.inject(behavior, Kind.MANIFEST, times=1)
         assert await _resolve(registry, image.reference) == image.digest
         registry.heal()
 
@@ -117,8 +117,8 @@ async def test_a_retry_after_longer_than_the_deadline_ends_the_lookup(registry: 
 
 
 async def test_connections_that_keep_breaking_are_undecided(registry: FaultyRegistry, image: Image) -> None:
-    for behaviour in (faults.truncated(), faults.reset(), faults.lying_length(100_000)):
-        registry.inject(behaviour, Kind.MANIFEST)
+    for behavior in (faults.truncated(), faults.reset(), faults.lying_length(100_000)):
+        registry.inject(behavior, Kind.MANIFEST)
         error = await _undecided(registry, image.reference)
         assert (error.reason.code, "the connection broke" in error.reason.found) == (Code.UNREACHABLE, True)
         registry.heal()
@@ -250,7 +250,7 @@ async def test_independent_requests_are_sent_simultaneously(registry: FaultyRegi
     Signer(registry).sign(image, signing_key())
     tag, listing = asyncio.Event(), asyncio.Event()
 
-    def _meet(own: asyncio.Event, other: asyncio.Event) -> Behaviour:
+    def _meet(own: asyncio.Event, other: asyncio.Event) -> Behavior:
         async def behave(call: Call) -> web.StreamResponse:
             own.set()
             async with asyncio.timeout(30):

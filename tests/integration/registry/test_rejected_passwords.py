@@ -50,7 +50,7 @@ async def failure(connections: RegistryTransport, registry: FaultyRegistry, path
     return None
 
 
-def on_each_password(registry: FaultyRegistry, behavior: faults.Behaviour) -> None:
+def on_each_password(registry: FaultyRegistry, behavior: faults.Behavior) -> None:
     """Give the requests that carry a password another response."""
 
     def behave(call: faults.Call) -> Awaitable[web.StreamResponse]:
@@ -98,7 +98,7 @@ async def test_anonymous_access_is_still_tried_and_its_rejection_is_not_remember
     ],
     ids=["503", "429", "reset", "Harbor without its database"],
 )
-async def test_an_outage_is_not_remembered(closed: FaultyRegistry, outage: faults.Behaviour) -> None:
+async def test_an_outage_is_not_remembered(closed: FaultyRegistry, outage: faults.Behavior) -> None:
     async with transport(closed, limits=NO_RETRIES) as connections:
         on_each_password(closed, outage)
         assert await failure(connections, closed, "shop/web", SHOP)

@@ -29,7 +29,7 @@ from tests.support.drivers.webhook_in_cluster import QUICK, put, until, webhook_
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.authentication import Account, TokenAuthentication
-from tests.support.servers.faults import Behaviour, Call
+from tests.support.servers.faults import Behavior, Call
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
@@ -159,7 +159,7 @@ async def test_lookups_of_one_image_share_the_login_search(api: ApiServer, tmp_p
     assert shown(closed) == ["old", "older"]
 
 
-async def test_a_login_search_ends_when_its_lookup_is_cancelled(closed: FaultyRegistry) -> None:
+async def test_a_login_search_ends_when_its_lookup_is_canceled(closed: FaultyRegistry) -> None:
     image = signed(closed)
     closed.inject(faults.hang(), Kind.MANIFEST, before_authentication=True)
     async with transport(closed) as connections:
@@ -368,7 +368,7 @@ async def test_a_failing_registry_is_not_tried_without_a_login(closed: FaultyReg
     assert len(closed.requests) == 1
 
 
-def show_empty_repository_without_permission() -> Behaviour:
+def show_empty_repository_without_permission() -> Behavior:
     """A registry that shows an empty repository to a login without permission."""
 
     async def behave(call: Call) -> web.StreamResponse:

@@ -78,8 +78,8 @@ async def test_another_policy_still_refuses(tmp_path: Path, images: ImageBuilder
     revoking = {"mode": "Audit", "revoked": {"digests": [str(image.digest)]}}
     specs: dict[str, dict[str, Any]] = {
         "revoked": revoking,
-        "revoked by an invalid policy": {**revoking, "misspelt": True},
-        "invalid": {"misspelt": True},
+        "revoked by an invalid policy": {**revoking, "misspelled": True},
+        "invalid": {"misspelled": True},
         "invalid mode": {"mode": "audit", "authorities": TRUSTED},
         "enforced": {"onUnavailable": "Warn", "authorities": TRUSTED},
     }

@@ -17,7 +17,7 @@ RELEASE = signing_key("release")
 TYPE = "https://acme.example/review/v1"
 
 
-def labelled(name: str, **labels: str) -> dict[str, Any]:
+def labeled(name: str, **labels: str) -> dict[str, Any]:
     annotations = {"owner": f"{name} team"}
     return {
         "apiVersion": "v1",
@@ -26,7 +26,7 @@ def labelled(name: str, **labels: str) -> dict[str, Any]:
     }
 
 
-SPACES = {"ns-prod": labelled("prod", tier="prod", team="shop"), "ns-dev": labelled("dev", tier="dev", team="lab")}
+SPACES = {"ns-prod": labeled("prod", tier="prod", team="shop"), "ns-dev": labeled("dev", tier="dev", team="lab")}
 
 
 def conditional(*expressions: str) -> dict[str, Any]:

@@ -62,7 +62,7 @@ ELSEWHERE = matching(namespaceSelector={"matchLabels": {"kubernetes.io/metadata.
 STAYS: dict[str, list[Document]] = {
     "audit": [AUDIT],
     "audit of a namespace": [AUDIT | TENANT],
-    "invalid audit": [AUDIT | {"misspelt": True}],
+    "invalid audit": [AUDIT | {"misspelled": True}],
     "audit that revokes a key": [AUDIT | {"revoked": {"keys": ["sha256:" + "0" * 64]}}],
     "audit beside another namespace": [AUDIT, ELSEWHERE],
     "audit beside other labels": [AUDIT, matching(objectSelector={"matchLabels": {"app": "db"}})],

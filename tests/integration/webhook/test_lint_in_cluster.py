@@ -88,13 +88,13 @@ async def test_conditions_follow_the_objects_that_they_depend_on(api: ApiServer,
 
     put_installation(api)
     put(api, named("shop"), exception(policies=["corp"]).value, exception("partly", policies=["corp", "absent"]).value)
-    put(api, exception("misspelt", requirements=["singed"]).value)
+    put(api, exception("misspelled", requirements=["singed"]).value)
     async with operating(api, tmp_path):
         await until(lambda: reasons("trustexceptions", "outage") == ["NoEffect", "ExceptionNamesNothing"])
         put(api, IN_CONFIG_MAP)
         await until(lambda: reasons("trustexceptions", "outage") == ["Active", "NoMistakes"])
         await until(lambda: reasons("trustexceptions", "partly") == ["Active", "ExceptionNamesNothing"])
-        await until(lambda: reasons("trustexceptions", "misspelt") == ["NoEffect", "ExceptionNamesNothing"])
+        await until(lambda: reasons("trustexceptions", "misspelled") == ["NoEffect", "ExceptionNamesNothing"])
         await until(lambda: reasons(CTP, "corp")[1] == "TrustUnavailable")
         put(api, KEYS)
         await until(lambda: reasons(CTP, "corp") == ["InForce", "NoMistakes"])

@@ -36,7 +36,7 @@ async def answers(webhook: Webhook, names: list[str], namespace: str) -> list[ob
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("spec", [{}, {"misspelt": True}], ids=["valid", "invalid"])
+@pytest.mark.parametrize("spec", [{}, {"misspelled": True}], ids=["valid", "invalid"])
 @pytest.mark.parametrize(("mode", "in_dev"), list(permutations([mode.value for mode in Mode], 2)))
 async def test_each_namespace_gets_the_answers_of_its_mode(
     tmp_path: Path, images: ImageBuilder, signer: Signer, mode: str, in_dev: str, spec: Document

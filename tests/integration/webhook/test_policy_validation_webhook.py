@@ -122,14 +122,14 @@ async def test_a_probable_mistake_is_admitted_with_a_warning(
 
 async def test_metadata_of_a_stored_invalid_policy_may_change_and_it_may_be_deleted(webhook: Webhook) -> None:
     broken = changed(CORP, packages={"denny": []})
-    labelled = {
+    labeled = {
         **broken,
         "metadata": {**broken["metadata"], "labels": {"team": "shop"}, "deletionTimestamp": "2027-01-15T08:00:00Z"},
     }
-    assert (await applied(webhook, labelled, operation="UPDATE", old=broken)).allowed
-    assert (await applied(webhook, {**labelled, "status": {"conditions": []}}, operation="UPDATE", old=broken)).allowed
+    assert (await applied(webhook, labeled, operation="UPDATE", old=broken)).allowed
+    assert (await applied(webhook, {**labeled, "status": {"conditions": []}}, operation="UPDATE", old=broken)).allowed
     assert (await webhook.apply(review(None, operation="DELETE", old=broken))).allowed
-    slipped = {**labelled, "packages": {"deny": ["pkg:npm/x"]}}
+    slipped = {**labeled, "packages": {"deny": ["pkg:npm/x"]}}
     assert not (await applied(webhook, slipped, operation="UPDATE", old=broken)).allowed
 
 

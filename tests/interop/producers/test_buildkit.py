@@ -71,9 +71,9 @@ def test_a_source_policy_that_swaps_the_branch_is_refused(builder: BuildKit, ins
     assert reason_codes(builder.shell, image, "--policy", policies) == ["WrongSource"]
 
 
-def test_a_commit_that_is_only_labelled_main_is_refused(builder: BuildKit, instance: RealSigstore, policies: Path) -> None:
-    ref = f"?ref=refs/heads/main&checksum={builder.commit('labelled', package='express')}&fetch-by-commit=true"
-    image = builder.build("shop/labelled", ref=ref, provenance=",mode=max")
+def test_a_commit_that_is_only_labeled_main_is_refused(builder: BuildKit, instance: RealSigstore, policies: Path) -> None:
+    ref = f"?ref=refs/heads/main&checksum={builder.commit('labeled', package='express')}&fetch-by-commit=true"
+    image = builder.build("shop/labeled", ref=ref, provenance=",mode=max")
     instance.sign(image, CI)
-    assert builder.greeting(image) == "labelled"
+    assert builder.greeting(image) == "labeled"
     assert reason_codes(builder.shell, image, "--policy", policies) == ["WrongSource"]

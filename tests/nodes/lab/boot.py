@@ -30,7 +30,7 @@ MACHINE_SYSCTLS: Final = (
 def power(files: Files, node: Node) -> None:
     name = node.name
     _ip(f"netns add {name}")
-    # The address stays the same after a power cut, because the neighbours remember it.
+    # The address stays the same after a power cut, because the neighbors remember it.
     _ip(f"link add {name} type veth peer name eth0 address 02:00:00:00:00:0{node.number} netns {name}")
     _ip(f"link set {name} master hub up")
     _ip(f"-n {name} link set lo up")

@@ -429,7 +429,7 @@ class TestValues:
         assert own - named == set()
 
     @pytest.mark.slow
-    def test_a_misspelt_value_fails_at_every_level(self) -> None:
+    def test_a_misspelled_value_fails_at_every_level(self) -> None:
         values = yaml.safe_load((chart.CHART / "values.yaml").read_text(encoding="utf-8"))
         groups = [
             (),

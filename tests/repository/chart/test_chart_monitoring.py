@@ -55,7 +55,7 @@ def test_dashboard_panels_do_not_overlap() -> None:
     assert all(0 <= place["x"] <= 24 - place["w"] for place in places)
 
 
-def test_the_dashboard_has_no_default_colour_and_no_unexplained_empty_panel() -> None:
+def test_the_dashboard_has_no_default_color_and_no_unexplained_empty_panel() -> None:
     for panel in json.loads((chart.CHART / "files" / "dashboard.json").read_text(encoding="utf-8"))["panels"]:
         defaults = panel["fieldConfig"]["defaults"]
         assert (bool(defaults["noValue"]), bool(defaults["thresholds"]["steps"])) == (True, True), panel["title"]

@@ -66,7 +66,7 @@ def test_commands_in_the_next_steps_of_reason_codes() -> None:
     assert all(map(is_accepted, typed))
 
 
-def test_a_misspelt_example_is_detected() -> None:
+def test_a_misspelled_example_is_detected() -> None:
     assert not is_accepted("verify x --kye cosign.pub")
     assert not is_accepted("lint")
 

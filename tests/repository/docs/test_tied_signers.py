@@ -1,4 +1,4 @@
-"""The examples that tie a signer to its image work with a reader's own names, and refuse their neighbours."""
+"""The examples that tie a signer to its image work with a reader's own names, and refuse their neighbors."""
 
 import re
 from pathlib import Path
@@ -33,9 +33,9 @@ def example(name: str) -> Any:
     return yaml.safe_load((ROOT / "policies" / name / "policy.yaml").read_text(encoding="utf-8"))["spec"]
 
 
-def adapted(spec: Any, organisation: str, path: str) -> Document:
+def adapted(spec: Any, organization: str, path: str) -> Document:
     text = re.sub(r"(ghcr.io|registry.gitlab.com)/acme/", path, yaml.safe_dump(spec, width=1000))
-    text = text.replace("acme", organisation).replace("public-good", "private")
+    text = text.replace("acme", organization).replace("public-good", "private")
     document = policy_document({**yaml.safe_load(text), "match": {"images": [f"{path}**"]}})
     assert [each for each in lint([document, TRUST_ROOT], LIMITS, 0) if each.severity is not LintSeverity.INFO] == []
     return document
@@ -61,7 +61,7 @@ def admits(policy: Document, repository: str, subject: str, source: str) -> bool
 PINNED = in_guide("Trust a workflow that is pinned")
 
 
-@pytest.mark.parametrize(("organisation", "path"), NAMES)
+@pytest.mark.parametrize(("organization", "path"), NAMES)
 @pytest.mark.parametrize(
     ("spec", "shared_repository", "ref"),
     [
@@ -72,11 +72,11 @@ PINNED = in_guide("Trust a workflow that is pinned")
         (example("own-repository"), "", TAG),
     ],
 )
-def test_github(spec: Any, shared_repository: str, ref: str, organisation: str, path: str) -> None:
-    policy = adapted(spec, organisation, path)
+def test_github(spec: Any, shared_repository: str, ref: str, organization: str, path: str) -> None:
+    policy = adapted(spec, organization, path)
 
-    def passes(image: str, caller: str, owner: str = organisation, version: str = ref) -> bool:
-        subject = f"https://github.com/{organisation}/{shared_repository or caller}/.github/workflows/release.yml@{version}"
+    def passes(image: str, caller: str, owner: str = organization, version: str = ref) -> bool:
+        subject = f"https://github.com/{organization}/{shared_repository or caller}/.github/workflows/release.yml@{version}"
         return admits(policy, path + image, subject, f"https://github.com/{owner}/{caller}")
 
     assert passes("shop", "shop")
@@ -84,7 +84,7 @@ def test_github(spec: Any, shared_repository: str, ref: str, organisation: str, 
     assert not passes("shop", "shop-evil")
     assert not passes("shop-evil", "shop")
     assert not passes("shop", "prod")
-    assert not passes("shop", "shop", owner=f"{organisation}-evil")
+    assert not passes("shop", "shop", owner=f"{organization}-evil")
     assert not passes("shop", "shop", version="f" * 40)
 
 

@@ -168,8 +168,8 @@ async def test_connections_can_be_reset_or_silent(faulty_registry: FaultyRegistr
     faulty_registry.inject(faults.reset(), times=2)
     with pytest.raises(aiohttp.ClientOSError):
         await _status(client)
-    for behaviour in (faults.hang(), faults.slow(3600)):
-        fault = faulty_registry.inject(behaviour, times=1)
+    for behavior in (faults.hang(), faults.slow(3600)):
+        fault = faulty_registry.inject(behavior, times=1)
         with pytest.raises(TimeoutError):
             await timed_out(_status(client), 60, lambda fault=fault: fault.hits)  # type: ignore[misc]
     faulty_registry.inject(faults.slow(0.01), times=1)

@@ -29,21 +29,21 @@ def related(kind: str, *targets: Any, origin: str = PACKAGE) -> dict[str, Any]:
 
 
 def expression(text: str, kind: str = "hasDeclaredLicense") -> tuple[dict[str, Any], ...]:
-    """A licence expression, and its relationship with `PACKAGE`."""
-    licence = node("simplelicensing_LicenseExpression", f"License-{kind}", simplelicensing_licenseExpression=text)
-    return licence, related(kind, licence["spdxId"])
+    """A license expression, and its relationship with `PACKAGE`."""
+    license = node("simplelicensing_LicenseExpression", f"License-{kind}", simplelicensing_licenseExpression=text)
+    return license, related(kind, license["spdxId"])
 
 
 def only_declared(identifier: str, **members: Any) -> tuple[dict[str, Any], ...]:
-    """A declared licence of `PACKAGE`, and the object that stands for no concluded one. `members` change this object."""
+    """A declared license of `PACKAGE`, and the object that stands for no concluded one. `members` change this object."""
     members = {"spdxId": "https://spdx.org/rdf/3.0.1/terms/ExpandedLicensing/NoAssertionLicense", **members}
     nothing = node("expandedlicensing_IndividualLicensingInfo", "", **members)
-    licence = node("expandedlicensing_ListedLicense", "Listed-1", name=identifier, simplelicensing_licenseText="NOASSERTION")
+    license = node("expandedlicensing_ListedLicense", "Listed-1", name=identifier, simplelicensing_licenseText="NOASSERTION")
     return (
         nothing,
         related("hasConcludedLicense", nothing["spdxId"]),
-        licence,
-        related("hasDeclaredLicense", licence["spdxId"]),
+        license,
+        related("hasDeclaredLicense", license["spdxId"]),
     )
 
 

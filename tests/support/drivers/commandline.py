@@ -44,7 +44,7 @@ class _Terminal(io.TextIOWrapper):
 
 
 async def on_terminal(columns: int, *arguments: object) -> CommandResult:
-    """Run a command whose output goes to a terminal without colours."""
+    """Run a command whose output goes to a terminal without colors."""
     with mock.patch.dict(os.environ, COLUMNS=str(columns), NO_COLOR="1"):
         return await asyncio.to_thread(run, *arguments, stream=_Terminal)
 

@@ -27,7 +27,7 @@ class Outage:
         self.hosts = replica.app._engine.gate._hosts
         self._released = asyncio.Event()
 
-    def hold(self, registry: FaultyRegistry, probe: faults.Behaviour | None = None, path: str = "") -> None:
+    def hold(self, registry: FaultyRegistry, probe: faults.Behavior | None = None, path: str = "") -> None:
         """Hold the lookups with this path, and treat probes as `probe` does; by default they get their answer."""
         registry.heal()
         if probe:

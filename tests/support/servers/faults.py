@@ -1,4 +1,4 @@
-"""Faults of a registry's answers. The functions make behaviours for `FaultyRegistry.inject`."""
+"""Faults of a registry's answers. The functions make behaviors for `FaultyRegistry.inject`."""
 
 import asyncio
 import gzip
@@ -23,7 +23,7 @@ MIB = 1024 * 1024
 class Call:
     """A request with a fault.
 
-    `proceed` gives the correct answer. `stopping` is set when the registry stops, and ends all waiting behaviours.
+    `proceed` gives the correct answer. `stopping` is set when the registry stops, and ends all waiting behaviors.
     """
 
     request: web.Request
@@ -31,7 +31,7 @@ class Call:
     stopping: asyncio.Event
 
 
-Behaviour = Callable[[Call], Awaitable[web.StreamResponse]]
+Behavior = Callable[[Call], Awaitable[web.StreamResponse]]
 
 
 class NoAnswer(web.StreamResponse):
@@ -48,7 +48,7 @@ class NoAnswer(web.StreamResponse):
         """Write nothing."""
 
 
-def slow(seconds: float) -> Behaviour:
+def slow(seconds: float) -> Behavior:
     """The correct answer after a delay."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -58,7 +58,7 @@ def slow(seconds: float) -> Behaviour:
     return behave
 
 
-def hang() -> Behaviour:
+def hang() -> Behavior:
     """The request is read and never answered."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -68,7 +68,7 @@ def hang() -> Behaviour:
     return behave
 
 
-def held_until(released: asyncio.Event) -> Behaviour:
+def held_until(released: asyncio.Event) -> Behavior:
     """The correct answer, but not before the event."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -78,7 +78,7 @@ def held_until(released: asyncio.Event) -> Behaviour:
     return behave
 
 
-def reset() -> Behaviour:
+def reset() -> Behavior:
     """The connection is reset (TCP RST) instead of an answer."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -92,7 +92,7 @@ def reset() -> Behaviour:
     return behave
 
 
-def status(code: int, headers: dict[str, str] | None = None, body: bytes = b"") -> Behaviour:
+def status(code: int, headers: dict[str, str] | None = None, body: bytes = b"") -> Behavior:
     """A fixed answer: any status, any headers, any body."""
 
     async def behave(_: Call) -> web.StreamResponse:
@@ -101,7 +101,7 @@ def status(code: int, headers: dict[str, str] | None = None, body: bytes = b"") 
     return behave
 
 
-def instead_of_404(code: int, body: bytes = b"") -> Behaviour:
+def instead_of_404(code: int, body: bytes = b"") -> Behavior:
     """Answer `code` instead of 404 for missing content, as Artifactory answers 403."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -113,17 +113,17 @@ def instead_of_404(code: int, body: bytes = b"") -> Behaviour:
     return behave
 
 
-def too_many_requests(retry_after: str = "1") -> Behaviour:
+def too_many_requests(retry_after: str = "1") -> Behavior:
     """429 with `Retry-After`: seconds, or an HTTP date."""
     return status(429, {"Retry-After": retry_after}, b'{"errors":[{"code":"TOOMANYREQUESTS","message":"slow down"}]}')
 
 
-def challenge(realm: str, service: str = "registry", scheme: str = "Bearer") -> Behaviour:
+def challenge(realm: str, service: str = "registry", scheme: str = "Bearer") -> Behavior:
     """401 that sends the client to any realm."""
     return status(401, {"WWW-Authenticate": f'{scheme} realm="{realm}",service="{service}"'})
 
 
-def redirect(base: str, code: int = 307) -> Behaviour:
+def redirect(base: str, code: int = 307) -> Behavior:
     """Sends the client to the same path on another server."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -132,7 +132,7 @@ def redirect(base: str, code: int = 307) -> Behaviour:
     return behave
 
 
-def header(name: str, value: str | None) -> Behaviour:
+def header(name: str, value: str | None) -> Behavior:
     """The correct answer with a changed or additional header. None removes the header."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -145,7 +145,7 @@ def header(name: str, value: str | None) -> Behaviour:
     return behave
 
 
-def content(body: bytes) -> Behaviour:
+def content(body: bytes) -> Behavior:
     """The correct headers, including the digest, with another body."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -156,7 +156,7 @@ def content(body: bytes) -> Behaviour:
     return behave
 
 
-def truncated(keep: int = 1) -> Behaviour:
+def truncated(keep: int = 1) -> Behavior:
     """The correct headers and length with only `keep` bytes of the body. Then the connection closes."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -171,7 +171,7 @@ def truncated(keep: int = 1) -> Behaviour:
     return behave
 
 
-def lying_length(length: int) -> Behaviour:
+def lying_length(length: int) -> Behavior:
     """The correct body with a shorter or longer Content-Length. Then the connection closes."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -186,7 +186,7 @@ def lying_length(length: int) -> Behaviour:
     return behave
 
 
-def endless(chunk: bytes = b" " * 65536, *, pause: float = 0) -> Behaviour:
+def endless(chunk: bytes = b" " * 65536, *, pause: float = 0) -> Behavior:
     """A chunked body that goes on until the client leaves, `pause` seconds between its chunks."""
 
     async def behave(call: Call) -> web.StreamResponse:
@@ -204,7 +204,7 @@ def endless(chunk: bytes = b" " * 65536, *, pause: float = 0) -> Behaviour:
     return behave
 
 
-def gzip_bomb(size: int = 256 * MIB) -> Behaviour:
+def gzip_bomb(size: int = 256 * MIB) -> Behavior:
     """A body of `size` bytes, compressed to a thousandth of the size (`Content-Encoding: gzip`)."""
     one = gzip.compress(bytes(MIB))
     body = one * (size // MIB)  # RFC 1952, section 2.2: members follow one another
@@ -225,7 +225,7 @@ def gzip_bomb(size: int = 256 * MIB) -> Behaviour:
     return behave
 
 
-def pages(*, same: bool = False, entries: int = 1) -> Behaviour:
+def pages(*, same: bool = False, entries: int = 1) -> Behavior:
     """Endless pages of referrers and tags. Each links to a new page or, with `same`, to itself, and has `entries` items."""
 
     async def behave(call: Call) -> web.StreamResponse:

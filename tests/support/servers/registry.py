@@ -17,14 +17,14 @@ from controller.tools.demo.registry import EmbeddedRegistry, Handler
 from controller.tools.demo.request_log import Kind, kind_of
 from controller.tools.demo.signer import Signer, Style
 from controller.tools.demo.signing_keys import SigningKey
-from tests.support.servers.faults import Behaviour, Call
+from tests.support.servers.faults import Behavior, Call
 
 
 @dataclass(slots=True)
 class Fault:
-    """A faulty behaviour and the requests that get it. `hits` counts these requests."""
+    """A faulty behavior and the requests that get it. `hits` counts these requests."""
 
-    behaviour: Behaviour
+    behavior: Behavior
     kinds: frozenset[Kind]
     methods: frozenset[str]
     path: re.Pattern[str]
@@ -57,7 +57,7 @@ class FaultyRegistry(EmbeddedRegistry):
 
     def inject(
         self,
-        behaviour: Behaviour,
+        behavior: Behavior,
         *kinds: Kind,
         methods: Collection[str] = ("GET", "HEAD"),
         path: str = "",
@@ -68,7 +68,7 @@ class FaultyRegistry(EmbeddedRegistry):
         """Add a fault. If several faults match a request, the first fault applies.
 
         Args:
-            behaviour: The faulty behaviour (see `faults`).
+            behavior: The faulty behavior (see `faults`).
             kinds: The affected kinds of request, by default all.
             methods: The affected methods.
             path: A regular expression that affected paths contain.
@@ -76,7 +76,7 @@ class FaultyRegistry(EmbeddedRegistry):
             skip: The number of matching requests with a correct answer before the fault.
             before_authentication: Whether the fault applies before the authentication.
         """
-        fault = Fault(behaviour, frozenset(kinds), frozenset(methods), re.compile(path), times, skip, before_authentication)
+        fault = Fault(behavior, frozenset(kinds), frozenset(methods), re.compile(path), times, skip, before_authentication)
         self._faults.append(fault)
         return fault
 
@@ -106,7 +106,7 @@ class FaultyRegistry(EmbeddedRegistry):
             fault.skip -= 1
             return await proceed()
         fault.hits += 1
-        return await fault.behaviour(Call(request, proceed, self._stopping))
+        return await fault.behavior(Call(request, proceed, self._stopping))
 
 
 def sign_elsewhere(other: EmbeddedRegistry, image: Image, key: SigningKey, style: Style = Style.TAG) -> str:

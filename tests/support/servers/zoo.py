@@ -201,7 +201,7 @@ class ZooRegistry(EmbeddedRegistry):
         if self._failure is None:
             return await self._serve_healthy(request, handler)
         healthy = partial(self._answer_or_error, request, handler)
-        return await self._failure.behaviour(
+        return await self._failure.behavior(
             Exchange(request, healthy, self._tokens.token_without_rights, self._recovered.wait)
         )
 

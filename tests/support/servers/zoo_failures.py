@@ -65,17 +65,17 @@ class Exchange:
         return "Authorization" in self.request.headers
 
 
-Behaviour = Callable[[Exchange], Awaitable[web.StreamResponse]]
+Behavior = Callable[[Exchange], Awaitable[web.StreamResponse]]
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A state of a product. `answers` describes `behaviour` for the manual."""
+    """A state of a product. `answers` describes `behavior` for the manual."""
 
     name: str
     answers: str
     seen_as: Seen
-    behaviour: Behaviour
+    behavior: Behavior
     is_observed: bool = True
 
 
@@ -106,7 +106,7 @@ async def _bad_gateway(_: Exchange) -> web.StreamResponse:
     return _web_page(502)
 
 
-def harbor_without_database(message: str) -> Behaviour:
+def harbor_without_database(message: str) -> Behavior:
     async def behave(exchange: Exchange) -> web.StreamResponse:
         if exchange.kind is Kind.TOKEN:
             return exchange.token_without_rights()
@@ -223,7 +223,7 @@ async def _cache_without_upstream(exchange: Exchange) -> web.StreamResponse:
     return await exchange.healthy()
 
 
-def _gitea_without_database(*, requires_sign_in: bool) -> Behaviour:
+def _gitea_without_database(*, requires_sign_in: bool) -> Behavior:
     async def behave(exchange: Exchange) -> web.StreamResponse:
         if exchange.request.headers.get("Authorization") == "Bearer anonymous":
             return web.Response(status=500)

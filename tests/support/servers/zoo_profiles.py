@@ -1,4 +1,4 @@
-"""The behaviour of registry products, from recordings, documentation and public reports. `zoo.py` runs these profiles.
+"""The behavior of registry products, from recordings, documentation and public reports. `zoo.py` runs these profiles.
 
 The host names only fill the table in docs/reference/registries.md: all servers run on loopback.
 """
@@ -9,7 +9,7 @@ from typing import Final, Literal
 
 
 class Oddity(StrEnum):
-    """A behaviour that the distribution specification does not describe."""
+    """A behavior that the distribution specification does not describe."""
 
     COUNTS_PULLS = "100 manifest `GET`s, then 429"
     TOKEN_REFUSED = "the token service answers 403 for a private repository"
@@ -50,7 +50,7 @@ class Profile:
     Attributes:
         name: The product.
         referrers: The status of the referrers API.
-        oddities: Further behaviour.
+        oddities: Further behavior.
         login: The authentication scheme.
         token_hosts: A host of the registry and that of its token service, if they differ.
         storage: The hosts to which blobs are redirected, if any.

@@ -93,8 +93,8 @@ def exempting(package: str) -> dict[str, Any]:
     return {"name": "bill", "sbom": {"licenses": {"allow": ["MIT"], "ignore": [{"package": package, "reason": "reviewed"}]}}}
 
 
-def denying(*licences: str) -> dict[str, Any]:
-    return {"name": "bill", "sbom": {"licenses": {"deny": list(licences)}}}
+def denying(*licenses: str) -> dict[str, Any]:
+    return {"name": "bill", "sbom": {"licenses": {"deny": list(licenses)}}}
 
 
 def lint_exception(**fields: Any) -> dict[str, Any]:
@@ -350,20 +350,20 @@ CASES += [
 WORKFLOW = "/.github/workflows/release.yml@refs/tags/v*"
 
 
-def levelled(level: int, *builders: str) -> dict[str, Any]:
+def leveled(level: int, *builders: str) -> dict[str, Any]:
     return require({"name": "built", "provenance": {"builders": list(builders), "level": level}})
 
 
 RUNNER = "https://github.com/actions/runner/github-hosted"
 GENERATOR = "https://github.com/slsa-framework/slsa-github-generator/.github/workflows/*.yml@refs/tags/*"
 CASES += [
-    ("level-unreachable", levelled(3, RUNNER), levelled(2, RUNNER)),
-    ("level-unreachable", levelled(2, "https://build.acme.example/*"), levelled(1, "https://build.acme.example/*")),
-    ("level-unreachable", levelled(3, f"https://github.com/acme/shop{WORKFLOW}"),
-     levelled(2, f"https://github.com/acme/shop{WORKFLOW}")),
-    ("level-unreachable", levelled(3, GENERATOR.replace("tags", "heads")), levelled(3, RUNNER, GENERATOR)),
-    ("level-unreachable", levelled(3, "https://github.com/actions/**"),
-     levelled(3, "https://github.com/slsa-framework/*/.github/workflows/generator_container_slsa3.yml@refs/tags/v2.*")),
+    ("level-unreachable", leveled(3, RUNNER), leveled(2, RUNNER)),
+    ("level-unreachable", leveled(2, "https://build.acme.example/*"), leveled(1, "https://build.acme.example/*")),
+    ("level-unreachable", leveled(3, f"https://github.com/acme/shop{WORKFLOW}"),
+     leveled(2, f"https://github.com/acme/shop{WORKFLOW}")),
+    ("level-unreachable", leveled(3, GENERATOR.replace("tags", "heads")), leveled(3, RUNNER, GENERATOR)),
+    ("level-unreachable", leveled(3, "https://github.com/actions/**"),
+     leveled(3, "https://github.com/slsa-framework/*/.github/workflows/generator_container_slsa3.yml@refs/tags/v2.*")),
 ]  # fmt: skip
 
 

@@ -25,7 +25,7 @@ SHAPES = [
     (spec(match={"images": [True]}), "spec.match.images[0]", "text (in quotes", "true"),
     (spec(match={"images": ["*/**"] * 257}), "spec.match.images", "at most 256 items", "a list of 257"),
     (matching(excludeImage=["*/**"]), "spec.match.excludeImage", "excludeImages (did you mean it?)", ""),
-    (matching(colour="red"), "spec.match.colour", "one of images, excludeImages", ""),
+    (matching(color="red"), "spec.match.color", "one of images, excludeImages", ""),
     (matching(objectSelector={"matchLabels": {"app": 1}}), "spec.match.objectSelector.matchLabels.app", "text", "1"),
     (
         matching(objectSelector={"matchExpressions": [{"key": "app", "operator": "in"}]}),

@@ -1,4 +1,4 @@
-"""A background task restarts after an error, and ends when it is cancelled."""
+"""A background task restarts after an error, and ends when it is canceled."""
 
 import asyncio
 
@@ -8,7 +8,7 @@ from controller.base.concurrency import background as module
 from controller.base.concurrency.background import run_with_restarts
 
 
-@pytest.mark.parametrize("fault", [ValueError("unforeseen"), asyncio.CancelledError()], ids=["raised", "cancelled inside"])
+@pytest.mark.parametrize("fault", [ValueError("unforeseen"), asyncio.CancelledError()], ids=["raised", "canceled inside"])
 async def test_a_failed_task_is_restarted_and_logged(
     fault: BaseException, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -26,7 +26,7 @@ async def test_a_failed_task_is_restarted_and_logged(
     assert [record.getMessage()[:16] for record in caplog.records] == ["counting stopped"] * 2
 
 
-async def test_a_cancelled_task_ends() -> None:
+async def test_a_canceled_task_ends() -> None:
     task = asyncio.create_task(run_with_restarts("waiting", asyncio.Event().wait))  # type: ignore[arg-type]
     await asyncio.sleep(0)
     task.cancel()

@@ -30,7 +30,7 @@ class TestBudget:
         budget = Budget(100, "bytes")
         assert (await budget.reserve(1000)).count == 100
 
-    async def test_a_cancelled_waiter_reserves_nothing(self) -> None:
+    async def test_a_canceled_waiter_reserves_nothing(self) -> None:
         budget = Budget(100, "bytes")
         held = await budget.reserve(100)
         waiter = asyncio.create_task(budget.reserve(100))
@@ -42,7 +42,7 @@ class TestBudget:
         assert (await behind).count == 10
         assert budget.held == 10
 
-    async def test_a_waiter_cancelled_as_it_is_granted_returns_its_reservation(self) -> None:
+    async def test_a_waiter_canceled_as_it_is_granted_returns_its_reservation(self) -> None:
         budget = Budget(100, "bytes")
         held = await budget.reserve(100)
         waiter = asyncio.create_task(budget.reserve(100))
@@ -53,7 +53,7 @@ class TestBudget:
         await asyncio.gather(waiter, return_exceptions=True)
         assert budget.held == 0
 
-    async def test_a_waiter_cancelled_before_it_is_granted_takes_nothing(self) -> None:
+    async def test_a_waiter_canceled_before_it_is_granted_takes_nothing(self) -> None:
         budget = Budget(100, "bytes")
         held = await budget.reserve(100)
         waiter, behind = (asyncio.create_task(budget.reserve(100, requesters=Requesters("shop"))) for _ in range(2))
@@ -63,7 +63,7 @@ class TestBudget:
         async with asyncio.timeout(60):
             assert (await behind).count == budget.held == 100
 
-    async def test_a_small_reservation_is_granted_when_the_larger_one_before_it_is_cancelled(self) -> None:
+    async def test_a_small_reservation_is_granted_when_the_larger_one_before_it_is_canceled(self) -> None:
         budget = Budget(100, "bytes")
         await budget.reserve(60)
         large = asyncio.create_task(budget.reserve(50, requesters=Requesters("bank")))

@@ -82,7 +82,7 @@ class TestSharedLookups:
         release.set()
         assert await flights.join("key", _never, _deadline(), "registry.example.com") == 42
 
-    async def test_a_lookup_continues_when_its_caller_is_cancelled(self) -> None:
+    async def test_a_lookup_continues_when_its_caller_is_canceled(self) -> None:
         flights: SharedLookups[str, int] = SharedLookups(limit=10, longest=3600)
         release = asyncio.Event()
 

@@ -127,7 +127,7 @@ class TestMissingPolicies:
         ran = run("lint", "-", "-o", "json")
         assert {one["origin"].partition(":")[0] for one in json.loads(ran.out)["findings"]} == {"standard input"}
 
-    def test_the_nearest_rule_to_a_misspelt_one_is_named(self, tmp_path: Path) -> None:
+    def test_the_nearest_rule_to_a_misspelled_one_is_named(self, tmp_path: Path) -> None:
         ran = run("lint", written(tmp_path, corp()), "--ignore", "any-subjct")
         assert (ran.code, "did you mean any-subject?" in ran.err) == (2, True)
 

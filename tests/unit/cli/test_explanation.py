@@ -134,10 +134,10 @@ def test_control_characters_of_untrusted_text_do_not_reach_the_terminal() -> Non
     assert not any(line.startswith("forged") for line in text.splitlines())
 
 
-def test_colour_does_not_change_the_text() -> None:
+def test_color_does_not_change_the_text() -> None:
     plain = draw(Branch("title", Mark.GOOD, (Field("label", "text"),), (Branch("child", Mark.BAD),)), TerminalStyle())
     painted = draw(
-        Branch("title", Mark.GOOD, (Field("label", "text"),), (Branch("child", Mark.BAD),)), TerminalStyle(colour=True)
+        Branch("title", Mark.GOOD, (Field("label", "text"),), (Branch("child", Mark.BAD),)), TerminalStyle(color=True)
     )
     assert "\x1b[32m✓\x1b[0m" in painted
     assert "\x1b[31m✗\x1b[0m child" in painted
@@ -152,11 +152,11 @@ class _Terminal(io.TextIOWrapper):
 
 
 @pytest.mark.parametrize(
-    ("environment", "colour"), [({}, True), ({"NO_COLOR": "1"}, False), ({"NO_COLOR": ""}, True), ({"TERM": "dumb"}, False)]
+    ("environment", "color"), [({}, True), ({"NO_COLOR": "1"}, False), ({"NO_COLOR": ""}, True), ({"TERM": "dumb"}, False)]
 )
-def test_a_terminal_gets_colour_unless_the_environment_disables_it(environment: dict[str, str], *, colour: bool) -> None:
+def test_a_terminal_gets_color_unless_the_environment_disables_it(environment: dict[str, str], *, color: bool) -> None:
     style = TerminalStyle.of(_Terminal(io.BytesIO(), encoding="utf-8"), environment)
-    assert style == TerminalStyle(colour=colour, is_terminal=True)
+    assert style == TerminalStyle(color=color, is_terminal=True)
 
 
 def test_the_width_is_that_of_the_stream_and_not_of_standard_output() -> None:
@@ -166,7 +166,7 @@ def test_the_width_is_that_of_the_stream_and_not_of_standard_output() -> None:
         assert (TerminalStyle.of(stream, {}).width, TerminalStyle.of(stream, {"COLUMNS": "60"}).width) == (70, 58)
 
 
-def test_a_pipe_gets_no_colour_and_a_latin_1_encoding_gets_ascii() -> None:
+def test_a_pipe_gets_no_color_and_a_latin_1_encoding_gets_ascii() -> None:
     assert TerminalStyle.of(io.TextIOWrapper(io.BytesIO(), encoding="utf-8"), {}) == TerminalStyle()
     assert TerminalStyle.of(io.TextIOWrapper(io.BytesIO(), encoding="latin-1"), {}) == TerminalStyle(ascii=True)
 

@@ -59,7 +59,7 @@ def test_help_and_version_are_also_words(words: str, flags: str) -> None:
     assert run(*words.split()) == run(*flags.split())
 
 
-def test_help_for_a_misspelt_command_names_the_right_one() -> None:
+def test_help_for_a_misspelled_command_names_the_right_one() -> None:
     assert "did you mean verify?" in run("help", "verfy").err
 
 

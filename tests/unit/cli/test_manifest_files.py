@@ -94,5 +94,5 @@ def test_a_folder_with_too_many_files_is_refused(tmp_path: Path, monkeypatch: py
 
 
 def test_the_labels_come_from_the_pod(tmp_path: Path) -> None:
-    labelled: Any = POD.replace("{name: web}", "{name: web, labels: {tier: prod}}")
-    assert read(tmp_path, labelled).workloads[0].subjects[0].workload.labels == {"tier": "prod"}
+    labeled: Any = POD.replace("{name: web}", "{name: web, labels: {tier: prod}}")
+    assert read(tmp_path, labeled).workloads[0].subjects[0].workload.labels == {"tier": "prod"}

@@ -103,7 +103,7 @@ async def test_the_keeper_refreshes_periodically_and_sooner_after_a_failure(monk
     await kept.close()
 
 
-async def test_a_cancelled_caller_does_not_stop_the_refresh(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_canceled_caller_does_not_stop_the_refresh(monkeypatch: pytest.MonkeyPatch) -> None:
     fake_mirror(monkeypatch, shipped("github"))
     kept = keeper()
     caller = asyncio.create_task(kept.refresh())

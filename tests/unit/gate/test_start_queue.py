@@ -94,10 +94,10 @@ async def test_signatures_other_namespaces_and_known_images_do_not_wait_behind_a
     before = len(replica.started)
 
     await asyncio.gather(
-        replica.evaluate("running"), replica.evaluate("neighbour", "bank"), replica.start("signed", is_heavy=False)
+        replica.evaluate("running"), replica.evaluate("neighbor", "bank"), replica.start("signed", is_heavy=False)
     )
 
-    assert replica.started[before : before + 2] == ["signed", "neighbour"]
+    assert replica.started[before : before + 2] == ["signed", "neighbor"]
     assert "running" in replica.started[before : before + 4]
     await burst
 
@@ -140,16 +140,16 @@ async def test_after_a_long_lag_only_those_images_wait_that_may_still_start() ->
     virtual_time.slow_down(3)
     await asyncio.sleep(1)
     burst = asyncio.gather(
-        replica.burst(100), replica.evaluate("new-1"), replica.evaluate("new-99"), replica.evaluate("neighbour", "bank")
+        replica.burst(100), replica.evaluate("new-1"), replica.evaluate("new-99"), replica.evaluate("neighbor", "bank")
     )
     virtual_time.slow_down(0)
     started = now()
 
-    answers, same_as_waiting, same_as_last, neighbour = await burst
+    answers, same_as_waiting, same_as_last, neighbor = await burst
 
     assert [code for code, _ in answers[:9]] == [None] * 9
     assert answers[20:] == [(Code.BUSY, started)] * 80
-    assert (same_as_waiting[0], same_as_last[0], neighbour[0]) == (None, Code.BUSY, None)
+    assert (same_as_waiting[0], same_as_last[0], neighbor[0]) == (None, Code.BUSY, None)
 
 
 @in_virtual_time

@@ -171,9 +171,9 @@ def test_the_snapshots_fingerprint_depends_on_the_content_alone() -> None:
     other_number = compile_policies(documents(), 2, LIMITS).fingerprint
     from_elsewhere = [policy_document(spec(), "b", origin="corp.yaml:7"), *documents()[1:]]
     assert base == other_number == compile_policies(from_elsewhere, 1, LIMITS).fingerprint
-    labelled = [*documents()[:3], namespace("shop", tier="dev")]
+    labeled = [*documents()[:3], namespace("shop", tier="dev")]
     edited = [policy_document(spec(mode="Audit"), "b"), *documents()[1:]]
-    for changed in (documents()[1:], labelled, edited):
+    for changed in (documents()[1:], labeled, edited):
         assert compile_policies(changed, 1, LIMITS).fingerprint != base
 
 

@@ -238,7 +238,7 @@ def test_an_expired_key_is_an_error_unless_another_key_is_valid() -> None:
     assert [one.severity for one in found(ended) if one.rule == "trust-ended"] == []
 
 
-def test_an_exception_with_a_misspelt_policy_has_one_finding_with_the_correct_name() -> None:
+def test_an_exception_with_a_misspelled_policy_has_one_finding_with_the_correct_name() -> None:
     (one,) = found([corp(), lint_exception(policies=["copr"], requirements=["sigend"])])
     assert (one.rule, one.field, one.found) == (
         "exception-names-nothing",

@@ -94,7 +94,7 @@ def test_a_policy_with_any_value_in_any_field_compiles_or_is_invalid(place: tupl
 
 @settings(max_examples=100)
 @given(st.sampled_from(PLACES[1:]))
-def test_a_field_misspelt_anywhere_is_refused(place: tuple[Any, ...]) -> None:
+def test_a_field_misspelled_anywhere_is_refused(place: tuple[Any, ...]) -> None:
     if not isinstance(place[-1], str) or place[-2:-1] in {("perRole",), ("annotations",)}:
         return
     whole = copy.deepcopy(FULL)

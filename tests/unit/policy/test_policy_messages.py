@@ -22,28 +22,28 @@ def test_a_wrong_shape_is_named(written: Any, field: str, expected: str, found: 
     assert found in error.reason.found
 
 
-LICENCES = [
+LICENSES = [
     ("GLP-3.0-only", "GPL-3.0-only (did you mean it?)"),
     ("Apache 2.0", "Apache-2.0 (did you mean it?)"),
     ("Commercial License v2", "a pattern with * for other words"),
     ("GPL-2.0-only WITH No-such-exception", "LicenseRef-…"),
     ("(MIT)", "MIT (did you mean it?)"),
     ("NOASSERTION", "LicenseRef-…"),
-    ("GPL-3.0-only OR AGPL-3.0-only", "an entry of its own for each licence"),
-    ("(MIT OR ISC) AND GPL-*", "an entry of its own for each licence"),
+    ("GPL-3.0-only OR AGPL-3.0-only", "an entry of its own for each license"),
+    ("(MIT OR ISC) AND GPL-*", "an entry of its own for each license"),
 ]
 
 
 @pytest.mark.parametrize("name", ["allow", "deny"])
-@pytest.mark.parametrize(("entry", "expected"), LICENCES)
-def test_an_entry_that_would_match_no_licence_is_refused(name: str, entry: str, expected: str) -> None:
+@pytest.mark.parametrize(("entry", "expected"), LICENSES)
+def test_an_entry_that_would_match_no_license_is_refused(name: str, entry: str, expected: str) -> None:
     error = refusal(with_require({"name": "b", "sbom": {"of": ["ci"], "licenses": {name: ["MIT", entry]}}}))
     assert (error.field, error.reason.code) == (f"spec.require[0].sbom.licenses.{name}[1]", Code.INVALID_POLICY)
     assert expected in error.reason.expected
     assert entry in error.reason.found
 
 
-def test_valid_licence_entries() -> None:
+def test_valid_license_entries() -> None:
     entries = ["mit", "Apache-2.0+", "GPL-2.0 WITH Classpath-exception-2.0", "LicenseRef-acme", "DocumentRef-a:LicenseRef-b"]
     entries += ["GPL-*", "GNU GPL, version 2 or later*", "GPL-2.0-with-classpath-exception"]
     compile_policy(

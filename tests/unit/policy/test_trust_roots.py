@@ -126,7 +126,7 @@ class TestMissing:
     def report_for(self, *evidence: Evidence, **fields: Any) -> Report:
         return verdict(policy_document(spec(authority_for("release"), keyless(), **ANYWAY, **fields)), *evidence)
 
-    def test_a_misspelt_root_is_named(self) -> None:
+    def test_a_misspelled_root_is_named(self) -> None:
         error = refusal(policy_document(spec(keyless("privat"))), root())
         assert error.field == "spec.authorities[0].keyless.trustRoot"
         assert (error.reason.expected, error.reason.found) == ("public-good, github, private", "privat")

@@ -137,7 +137,7 @@ def _is_bounded(node: dict[str, Any]) -> bool:
 
 
 @pytest.mark.parametrize("kind", EVERY)
-def test_unknown_fields_are_kept_wherever_a_restriction_may_be_misspelt(kind: str) -> None:
+def test_unknown_fields_are_kept_wherever_a_restriction_may_be_misspelled(kind: str) -> None:
     kept = {path for path, node in EVERY[kind].items() if node.get("x-kubernetes-preserve-unknown-fields")}
     assert {"", "spec"} <= kept
     assert kept == {path for path, node in EVERY[kind].items() if "properties" in node and not path.startswith("status")}

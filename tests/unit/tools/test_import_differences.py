@@ -96,7 +96,7 @@ def test_pinning_does_not_hide_a_part_of_the_name(tmp_path: Path, test: str, exp
     assert expected in ran.out.replace("''", "'") + ran.err
 
 
-def test_each_sbom_verifier_of_ratify_keeps_its_licences(tmp_path: Path) -> None:
+def test_each_sbom_verifier_of_ratify_keeps_its_licenses(tmp_path: Path) -> None:
     documents = _documents("ratify: signed SBOMs")
     second = copy.deepcopy(documents[-1])
     second["spec"]["parameters"]["disallowedLicenses"] = ["GPL"]

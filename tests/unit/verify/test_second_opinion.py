@@ -73,7 +73,7 @@ def test_the_library_confirms_valid_evidence(form: str) -> None:
 
 
 @pytest.mark.parametrize("form", UNSUPPORTED)
-def test_another_form_is_recognised_without_the_library(form: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_another_form_is_recognized_without_the_library(form: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(library, "verify")
     assert opinion(UNSUPPORTED[form]()) == Opinion(Agreement.UNCHECKED, form)
 

@@ -1340,11 +1340,11 @@ spec:
                             pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                           x-kubernetes-list-type: atomic
                         licenses:
-                          description: Rules for licences.
+                          description: Rules for licenses.
                           type: object
                           properties:
                             deny:
-                              description: SPDX licences that no component may need. `*` matches any text. `A OR B` passes
+                              description: SPDX licenses that no component may need. `*` matches any text. `A OR B` passes
                                 if one of the two is not denied. At most 256 entries.
                               type: array
                               maxItems: 256
@@ -1355,8 +1355,8 @@ spec:
                                 pattern: ^[^\x00-\x1f\x7f]*$
                               x-kubernetes-list-type: atomic
                             allow:
-                              description: The only SPDX licences that components may have. A component without a licence
-                                fails. By default all licences are allowed. At most 256 entries.
+                              description: The only SPDX licenses that components may have. A component without a license
+                                fails. By default all licenses are allowed. At most 256 entries.
                               type: array
                               maxItems: 256
                               items:
@@ -1366,8 +1366,8 @@ spec:
                                 pattern: ^[^\x00-\x1f\x7f]*$
                               x-kubernetes-list-type: atomic
                             onUnrecognized:
-                              description: Effect of a licence that Sigward does not recognise, so that `deny` may miss it.
-                                By default it is ignored, and the result of `deny` contains the number of such licences.
+                              description: Effect of a license that Sigward does not recognize, so that `deny` may miss it.
+                                By default it is ignored, and the result of `deny` contains the number of such licenses.
                               type: string
                               enum:
                               - Deny

@@ -40,7 +40,7 @@ class ReleaseOutcome(Struct, frozen=True):
         """Return the story, the manifest and the results."""
         indent = "  "
         width = style.width - len(indent)
-        narrow = TerminalStyle(style.colour, style.ascii, width)
+        narrow = TerminalStyle(style.color, style.ascii, width)
         manifest = "\n".join(textwrap.fill(line, width, subsequent_indent=" ") for line in self.manifest.splitlines())
         parts = [textwrap.fill(release.STORY, width), manifest, batch.as_text(self.document, narrow)]
         if not self.as_expected:

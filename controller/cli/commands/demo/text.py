@@ -77,7 +77,7 @@ def _scenario_text(number: int, outcome: ScenarioOutcome, style: TerminalStyle, 
         return "\n".join(lines)
 
     lines.append("")
-    narrow = TerminalStyle(style.colour, style.ascii, style.width - len(_INDENT))
+    narrow = TerminalStyle(style.color, style.ascii, style.width - len(_INDENT))
     for report in outcome.reports:
         lines += textwrap.indent(draw(branch(report), narrow), _INDENT).splitlines()
     if not outcome.as_expected:

@@ -1,4 +1,4 @@
-"""`sigward find`: find the workloads with an image, or with a package, licence, vulnerability, signer or source.
+"""`sigward find`: find the workloads with an image, or with a package, license, vulnerability, signer or source.
 
 1. Read the workloads and policies, and list the distinct images     targets.py
 2. Fetch and verify the documents of every image and platform        search.py, collection.py, documents.py
@@ -64,7 +64,7 @@ exit status: 0 nothing was found, and every image was searched
 _QUESTIONS: Final = (
     ("--package", "NAME|PURL", "whole name (* for any part) with or without @VERSIONS, or an entry of packages.deny"),
     ("--image", "NAME|DIGEST", "image by repository, by repository and tag, or by digest"),
-    ("--license", "SPDX-ID", "licence, as in a policy's licenses.deny"),
+    ("--license", "SPDX-ID", "license, as in a policy's licenses.deny"),
     ("--vulnerability", "ID", "vulnerability in a scan, such as CVE-2024-3094"),
     ("--signer", "TEXT", "part of a signer's identity or key fingerprint, or of the name of its authority"),
     ("--source", "URL", "source repository in the provenance (* for any part)"),
@@ -106,7 +106,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--print-policy",
         action="store_true",
-        help="print policies in mode Audit that refuse the package or licence; the table goes to standard error",
+        help="print policies in mode Audit that refuse the package or license; the table goes to standard error",
     )
     parser.add_argument(
         "--cache-size",

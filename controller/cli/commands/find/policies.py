@@ -1,6 +1,6 @@
-"""Write the policies of `--print-policy`: they refuse the packages or licences that were found, in mode `Audit`.
+"""Write the policies of `--print-policy`: they refuse the packages or licenses that were found, in mode `Audit`.
 
-A hit is a package or licence that matches the query. A printed policy is derived from an existing policy that trusts a
+A hit is a package or license that matches the query. A printed policy is derived from an existing policy that trusts a
 document with a hit. It keeps that policy's kind and selectors, so that the signer of a namespace never becomes trusted
 in a different namespace.
 

@@ -16,7 +16,7 @@ from controller.output.csv import csv_text
 
 
 class StateLook(Struct, frozen=True):
-    """How a state is shown. `tone` is a colour class of base.css, and the symbol repeats it without colour."""
+    """How a state is shown. `tone` is a color class of base.css, and the symbol repeats it without color."""
 
     label: str
     symbol: str

@@ -37,7 +37,7 @@ from controller.policy.compile.requirements import (
     CompiledVulnerabilities,
 )
 from controller.policy.compile.sources import Sources
-from controller.registry.reading_order import is_labelled_as_attestation
+from controller.registry.reading_order import is_labeled_as_attestation
 from controller.registry.rounds import next_round
 
 DecideWithout = Callable[[set[str]], PolicyResult]
@@ -269,7 +269,7 @@ def prefers_earlier(policy: CompiledPolicy, need: RoundNeed, view: View, result:
     is_outage = all(failure.reason.code in UNAVAILABLE and not failure.is_overdue for failure in view.failures)
     if not (is_outage and may_use_earlier(view, result, known) and is_pass_final([policy])):
         return False
-    return all(is_labelled_as_attestation(entry.descriptor) for entry in need.entries)
+    return all(is_labeled_as_attestation(entry.descriptor) for entry in need.entries)
 
 
 def earlier_inquiry(live: Inquiry, known: Known) -> Inquiry:

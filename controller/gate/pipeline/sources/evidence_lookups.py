@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from controller.base.concurrency.cache import SharedLookups
 
 _MAX_ANNOTATION_CHARACTERS: Final = 200
-_CANCELLED: Final = Reason(Code.DEADLINE, "the lookup was cancelled")
+_CANCELED: Final = Reason(Code.DEADLINE, "the lookup was canceled")
 
 Locations = tuple[Location, ...]
 Answers = dict[Location, Answer]
@@ -494,7 +494,7 @@ class FirstRound:
             )
         finally:
             if evidence is None:  # the lookup has timed out, and the store must still keep what it has seen
-                store.put(scope, self._unfinished(locations, _CANCELLED))
+                store.put(scope, self._unfinished(locations, _CANCELED))
             self._searches.pop(locations, None)
         answers = self._lookups.divide(locations, Answer(evidence, AskedBy.THIS_PROCESS, self._since, tuple(readings)))
         store.put(scope, answers)

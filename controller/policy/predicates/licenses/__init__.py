@@ -1,1 +1,1 @@
-"""Recognises the licences that an SBOM states, and checks them. Start with `check.py`."""
+"""Recognizes the licenses that an SBOM states, and checks them. Start with `check.py`."""

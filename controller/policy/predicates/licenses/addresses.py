@@ -1,4 +1,4 @@
-"""Well-known addresses of licences. Many Java archives state their licence only by its address.
+"""Well-known addresses of licenses. Many Java archives state their license only by its address.
 
 `names.py` looks up the addresses in SPDX's list. This module has their normal form, and the addresses that the list
 lacks.
@@ -18,7 +18,7 @@ _IDENTIFIER_PAGE: Final = re.compile(
     r"(?:opensource\.org/licenses?|(?:spdx\.org|choosealicense\.com|api\.github\.com)/licenses|licenses\.nuget\.org)"
     r"/([a-z0-9.+-]+)"
 )
-"""Addresses that end in the licence's identifier."""
+"""Addresses that end in the license's identifier."""
 _DASH_IN_VERSION: Final = re.compile(r"(?<=\d)-(?=\d)")
 """The Open Source Initiative (OSI) writes `apache-2-0` in addresses."""
 _OSI_PAGES: Final[Mapping[str, str]] = {
@@ -32,7 +32,7 @@ _OSI_PAGES: Final[Mapping[str, str]] = {
     "mit-license": "MIT",
     "mozilla1.1": "MPL-1.1",
 }
-"""Pages of the OSI that are not named after an identifier. `bsd-license` has shown different licences, and is left out."""
+"""Pages of the OSI that are not named after an identifier. `bsd-license` has shown different licenses, and is left out."""
 _GNU_FOLDERS: Final = ("gnu.org/licenses", "gnu.org/licenses/old-licenses", "gnu.org/copyleft", "fsf.org/licensing/licenses")
 _CLASSPATH: Final = "GPL-2.0-only WITH Classpath-exception-2.0"
 KNOWN_ADDRESSES: Final[Mapping[str, str]] = {
@@ -60,7 +60,7 @@ KNOWN_ADDRESSES: Final[Mapping[str, str]] = {
         for page, name in (("gpl", "GPL"), ("lgpl", "LGPL"), ("lesser", "LGPL"), ("agpl", "AGPL"))
     },
 }
-"""Common addresses that SPDX's list does not have or gives to several licences, in the form that `normalize` returns."""
+"""Common addresses that SPDX's list does not have or gives to several licenses, in the form that `normalize` returns."""
 
 
 def normalize(text: str) -> str:
@@ -73,6 +73,6 @@ def normalize(text: str) -> str:
 
 
 def identifier_in(address: str) -> str:
-    """Return the identifier in a normalised address: `mit` for `spdx.org/licenses/mit`. It is empty for other sites."""
+    """Return the identifier in a normalized address: `mit` for `spdx.org/licenses/mit`. It is empty for other sites."""
     page = _IDENTIFIER_PAGE.fullmatch(address)
     return _DASH_IN_VERSION.sub(".", page[1]) if page else ""

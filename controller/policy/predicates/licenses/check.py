@@ -1,12 +1,12 @@
-"""Comparison of the licences in a document with the licence lists of a policy.
+"""Comparison of the licenses in a document with the license lists of a policy.
 
-`LicenseLists` evaluates a single licence, `LicenseEvaluation` evaluates all licences of a document.
+`LicenseLists` evaluates a single license, `LicenseEvaluation` evaluates all licenses of a document.
 
-Documents state a licence as an SPDX expression (`MIT OR Apache-2.0`), in words (`Apache License, Version 2.0`), or as a
-`StatedLicense`: a name with an address or a text. The two lists are applied differently: any hint at a denied licence
-denies, but a licence is allowed only if its identity is certain.
+Documents state a license as an SPDX expression (`MIT OR Apache-2.0`), in words (`Apache License, Version 2.0`), or as a
+`StatedLicense`: a name with an address or a text. The two lists are applied differently: any hint at a denied license
+denies, but a license is allowed only if its identity is certain.
 
-A *problem* is the name of the licence that is not accepted. It is an empty text if the licence is accepted.
+A *problem* is the name of the license that is not accepted. It is an empty text if the license is accepted.
 """
 
 import re
@@ -34,11 +34,11 @@ from controller.policy.predicates.licenses.list_matching import (
 )
 from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
 from controller.policy.predicates.licenses.stated import NO_LICENSE_VALUES, License, StatedLicense, is_exact
-from controller.policy.predicates.licenses.texts import licences_in_text
+from controller.policy.predicates.licenses.texts import licenses_in_text
 from controller.policy.predicates.patterns import matches_wildcard
 
-ONLY_RECOGNIZED: Final = "only recognised licences"
-NO_LICENSE: Final = "no licence"
+ONLY_RECOGNIZED: Final = "only recognized licenses"
+NO_LICENSE: Final = "no license"
 """The problem of a component that states no license."""
 _MAX_EXEMPTED_NAMES: Final = 50
 _IDENTIFIER: Final = re.compile(r"[A-Za-z0-9.-]+\+?(:[A-Za-z0-9.-]+)?", re.ASCII)
@@ -49,18 +49,18 @@ _WITH: Final = re.compile(r"\s+with\s+", re.IGNORECASE)
 _MAX_CACHED_LENGTH: Final = 200
 """Maximum length of a name or expression whose evaluation is cached for other documents, in characters."""
 _MAX_NAME_LENGTH: Final = 200
-"""A name with more characters than this may be the whole text of a licence."""
-_NO_SPDX_LICENCE: Final = frozenset({"public domain", "public-domain"})
-"""Names that are recognised although SPDX's list has no licence for them."""
+"""A name with more characters than this may be the whole text of a license."""
+_NO_SPDX_LICENSE: Final = frozenset({"public domain", "public-domain"})
+"""Names that are recognized although SPDX's list has no license for them."""
 
 
 class LicenseLists(Struct, frozen=True):
-    """The licence lists of a policy, with entries as `parse_list_entry` returns them. `*` stands for any part of a name.
+    """The license lists of a policy, with entries as `parse_list_entry` returns them. `*` stands for any part of a name.
 
     Args:
-        allow: The only allowed licences; empty if the policy does not restrict them.
-        deny: The denied licences.
-        unrecognized: The policy's action for a stated licence that is not recognised; None if the policy does not set it.
+        allow: The only allowed licenses; empty if the policy does not restrict them.
+        deny: The denied licenses.
+        unrecognized: The policy's action for a stated license that is not recognized; None if the policy does not set it.
     """
 
     allow: tuple[str, ...] = ()
@@ -84,46 +84,46 @@ class LicenseLists(Struct, frozen=True):
     def _denies_unrecognized(self) -> bool:
         return self.unrecognized is OnFinding.DENY
 
-    def problem(self, licence: License) -> str:
-        """Return the licence that is not accepted; empty if there is no problem.
+    def problem(self, license: License) -> str:
+        """Return the license that is not accepted; empty if there is no problem.
 
-        Of `MIT OR GPL-3.0-only` a single accepted licence is enough, of `MIT AND GPL-3.0-only` both must be accepted. Words
-        that are not an expression count as a single licence, which is denied if the words name a denied licence anywhere.
+        Of `MIT OR GPL-3.0-only` a single accepted license is enough, of `MIT AND GPL-3.0-only` both must be accepted. Words
+        that are not an expression count as a single license, which is denied if the words name a denied license anywhere.
         """
-        if isinstance(licence, str):
-            return self._name_problem(licence, references={})
-        # The address and the text are not needed if the name certainly identifies its licences (`is_exact`), or if the
+        if isinstance(license, str):
+            return self._name_problem(license, references={})
+        # The address and the text are not needed if the name certainly identifies its licenses (`is_exact`), or if the
         # document explains the `LicenseRef-…` in the name (`references`).
-        if licence.references or is_exact(licence.name):
-            return self._name_problem(licence.name, references=dict(licence.references))
-        return self._inexact_name_problem(licence)
+        if license.references or is_exact(license.name):
+            return self._name_problem(license.name, references=dict(license.references))
+        return self._inexact_name_problem(license)
 
-    def _deny_problem(self, licence: License) -> str:
-        """Return the problem of a licence if only the `deny` list is applied."""
-        return LicenseLists(deny=self.deny).problem(licence)
+    def _deny_problem(self, license: License) -> str:
+        """Return the problem of a license if only the `deny` list is applied."""
+        return LicenseLists(deny=self.deny).problem(license)
 
-    def _inexact_name_problem(self, licence: StatedLicense) -> str:
-        """Return the problem of a licence with a name such as `BSD License`. Its address and text are evaluated, too.
+    def _inexact_name_problem(self, license: StatedLicense) -> str:
+        """Return the problem of a license with a name such as `BSD License`. Its address and text are evaluated, too.
 
-        A text is enough to deny a licence. It is not enough to allow a licence, because only its beginning is compared.
+        A text is enough to deny a license. It is not enough to allow a license, because only its beginning is compared.
         """
-        address_identifier = identifier_of(licence.address)
-        # First, deny if the name, the address or the text points to a denied licence. Some licence texts begin alike, so a
-        # text identifies only a `group` of licences. It is denied if the whole group is denied.
-        denied_by_text = [group[0] for group in licence.text_licences if denies_group(self.deny, group)]
-        for name in (licence.name, licence.short_text, address_identifier, *denied_by_text):
+        address_identifier = identifier_of(license.address)
+        # First, deny if the name, the address or the text points to a denied license. Some license texts begin alike, so a
+        # text identifies only a `group` of licenses. It is denied if the whole group is denied.
+        denied_by_text = [group[0] for group in license.text_licenses if denies_group(self.deny, group)]
+        for name in (license.name, license.short_text, address_identifier, *denied_by_text):
             if problem := self._deny_problem(name):
                 return problem
-        name_problem = self._name_problem(licence.name, references={})
+        name_problem = self._name_problem(license.name, references={})
         if not name_problem:
             return ""
-        # Nothing is denied, but the name alone is not allowed or not recognised. The details may make up for that.
-        if licence.text_licences and not address_identifier and not self.allow:
-            return ""  # without an `allow` list, a recognised text is enough
-        # The address, or else the component's other licences (`sibling_identifiers`), can tell which licence the name means.
+        # Nothing is denied, but the name alone is not allowed or not recognized. The details may make up for that.
+        if license.text_licenses and not address_identifier and not self.allow:
+            return ""  # without an `allow` list, a recognized text is enough
+        # The address, or else the component's other licenses (`sibling_identifiers`), can tell which license the name means.
         # Accept it if the name fits them, and they are all accepted.
-        identifiers = [address_identifier] if address_identifier else list(licence.sibling_identifiers)
-        if identifiers and licence.name_fits(identifiers) and not any(self.problem(each) for each in identifiers):
+        identifiers = [address_identifier] if address_identifier else list(license.sibling_identifiers)
+        if identifiers and license.name_fits(identifiers) and not any(self.problem(each) for each in identifiers):
             return ""
         return name_problem
 
@@ -145,64 +145,64 @@ class LicenseLists(Struct, frozen=True):
         """
         problems: list[str] = []  # the parser returns only a boolean, so its two callbacks record the problems here
 
-        def is_accepted(licence: str) -> bool:
-            if problem := self._operand_denial(licence, references) or self._operand_not_allowed(licence, references):
+        def is_accepted(license: str) -> bool:
+            if problem := self._operand_denial(license, references) or self._operand_not_allowed(license, references):
                 problems.append(problem)
             return not problem
 
         # For `A WITH B`, the parser asks whether `A` or `A WITH B` is denied: allowing one form must not override that.
-        def is_denied(licence: str) -> bool:
-            if problem := self._operand_denial(licence, references):
+        def is_denied(license: str) -> bool:
+            if problem := self._operand_denial(license, references):
                 problems.append(problem)
             return bool(problem)
 
         return "" if is_satisfied(expression, is_accepted, is_denied, references) else problems[0]
 
-    def _operand_denial(self, licence: str, references: Mapping[str, StatedLicense]) -> str:
-        """Return the problem if a single licence of an expression, or the licence that it refers to, is denied."""
-        description = references.get(licence.lower())
+    def _operand_denial(self, license: str, references: Mapping[str, StatedLicense]) -> str:
+        """Return the problem if a single license of an expression, or the license that it refers to, is denied."""
+        description = references.get(license.lower())
         if description is None:
-            return licence if denies(self.deny, licence) else ""
+            return license if denies(self.deny, license) else ""
         if problem := self._deny_problem(description):
             return problem
         # The document says what the reference means, so its meaning is not guessed from its name, as `denies` would do.
         # But `deny` may list the reference itself.
-        return licence if denies_by_name(self.deny, licence) else ""
+        return license if denies_by_name(self.deny, license) else ""
 
-    def _operand_not_allowed(self, licence: str, references: Mapping[str, StatedLicense]) -> str:
-        """Return the problem if a single licence of an expression is not allowed, or must be recognised and is not."""
-        if covers(self.allow, licence):
+    def _operand_not_allowed(self, license: str, references: Mapping[str, StatedLicense]) -> str:
+        """Return the problem if a single license of an expression is not allowed, or must be recognized and is not."""
+        if covers(self.allow, license):
             return ""
-        description = references.get(licence.lower())
+        description = references.get(license.lower())
         if description is not None:
             return self.problem(description)
         if self.allow:
-            return licence
-        return licence if self._denies_unrecognized and self._is_unrecognized(licence) else ""
+            return license
+        return license if self._denies_unrecognized and self._is_unrecognized(license) else ""
 
     def _accepts_words(self, text: str, references: Mapping[str, StatedLicense]) -> bool:
         """Whether a text that is not an expression is accepted.
 
-        Such a text is a name in words, several names, or the whole text of a licence.
+        Such a text is a name in words, several names, or the whole text of a license.
         """
-        text_licences = licences_in_text(text) if len(text) > _MAX_NAME_LENGTH else ()
-        if text_licences:
-            # A recognised licence text is not searched for denied names, because it may mention other licences: denying the
-            # AGPL must not deny the MPL. Only the text as a whole, and the licences that it was recognised as, are compared.
+        text_licenses = licenses_in_text(text) if len(text) > _MAX_NAME_LENGTH else ()
+        if text_licenses:
+            # A recognized license text is not searched for denied names, because it may mention other licenses: denying the
+            # AGPL must not deny the MPL. Only the text as a whole, and the licenses that it was recognized as, are compared.
             if denies(self.deny, text[:MAX_EXPRESSION_LENGTH]) or any(
-                denies_group(self.deny, group) for group in text_licences
+                denies_group(self.deny, group) for group in text_licenses
             ):
                 return False
         elif denies_any_part(self.deny, text[:MAX_EXPRESSION_LENGTH]):
             return False
         if any(self._deny_problem(references[word]) for word in text.lower().split() if word in references):
             return False
-        if self._denies_unrecognized and not text_licences and not self._is_recognized_in_words(text):
+        if self._denies_unrecognized and not text_licenses and not self._is_recognized_in_words(text):
             return False
         return self._allows_words(text)
 
     def _is_recognized_in_words(self, text: str) -> bool:
-        """Whether the text is a recognised name, or consists only of such names, as `MIT/Apache-2.0` does."""
+        """Whether the text is a recognized name, or consists only of such names, as `MIT/Apache-2.0` does."""
         if len(text) > MAX_EXPRESSION_LENGTH:
             return False
         if not self._is_unrecognized(text):
@@ -213,28 +213,28 @@ class LicenseLists(Struct, frozen=True):
         names = split_into_names(text)  # unlike the split above, it keeps `Apache License, Version 2.0` together
         return bool(names) and not any(self._is_unrecognized(name) for name in names)
 
-    def _is_unrecognized(self, licence: str) -> bool:
-        """Whether a name is unknown, or is so vague that it fits a denied licence, as `GPL` fits `GPL-3.0-only`."""
-        # A name that the policy itself allows counts as recognised, unless only the entry `*` matches it.
-        if any(entry != "*" and matches_wildcard(entry, licence.lower()) for entry in self.allow):
+    def _is_unrecognized(self, license: str) -> bool:
+        """Whether a name is unknown, or is so vague that it fits a denied license, as `GPL` fits `GPL-3.0-only`."""
+        # A name that the policy itself allows counts as recognized, unless only the entry `*` matches it.
+        if any(entry != "*" and matches_wildcard(entry, license.lower()) for entry in self.allow):
             return False
-        licence = _WITH.split(licence, maxsplit=1)[0]  # with an exception, it is still the same licence
-        candidates = possible_identifiers(licence)
-        # A name without a version, such as `BSD License`, counts as recognised unless one of its licences is denied.
+        license = _WITH.split(license, maxsplit=1)[0]  # with an exception, it is still the same license
+        candidates = possible_identifiers(license)
+        # A name without a version, such as `BSD License`, counts as recognized unless one of its licenses is denied.
         if candidates:
             return any(covers(self.deny, candidate) for candidate in candidates)
         # A `LicenseRef-…` is private to its document. Only Fedora's `LicenseRef-Callaway-NAME` has a published meaning.
-        if "licenseref-" in licence.lower() and not fedora_name(licence):
+        if "licenseref-" in license.lower() and not fedora_name(license):
             return True
-        is_recognized = is_known(licence.rstrip("+")) or identifier_of(licence) or licence.lower() in _NO_SPDX_LICENCE
+        is_recognized = is_known(license.rstrip("+")) or identifier_of(license) or license.lower() in _NO_SPDX_LICENSE
         return not is_recognized
 
     def _allows_words(self, text: str) -> bool:
-        """Whether a text that is not an expression is allowed, by an entry in words or by the licences that the text names.
+        """Whether a text that is not an expression is allowed, by an entry in words or by the licenses that the text names.
 
         An entry such as `BSD-*` is meant for identifiers, and is not compared with the whole text. Otherwise it would allow
-        `BSD-3-Clause AND Commercial License`. Of several licences, as in `MIT/Apache-2.0`, all must be allowed, because the
-        text does not say whether a single licence is enough.
+        `BSD-3-Clause AND Commercial License`. Of several licenses, as in `MIT/Apache-2.0`, all must be allowed, because the
+        text does not say whether a single license is enough.
         """
         entries_in_words = tuple(entry for entry in self.allow if entry == "*" or not _IDENTIFIER_ENTRY.fullmatch(entry))
         if not self.allow or covers(entries_in_words, text[:MAX_EXPRESSION_LENGTH]):
@@ -249,7 +249,7 @@ class LicenseLists(Struct, frozen=True):
         return bool(names) and all(self._allows_name(name) for name in names)
 
     def _allows_name(self, text: str) -> bool:
-        """Whether `allow` has the licence that a name means, or all licences that it may mean."""
+        """Whether `allow` has the license that a name means, or all licenses that it may mean."""
         text = text.strip()
         identifier = text if _IDENTIFIER.fullmatch(text) else identifier_of(text)
         if identifier and covers(self.allow, identifier):
@@ -258,10 +258,10 @@ class LicenseLists(Struct, frozen=True):
 
 
 class LicenseEvaluation:
-    """Evaluation of the licences of a document.
+    """Evaluation of the licenses of a document.
 
-    A document has thousands of components with few different licences, so every licence is evaluated only once.
-    `unrecognized` has the licences that pass although they are not recognised. `exempted` has the components that
+    A document has thousands of components with few different licenses, so every license is evaluated only once.
+    `unrecognized` has the licenses that pass although they are not recognized. `exempted` has the components that
     needed `licenses.ignore`.
     """
 
@@ -271,24 +271,24 @@ class LicenseEvaluation:
         self.exempted: list[str] = []
         self._results: dict[License, _LicenseResult] = {}
 
-    def problem(self, licence: License) -> str:
-        """Return the licence that is not accepted; empty if there is no problem."""
+    def problem(self, license: License) -> str:
+        """Return the license that is not accepted; empty if there is no problem."""
         if not self.lists:
             return ""
-        result = self._result(licence)
+        result = self._result(license)
         if result.unrecognized_name:
             self.unrecognized[result.unrecognized_name] = None
         return result.problem
 
-    def is_flawless(self, licence: License) -> bool:
+    def is_flawless(self, license: License) -> bool:
         """Whether a license is accepted without a warning or note. Unlike `problem`, this records nothing."""
-        return not self.lists or self._result(licence) == _LicenseResult()
+        return not self.lists or self._result(license) == _LicenseResult()
 
-    def _result(self, licence: License) -> "_LicenseResult":
-        if licence not in self._results:
-            is_short = isinstance(licence, str) and len(licence) <= _MAX_CACHED_LENGTH
-            self._results[licence] = _evaluate_cached(self.lists, licence) if is_short else _evaluate(self.lists, licence)
-        return self._results[licence]
+    def _result(self, license: License) -> "_LicenseResult":
+        if license not in self._results:
+            is_short = isinstance(license, str) and len(license) <= _MAX_CACHED_LENGTH
+            self._results[license] = _evaluate_cached(self.lists, license) if is_short else _evaluate(self.lists, license)
+        return self._results[license]
 
     @property
     def note(self) -> str:
@@ -303,7 +303,7 @@ class LicenseEvaluation:
 
     @property
     def warnings(self) -> tuple[Reason, ...]:
-        """The number of licences that are not recognised, as a warning, if the policy asks for a warning."""
+        """The number of licenses that are not recognized, as a warning, if the policy asks for a warning."""
         if self.lists.unrecognized is not OnFinding.WARN or not self.unrecognized:
             return ()
         return (
@@ -316,32 +316,32 @@ class LicenseEvaluation:
     def _unrecognized_summary(self) -> str:
         number = len(self.unrecognized)
         examples = first_few(sorted(name[:80] for name in self.unrecognized))
-        return f"{number} {'licence is' if number == 1 else 'licences are'} not recognised ({examples})"
+        return f"{number} {'license is' if number == 1 else 'licenses are'} not recognized ({examples})"
 
 
 class _LicenseResult(NamedTuple):
-    """The problem of a licence, or its name if it passes but must be reported as not recognised. Both may be empty."""
+    """The problem of a license, or its name if it passes but must be reported as not recognized. Both may be empty."""
 
     problem: str = ""
     unrecognized_name: str = ""
 
 
-def _evaluate(lists: LicenseLists, licence: License) -> _LicenseResult:
-    if problem := lists.problem(licence):
+def _evaluate(lists: LicenseLists, license: License) -> _LicenseResult:
+    if problem := lists.problem(license):
         return _LicenseResult(problem=problem)
     if not _reports_unrecognized(lists):
         return _LicenseResult()
-    # The licence has passed. If it fails as soon as unrecognised licences are denied, it is unrecognised.
+    # The license has passed. If it fails as soon as unrecognized licenses are denied, it is unrecognized.
     strict_lists = replace(lists, unrecognized=OnFinding.DENY)
-    return _LicenseResult(unrecognized_name=strict_lists.problem(licence))
+    return _LicenseResult(unrecognized_name=strict_lists.problem(license))
 
 
-_evaluate_cached: Final = lru_cache(maxsize=4096)(_evaluate)  # many documents have the same licences
+_evaluate_cached: Final = lru_cache(maxsize=4096)(_evaluate)  # many documents have the same licenses
 
 
 def _reports_unrecognized(lists: LicenseLists) -> bool:
-    """Whether licences that pass without being recognised are reported."""
+    """Whether licenses that pass without being recognized are reported."""
     if lists.unrecognized is None:
-        # With only a `deny` list, a denied licence passes under a name that is not recognised.
+        # With only a `deny` list, a denied license passes under a name that is not recognized.
         return bool(lists.deny) and not lists.allow
     return lists.unrecognized is OnFinding.WARN

@@ -1,7 +1,7 @@
-"""Several licences in a text that is not an expression, as in the header `Bundle-License` of Java archives.
+"""Several licenses in a text that is not an expression, as in the header `Bundle-License` of Java archives.
 
-A comma may separate two licences, or belong to a name: `Apache License, Version 2.0, https://www.eclipse.org/legal/epl-v10.html`
-lists two licences.
+A comma may separate two licenses, or belong to a name: `Apache License, Version 2.0,
+https://www.eclipse.org/legal/epl-v10.html` lists two licenses.
 """
 
 import re
@@ -13,17 +13,17 @@ from controller.policy.predicates.licenses.names import identifier_of, possible_
 _ADDRESS: Final = re.compile(r"""[(<"']?((?:https?://|www\.)[^\s,;|()<>"']*[^\s,;|()<>"'.])\.?[)>"']?""", re.IGNORECASE)
 """A web address, perhaps in brackets or quotes. The group is the address alone."""
 _SEPARATOR: Final = re.compile(r"[,;|]|\s[&/]\s|(?<![^\s,;])(?:and|or)(?!\S|\s+(?:any\s+)?(?:later|greater))", re.IGNORECASE)
-"""Signs between licences, and the words `and` and `or`, except in "or later", "or any later" and "or greater"."""
+"""Signs between licenses, and the words `and` and `or`, except in "or later", "or any later" and "or greater"."""
 _MAX_PARTS_PER_NAME: Final = 3
-"""The maximum number of neighbouring parts that are tried as one name. `Apache License, Version 2.0` has two."""
+"""The maximum number of neighboring parts that are tried as one name. `Apache License, Version 2.0` has two."""
 _MAX_PARTS_TO_COMBINE: Final = 64
 """In a text with more parts, each part is read by itself."""
 
 
 def identifiers_in_parts(text: str) -> Iterator[str]:
-    """Return the identifiers of all licences that a part of the text names. Unknown parts are skipped.
+    """Return the identifiers of all licenses that a part of the text names. Unknown parts are skipped.
 
-    This is for `deny` lists, which need every hint at a licence.
+    This is for `deny` lists, which need every hint at a license.
     """
     parts = _split(text)
     for start in range(len(parts)):
@@ -33,7 +33,7 @@ def identifiers_in_parts(text: str) -> Iterator[str]:
 
 
 def split_into_names(text: str) -> tuple[str, ...]:
-    """Divide a text into names and addresses. Neighbouring parts stay together if they are the name of one licence.
+    """Divide a text into names and addresses. Neighboring parts stay together if they are the name of one license.
 
     This is for `allow` lists, which must account for every part. So unknown parts are returned, too.
     """
@@ -56,7 +56,7 @@ def _longest_known_name(parts: Sequence[str], start: int) -> Sequence[str]:
 
 
 def _candidate_names(parts: Sequence[str], start: int) -> Iterator[Sequence[str]]:
-    """Return the runs of neighbouring parts that begin at `start` and may be a name, the longest first."""
+    """Return the runs of neighboring parts that begin at `start` and may be a name, the longest first."""
     max_length = _MAX_PARTS_PER_NAME if len(parts) <= _MAX_PARTS_TO_COMBINE else 1
     for end in range(min(start + max_length, len(parts)), start, -1):
         yield parts[start:end]

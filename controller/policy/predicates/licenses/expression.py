@@ -1,4 +1,4 @@
-"""Parser of SPDX licence expressions (SPDX 2.3, annex D), which evaluates an expression while it reads it."""
+"""Parser of SPDX license expressions (SPDX 2.3, annex D), which evaluates an expression while it reads it."""
 
 import re
 from collections.abc import Callable, Collection, Iterator
@@ -16,25 +16,25 @@ _MAX_DEPTH: Final = 32
 
 
 class NoExpressionError(Exception):
-    """The text is not a licence expression."""
+    """The text is not a license expression."""
 
 
 def is_identifier(word: str) -> bool:
-    """Whether a word has the form of a licence identifier."""
+    """Whether a word has the form of a license identifier."""
     return bool(_IDENTIFIER.fullmatch(word)) and word.upper() not in {"AND", "OR", WITH}
 
 
 def is_satisfied(
     text: str, is_accepted: Callable[[str], bool], is_denied: Callable[[str], bool], references: Collection[str] = ()
 ) -> bool:
-    """Whether the licences of an expression are accepted: of `A OR B` at least A or B, of `A AND B` both.
+    """Whether the licenses of an expression are accepted: of `A OR B` at least A or B, of `A AND B` both.
 
     Args:
         text: The expression.
-        is_accepted: Whether a licence is accepted.
-        is_denied: Whether a licence is denied. It is called for `A WITH B`, which fails if `A` or `A WITH B` is denied.
-        references: Names (in lower case) that stand for licences which the caller knows, such as `licenseref-acme` or
-            `licence#1`. They count as identifiers whatever their form, and are passed to the callbacks as written.
+        is_accepted: Whether a license is accepted.
+        is_denied: Whether a license is denied. It is called for `A WITH B`, which fails if `A` or `A WITH B` is denied.
+        references: Names (in lower case) that stand for licenses which the caller knows, such as `licenseref-acme` or
+            `license#1`. They count as identifiers whatever their form, and are passed to the callbacks as written.
 
     Raises:
         NoExpressionError: The text is not an expression.
@@ -42,21 +42,21 @@ def is_satisfied(
     return _Reader(text, is_accepted, is_denied, references).read()
 
 
-def licences_in_expression(text: str) -> list[str]:
-    """Return the licences of an expression. `A WITH B` is returned as `A` if `B` is an exception on SPDX's list.
+def licenses_in_expression(text: str) -> list[str]:
+    """Return the licenses of an expression. `A WITH B` is returned as `A` if `B` is an exception on SPDX's list.
 
     Raises:
         NoExpressionError: The text is not an expression.
     """
-    licences: list[str] = []
+    licenses: list[str] = []
 
-    def record_and_accept(licence: str) -> bool:
-        licences.append(licence)
+    def record_and_accept(license: str) -> bool:
+        licenses.append(license)
         return True
 
-    # The parser evaluates every operand, even if the result is already known. So the callback sees all licences.
+    # The parser evaluates every operand, even if the result is already known. So the callback sees all licenses.
     is_satisfied(text, is_accepted=record_and_accept, is_denied=lambda _: False)
-    return licences
+    return licenses
 
 
 class _Reader:
@@ -99,7 +99,7 @@ class _Reader:
         return all(results)
 
     def _read_operand(self) -> bool:
-        """Read an expression in brackets, a licence, or `LICENCE WITH EXCEPTION`."""
+        """Read an expression in brackets, a license, or `LICENSE WITH EXCEPTION`."""
         word = self._advance()
         if word == "(":
             self._depth += 1
@@ -120,7 +120,7 @@ class _Reader:
             whole = f"{word} {WITH} {exception}"
             if self._is_denied(word) or self._is_denied(whole):
                 return False
-            # An exception on SPDX's list only permits more, so it is enough that the licence is accepted. With any other
+            # An exception on SPDX's list only permits more, so it is enough that the license is accepted. With any other
             # addition, the whole `A WITH B` must be accepted.
             if is_exception(exception) and self._is_accepted(word):
                 return True

@@ -1,4 +1,4 @@
-"""SPDX licence identifiers: their current form, and the entries of licence lists in policies."""
+"""SPDX license identifiers: their current form, and the entries of license lists in policies."""
 
 import difflib
 import re
@@ -11,7 +11,7 @@ from controller.base.errors import Code, Invalid
 from controller.policy.predicates.patterns import matches_wildcard
 
 _DEPRECATED_GNU: Final = re.compile(r"((?:a|l)?gpl-[0-9.]+|gfdl-[0-9.]+)(\+?)(?= with |$)")
-"""Identifiers that SPDX's licence list 3.0 deprecated: `GPL-3.0` is `GPL-3.0-only`, and `GPL-3.0+` is `GPL-3.0-or-later`."""
+"""Identifiers that SPDX's license list 3.0 deprecated: `GPL-3.0` is `GPL-3.0-only`, and `GPL-3.0+` is `GPL-3.0-or-later`."""
 _SHORT_NAME: Final = re.compile(r"(a|l)?gpl[-_ ]?v?([1-3])(?:\.([01]))?(\+?)", re.IGNORECASE | re.ASCII)
 """Short names, as Debian's copyright files and many packages write them: `GPL-2+`, `LGPLv3`, `GPL v3`."""
 _SHORT_NAME_IN_TEXT: Final = re.compile(rf"(?<![\w.-]){_SHORT_NAME.pattern}(?![\w-]|\.\w)", re.IGNORECASE | re.ASCII)
@@ -33,10 +33,10 @@ _COMMON: Final = (
     *("GPL-3.0-or-later", "ISC", "LGPL-2.1-only", "LGPL-2.1-or-later", "LGPL-3.0-only", "LGPL-3.0-or-later", "MIT"),
     *("MPL-2.0", "SSPL-1.0", "Unlicense", "Zlib"),
 )
-"""Common identifiers, suggested for a misspelt entry."""
-_LICENCE: Final = r"[( ]*[^\s()]+(?: with [^\s()]+)?[) ]*"
-_EXPRESSION: Final = re.compile(f"{_LICENCE}(?: (?:and|or) {_LICENCE})+")
-"""An expression with several licences, in lower case. A name in words (`gpl version 2 or later`) does not match."""
+"""Common identifiers, suggested for a misspelled entry."""
+_LICENSE: Final = r"[( ]*[^\s()]+(?: with [^\s()]+)?[) ]*"
+_EXPRESSION: Final = re.compile(f"{_LICENSE}(?: (?:and|or) {_LICENSE})+")
+"""An expression with several licenses, in lower case. A name in words (`gpl version 2 or later`) does not match."""
 _DOCUMENT_REFERENCE: Final = re.compile(r"documentref-[a-z0-9.-]+:(?=licenseref-)")
 """The reference to another document before a `LicenseRef-…`."""
 
@@ -46,10 +46,10 @@ def current_form(name: str) -> str:
     deprecated = _DEPRECATED_GNU.match(name)
     if deprecated is None:
         return name
-    licence, plus = deprecated.groups()
+    license, plus = deprecated.groups()
     scope = "or-later" if plus else "only"
     exception = name[deprecated.end() :]
-    return f"{licence}-{scope}{exception}"
+    return f"{license}-{scope}{exception}"
 
 
 def expand_short_name(word: str) -> str:
@@ -70,27 +70,27 @@ def expand_short_names_in(text: str) -> str:
 
 
 def is_exception(name: str) -> bool:
-    """Whether SPDX lists a name as an exception: an addition to a licence, written after `WITH`.
+    """Whether SPDX lists a name as an exception: an addition to a license, written after `WITH`.
 
-    An exception on the list permits more than the licence. Other additions (`Commons-Clause`) may permit less.
+    An exception on the list permits more than the license. Other additions (`Commons-Clause`) may permit less.
     """
-    # The library (`packaging`) checks only whole expressions, so an arbitrary licence, MIT, is put in front.
+    # The library (`packaging`) checks only whole expressions, so an arbitrary license, MIT, is put in front.
     return is_known(f"mit with {name.lower()}")
 
 
 def parse_list_entry(text: str, field: str) -> tuple[str, ...]:
-    """Read an entry of a policy's licence list, and return the names or patterns that it stands for, in lower case.
+    """Read an entry of a policy's license list, and return the names or patterns that it stands for, in lower case.
 
-    An entry is a licence, perhaps with an exception, or a pattern.
+    An entry is a license, perhaps with an exception, or a pattern.
 
     Raises:
-        Invalid: `InvalidPolicy` for an entry that would silently match nothing: several licences, or a licence that SPDX
+        Invalid: `InvalidPolicy` for an entry that would silently match nothing: several licenses, or a license that SPDX
             does not know.
     """
     words = " ".join(expand_short_name(text.strip()).lower().split())
     if _EXPRESSION.fullmatch(words):
-        expected = "an entry of its own for each licence"
-        raise Invalid(Code.INVALID_POLICY, "several licences in one entry", field=field, expected=expected, found=text[:80])
+        expected = "an entry of its own for each license"
+        raise Invalid(Code.INVALID_POLICY, "several licenses in one entry", field=field, expected=expected, found=text[:80])
     # Documents are compared in the current form of identifiers. So a pattern that matches a deprecated identifier with an
     # exception, such as `wxwindows*`, must also match its current form, which is added.
     if "*" in words:
@@ -100,13 +100,13 @@ def parse_list_entry(text: str, field: str) -> tuple[str, ...]:
                 patterns.append(replacement.lower())
         return tuple(patterns)
     if not is_known(words):
-        message, found = "not an SPDX licence identifier", repr(text[:80])
+        message, found = "not an SPDX license identifier", repr(text[:80])
         raise Invalid(Code.INVALID_POLICY, message, field=field, expected=_suggestion(words), found=found)
     return (current_form(words),)
 
 
 def is_known(words: str) -> bool:
-    """Whether a text is a licence on SPDX's list, perhaps with an exception, or a `LicenseRef-…`."""
+    """Whether a text is a license on SPDX's list, perhaps with an exception, or a `LicenseRef-…`."""
     if "(" in words:  # the library would read an expression with brackets, and fails with a MemoryError on deep ones
         return False
     try:
@@ -122,5 +122,5 @@ def _suggestion(words: str) -> str:
     similar = difflib.get_close_matches(words.replace(" ", "-"), common_identifiers, n=1, cutoff=0.7)
     if similar:
         return f"{common_identifiers[similar[0]]} (did you mean it?)"
-    # The message before this text is "not an SPDX licence identifier", so "one" means such an identifier.
+    # The message before this text is "not an SPDX license identifier", so "one" means such an identifier.
     return "one, LicenseRef-…, or a pattern with * for other words"

@@ -1,7 +1,7 @@
-"""Whether the entries of a policy's `allow` or `deny` list match a licence, which documents spell in many ways.
+"""Whether the entries of a policy's `allow` or `deny` list match a license, which documents spell in many ways.
 
 Entries are in lower case, and `*` stands for any part of a name. `covers` is the comparison for both lists. The `denies…`
-functions add looser comparisons, because a hint at a denied licence is enough to deny.
+functions add looser comparisons, because a hint at a denied license is enough to deny.
 """
 
 import re
@@ -21,22 +21,22 @@ _REFERENCE: Final = re.compile(r"licenseref-(?P<fedora>callaway-)?(?P<name>.+?)-
 """A `LicenseRef-NAME`. Fedora writes its former short names as `LicenseRef-Callaway-NAME`."""
 
 
-def covers(entries: tuple[str, ...], licence: str) -> bool:
-    """Whether an entry matches the licence: as written, in its current form, or by the identifier for its name."""
-    identifier = (identifier_of(licence) or identifier_of(fedora_name(licence))).lower()
-    spellings = {licence.lower(), current_form(licence.lower())}
+def covers(entries: tuple[str, ...], license: str) -> bool:
+    """Whether an entry matches the license: as written, in its current form, or by the identifier for its name."""
+    identifier = (identifier_of(license) or identifier_of(fedora_name(license))).lower()
+    spellings = {license.lower(), current_form(license.lower())}
     if identifier:
         # The identifier may end in `with` and an exception on SPDX's list. Such an exception only permits more, so an entry
-        # for the licence alone covers it.
+        # for the license alone covers it.
         without_exception = identifier.partition(" with ")[0]
         spellings |= {identifier, without_exception}
     if any(matches_wildcard(entry, spelling) for entry in entries for spelling in spellings):
         return True
-    return covers_family(entries, possible_identifiers(licence))
+    return covers_family(entries, possible_identifiers(license))
 
 
 def covers_family(entries: tuple[str, ...], identifiers: tuple[str, ...]) -> bool:
-    """Whether the entries match all `identifiers`, the licences that an ambiguous name such as `BSD License` could mean.
+    """Whether the entries match all `identifiers`, the licenses that an ambiguous name such as `BSD License` could mean.
 
     False if there are fewer than two: such a name is not a family.
     """
@@ -45,24 +45,24 @@ def covers_family(entries: tuple[str, ...], identifiers: tuple[str, ...]) -> boo
     return all(any(matches_wildcard(entry, identifier.lower()) for entry in entries) for identifier in identifiers)
 
 
-def denies_by_name(entries: tuple[str, ...], licence: str) -> bool:
-    """Whether the entries cover the licence in any of three spellings.
+def denies_by_name(entries: tuple[str, ...], license: str) -> bool:
+    """Whether the entries cover the license in any of three spellings.
 
-    The spellings are the licence itself, the licence without a prefix `DocumentRef-…:`, and the licence without "or later".
+    The spellings are the license itself, the license without a prefix `DocumentRef-…:`, and the license without "or later".
     So the entry `GPL-2.0-only` also denies `GPL-2.0+` and `GPL-2.0-or-later`. Every spelling keeps a `WITH exception`.
     """
-    name, separator, exception = licence.partition(f" {WITH} ")
+    name, separator, exception = license.partition(f" {WITH} ")
     without_document = name.rpartition(":")[2]
     without_or_later = _OR_LATER.sub("-only", without_document).rstrip("+")
     spellings = {name, without_document, without_or_later}
     return any(covers(entries, f"{spelling}{separator}{exception}") for spelling in spellings)
 
 
-def denies(entries: tuple[str, ...], licence: str) -> bool:
-    """Whether the entries deny the licence by its name, or deny the licence that the name most likely means."""
-    if denies_by_name(entries, licence):
+def denies(entries: tuple[str, ...], license: str) -> bool:
+    """Whether the entries deny the license by its name, or deny the license that the name most likely means."""
+    if denies_by_name(entries, license):
         return True
-    without_exception = licence.partition(f" {WITH} ")[0]
+    without_exception = license.partition(f" {WITH} ")[0]
     bare_name = without_exception.rpartition(":")[2]
     # If a name without a version fits exactly one SPDX identifier, compare that identifier.
     candidates = possible_identifiers(bare_name)
@@ -74,29 +74,29 @@ def denies(entries: tuple[str, ...], licence: str) -> bool:
 
 
 def denies_group(entries: tuple[str, ...], group: LicenseGroup) -> bool:
-    """Whether the entries deny a text that may be any licence in `group`: they must deny all of these licences."""
-    return all(denies(entries, licence) for licence in group)
+    """Whether the entries deny a text that may be any license in `group`: they must deny all of these licenses."""
+    return all(denies(entries, license) for license in group)
 
 
 def denies_any_part(entries: tuple[str, ...], text: str) -> bool:
-    """Whether the entries deny a licence that a free text names anywhere."""
+    """Whether the entries deny a license that a free text names anywhere."""
     return any(denies(entries, name) for name in _candidate_names(text))
 
 
 def _candidate_names(text: str) -> Iterator[str]:
-    """Return the text itself, its words, its licences with an exception, and the licences that it names in words."""
+    """Return the text itself, its words, its licenses with an exception, and the licenses that it names in words."""
     yield text
     written_words = _WORD.findall(expand_short_names_in(text))
     words = " ".join(map(expand_short_name, written_words)).split()  # a word may expand to the three words `A WITH B`
     yield from words
-    for licence, middle_word, exception in zip(words, words[1:], words[2:], strict=False):
+    for license, middle_word, exception in zip(words, words[1:], words[2:], strict=False):
         if middle_word.upper() == WITH:
-            yield f"{licence} {WITH} {exception}"
+            yield f"{license} {WITH} {exception}"
     yield from mentioned_identifiers(text)
     yield from identifiers_in_parts(text)
 
 
-def fedora_name(licence: str) -> str:
-    """Return the `NAME` in Fedora's `LicenseRef-Callaway-NAME`; empty for any other licence."""
-    reference = _REFERENCE.fullmatch(licence)
+def fedora_name(license: str) -> str:
+    """Return the `NAME` in Fedora's `LicenseRef-Callaway-NAME`; empty for any other license."""
+    reference = _REFERENCE.fullmatch(license)
     return reference["name"] if reference and reference["fedora"] else ""

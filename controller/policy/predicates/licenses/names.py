@@ -1,9 +1,9 @@
-"""SPDX identifiers for the licence names and addresses that people and package managers write.
+"""SPDX identifiers for the license names and addresses that people and package managers write.
 
 Many packages have a name or an address (URL) instead of an identifier: "Apache License, Version 2.0",
 "https://opensource.org/licenses/MIT", and "MPLv2.0" in RPM packages. `identifier_of` returns the identifier for such a name.
 
-A name without a version, such as "BSD License", names a *family* of licences. `possible_identifiers` lists its members.
+A name without a version, such as "BSD License", names a *family* of licenses. `possible_identifiers` lists its members.
 """
 
 import re
@@ -18,17 +18,19 @@ from controller.policy.predicates.licenses import addresses as license_addresses
 from controller.policy.predicates.licenses.spdx_list import IDENTIFIERS, LICENSES
 
 _WORD: Final = re.compile(r"[a-z0-9]+(?:\.[0-9]+)*\+?")
-_IGNORED_WORDS: Final = frozenset({"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"})
+_IGNORED_WORDS: Final = frozenset(
+    {"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"}  # codespell:ignore licence
+)
 _VERSION: Final = re.compile(r"v?([0-9]+(?:\.[0-9]+)*)(\+?)")
 _BRACKETS: Final = re.compile(r"\(([^()]*)\)")
-# A GNU licence's normalised name, such as `gnu lesser general public 2.1 or later` or `lgpl 2.1+`. The groups are the
+# A GNU license's normalized name, such as `gnu lesser general public 2.1 or later` or `lgpl 2.1+`. The groups are the
 # variant in words (`lesser`), the variant as a letter (`l`), the version (`2.1`), and the ending (` or later`, `+`).
 _GNU: Final = re.compile(
     r"(?:gnu )?(?:(affero|lesser|library|library or lesser) (?:general public|gpl)|general public|(a?l?)gpl)"
     r" ([123]\.[01])( or later| or any later| or greater|\+| only)?"
 )
 _GNU_WITH_VERSION: Final = re.compile(r"^(a|l)?gplv?([1-3])(\.[01])?(\+?)$")
-"""The name of a GNU licence and its version in one word: `gplv3+`, `lgpl2.1`."""
+"""The name of a GNU license and its version in one word: `gplv3+`, `lgpl2.1`."""
 _NAME_WITH_VERSION: Final = re.compile(r"([a-z]{3,}?)v([0-9]+(?:\.[0-9]+)*)(\+?)")
 """Fedora's former short names have the version behind a `v`: `MPLv2.0`, `EPLv2`."""
 _GNU_VARIANT_LETTERS: Final[Mapping[str, str]] = {"affero": "A", "lesser": "L", "library": "L", "library or lesser": "L"}
@@ -67,14 +69,14 @@ _EXCEPTION_VERSIONS: Final = ("", "-1.0", "-2.0", "-3.0", "-3.1")
 _SEPARATOR: Final = re.compile(r"[/,;|&()]|\b(?:and|or)\b", re.IGNORECASE)
 _VERSIONED_PAGE: Final = re.compile(r"\d\.\d")
 _CLASSIFIER: Final = re.compile(r"License ::(?: (?:OSI|DFSG) Approved ::)? (.+)", re.IGNORECASE)
-"""The classifier of a Python package (pypi.org/classifiers), which ends in the licence's name."""
+"""The classifier of a Python package (pypi.org/classifiers), which ends in the license's name."""
 
 
 @lru_cache(maxsize=512)
 def identifier_of(text: str) -> str:
-    """Return the SPDX identifier of the licence that the whole text names.
+    """Return the SPDX identifier of the license that the whole text names.
 
-    The identifier is empty if the text names no licence, or may mean several. `GPL v2 with the Classpath Exception` is
+    The identifier is empty if the text names no license, or may mean several. `GPL v2 with the Classpath Exception` is
     `GPL-2.0-only WITH Classpath-exception-2.0`.
     """
     text = _without_classifier(text)
@@ -84,26 +86,26 @@ def identifier_of(text: str) -> str:
         return _by_address(address, has_fragment="#" in text)
     if not _has_only_ascii_letters(text):
         return ""
-    return _licence_with_exception(text) or _by_name_with_remarks(text)
+    return _license_with_exception(text) or _by_name_with_remarks(text)
 
 
 @lru_cache(maxsize=512)
 def possible_identifiers(text: str) -> tuple[str, ...]:
-    """Return the SPDX identifiers that a name without a version may mean: for `BSD License`, all BSD licences."""
+    """Return the SPDX identifiers that a name without a version may mean: for `BSD License`, all BSD licenses."""
     text = _without_classifier(text)
     if text.lower() in IDENTIFIERS or not _has_only_ascii_letters(text):
         return ()
     candidates = _family(_BRACKETS.sub(" ", text))
-    for remark in _BRACKETS.findall(text):  # words in brackets must fit the licence, too
+    for remark in _BRACKETS.findall(text):  # words in brackets must fit the license, too
         family = _family(remark)
         candidates = tuple(identifier for identifier in candidates if identifier in family)
     return candidates
 
 
 def mentioned_identifiers(text: str) -> Iterator[str]:
-    """Return the identifiers of the licences that a text mentions, so that further words cannot hide a denied licence.
+    """Return the identifiers of the licenses that a text mentions, so that further words cannot hide a denied license.
 
-    A GNU licence with a version is found anywhere. Other names must stand alone between separators such as `/` or `and`.
+    A GNU license with a version is found anywhere. Other names must stand alone between separators such as `/` or `and`.
     """
     yield from map(_gnu_identifier, _GNU.finditer(_normalize_name(text)))
     yield from filter(None, map(_by_name, _SEPARATOR.split(text)))
@@ -120,11 +122,11 @@ def _has_only_ascii_letters(text: str) -> bool:
 
 
 def _by_address(address: str, *, has_fragment: bool) -> str:
-    """Return the identifier of the licence at a normalised address; empty if it is unknown."""
+    """Return the identifier of the license at a normalized address; empty if it is unknown."""
     if identifier := license_addresses.KNOWN_ADDRESSES.get(address):
         return identifier
-    # SPDX's list maps each address to one licence. But a page whose address has no version number may show several
-    # licences, and the fragment (`#…`) of the original URL may select another of them. Then the list is not used.
+    # SPDX's list maps each address to one license. But a page whose address has no version number may show several
+    # licenses, and the fragment (`#…`) of the original URL may select another of them. Then the list is not used.
     is_ambiguous = has_fragment and not _VERSIONED_PAGE.search(address)
     if not is_ambiguous and address in _index().addresses:
         return _index().addresses[address]
@@ -132,16 +134,16 @@ def _by_address(address: str, *, has_fragment: bool) -> str:
     return _canonical_expression(page_name) if page_name else ""
 
 
-def _licence_with_exception(text: str) -> str:
-    """Return the expression for a text of the form "LICENCE with EXCEPTION"; empty unless both names are known."""
+def _license_with_exception(text: str) -> str:
+    """Return the expression for a text of the form "LICENSE with EXCEPTION"; empty unless both names are known."""
     if not _WITH.search(text):
         return ""
-    licence_name, exception_name = _WITH.split(text, maxsplit=1)
+    license_name, exception_name = _WITH.split(text, maxsplit=1)
     exception = _exception_identifier(exception_name)
     if not exception:
         return ""
-    licence = identifier_of(licence_name)
-    return f"{licence} WITH {exception}" if licence else ""
+    license = identifier_of(license_name)
+    return f"{license} WITH {exception}" if license else ""
 
 
 def _by_name_with_remarks(text: str) -> str:
@@ -149,7 +151,7 @@ def _by_name_with_remarks(text: str) -> str:
     identifier = _by_name(_BRACKETS.sub(" ", text))
     if not identifier:
         return ""
-    # Words in brackets must name the same licence, as in `The MIT License (MIT)`, or its family.
+    # Words in brackets must name the same license, as in `The MIT License (MIT)`, or its family.
     for remark in _BRACKETS.findall(text):
         if _by_name(remark) != identifier and identifier not in _family(remark):
             return ""
@@ -172,7 +174,7 @@ def _exception_identifier(text: str) -> str:
         name = "classpath-exception"
     if "exception" not in name:
         return ""
-    # `_canonical_expression` reads only whole expressions, so an arbitrary licence, MIT, is put in front and removed again.
+    # `_canonical_expression` reads only whole expressions, so an arbitrary license, MIT, is put in front and removed again.
     for version in _EXCEPTION_VERSIONS:
         if expression := _canonical_expression(f"MIT WITH {name}{version}"):
             return expression.removeprefix("MIT WITH ")
@@ -180,7 +182,7 @@ def _exception_identifier(text: str) -> str:
 
 
 def _family(name: str) -> tuple[str, ...]:
-    """Return the identifiers of all versions of the licence with this name."""
+    """Return the identifiers of all versions of the license with this name."""
     return _index().families.get(_normalize_name(name), ())
 
 
@@ -198,7 +200,7 @@ def _gnu_identifier(gnu: re.Match[str]) -> str:
 
 
 def _normalize_version(word: str) -> str:
-    """Normalise the version in a word: `v2` becomes `2.0`, `mplv2` becomes `mpl 2.0`, and `gplv3+` becomes `gpl 3.0+`."""
+    """Normalize the version in a word: `v2` becomes `2.0`, `mplv2` becomes `mpl 2.0`, and `gplv3+` becomes `gpl 3.0+`."""
     if number := _VERSION.fullmatch(word):
         version, plus = number.groups()
         return f"{version}{plus}" if "." in version else f"{version}.0{plus}"
@@ -264,7 +266,7 @@ def _name_before_version(words: list[str]) -> str:
 
 
 def _unambiguous_identifiers(identifiers_by_key: Mapping[str, Mapping[str, None]]) -> Mapping[str, str]:
-    """Choose a single licence for every key.
+    """Choose a single license for every key.
 
     Choose the identifier that is a prefix of all the key's identifiers, as `MPL-2.0` is of `MPL-2.0-no-copyleft-exception`.
     Without such an identifier, the key is ambiguous, and is left out.

@@ -10,48 +10,48 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from controller.policy.predicates.licenses.stated import License, combine_licences, create_stated_license
+from controller.policy.predicates.licenses.stated import License, combine_licenses, create_stated_license
 
 _VALUE: Final = r"""(?:"[^"]*+"|'[^']*+'|[^;,"']*+)"""
 _ATTRIBUTE: Final = re.compile(rf"\s*+;\s*+(\w++)\s*+=\s*+({_VALUE})", re.ASCII)
 _CLAUSE: Final = re.compile(rf"""\s*+("[^"]++"|[^;"]++)((?:\s*+;\s*+\w++\s*+=\s*+{_VALUE})*+)\s*+(?:,|$)""", re.ASCII)
-"""One licence of the header. The groups are its name and all its attributes (`;link="…"`)."""
+"""One license of the header. The groups are its name and all its attributes (`;link="…"`)."""
 _KNOWN_ATTRIBUTES: Final = frozenset({"link", "description"})
 _QUOTES: Final = "\"' "
 _MAX_LENGTH: Final = 4096
 """Maximum length of a header, in characters."""
 
 
-def parse_bundle_header(licence: License) -> License:
-    """Read the licences of a header, if the name of `licence` is a header with attributes or quotes; else return `licence`.
+def parse_bundle_header(license: License) -> License:
+    """Read the licenses of a header, if the name of `license` is a header with attributes or quotes; else return `license`.
 
-    If the header has several licences, all of them apply.
+    If the header has several licenses, all of them apply.
     """
-    text = licence if isinstance(licence, str) else licence.name
+    text = license if isinstance(license, str) else license.name
     looks_like_header = text.startswith('"') or ";" in text
     if not looks_like_header or len(text) > _MAX_LENGTH:
-        return licence
-    # Read one licence after the other. Anything unexpected shows that the text is no such header: it is returned unchanged.
+        return license
+    # Read one license after the other. Anything unexpected shows that the text is no such header: it is returned unchanged.
     clauses, position = [], 0
     while position < len(text):
         clause = _CLAUSE.match(text, position)
         if clause is None or clause.end() == position:
-            return licence
+            return license
         name, attributes_text = clause.groups()
         attributes = _attributes(attributes_text)
         if not attributes.keys() <= _KNOWN_ATTRIBUTES:
-            return licence
+            return license
         clauses.append(
             create_stated_license(name.strip(_QUOTES), attributes.get("link", ""), attributes.get("description", ""))
         )
         position = clause.end()
     if len(clauses) != 1:
-        return combine_licences(clauses)
-    (only_licence,) = clauses
-    if isinstance(licence, str):
-        return only_licence
+        return combine_licenses(clauses)
+    (only_license,) = clauses
+    if isinstance(license, str):
+        return only_license
     # The SBOM's entry has fields for an address and a text, too. They fill in attributes that the header lacks.
-    return only_licence._replace(address=only_licence.address or licence.address, text=only_licence.text or licence.text)
+    return only_license._replace(address=only_license.address or license.address, text=only_license.text or license.text)
 
 
 def _attributes(text: str) -> Mapping[str, str]:

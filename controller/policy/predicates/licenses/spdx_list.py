@@ -1,4 +1,4 @@
-"""SPDX's licence list (spdx.org/licenses): full name, addresses and first words of the text of all licences.
+"""SPDX's license list (spdx.org/licenses): full name, addresses and first words of the text of all licenses.
 
 `data/README.md` says where the data come from.
 """
@@ -13,11 +13,11 @@ _FILE: Final = "data/spdx-licenses.json"
 
 
 class ListedLicense(NamedTuple):
-    """A licence on the list.
+    """A license on the list.
 
     Args:
         name: The full name.
-        opening: The title and first words of the licence's text; empty if the text has no title.
+        opening: The title and first words of the license's text; empty if the text has no title.
         addresses: The addresses of the text, without scheme.
     """
 
@@ -35,6 +35,6 @@ def _read() -> Mapping[str, ListedLicense]:
 
 
 LICENSES: Final = MappingProxyType(_read())
-"""The licences by their current identifiers."""
+"""The licenses by their current identifiers."""
 IDENTIFIERS: Final = MappingProxyType({name.lower(): name for name in LICENSES})
 """The current identifiers by their spelling in lower case."""

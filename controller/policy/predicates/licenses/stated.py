@@ -1,6 +1,6 @@
-"""A licence as a document states it, with address and text if the document has more than an expression or a name.
+"""A license as a document states it, with address and text if the document has more than an expression or a name.
 
-The readers of SBOMs create a `License` for each licence of a component, and `check.py` evaluates it. A plain text such as
+The readers of SBOMs create a `License` for each license of a component, and `check.py` evaluates it. A plain text such as
 `MIT` stays a `str`. An entry such as `{"name": "BSD License", "url": …}` becomes a `StatedLicense`.
 """
 
@@ -9,40 +9,40 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from controller.policy.predicates.licenses.expression import NoExpressionError, licences_in_expression
+from controller.policy.predicates.licenses.expression import NoExpressionError, licenses_in_expression
 from controller.policy.predicates.licenses.identifiers import is_known
 from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
-from controller.policy.predicates.licenses.texts import LicenseGroup, licences_in_text
+from controller.policy.predicates.licenses.texts import LicenseGroup, licenses_in_text
 
 NO_LICENSE_VALUES: Final = frozenset({"", "none", "noassertion", "unknown"})
-"""Values (in lower case) that documents write if they state no licence."""
+"""Values (in lower case) that documents write if they state no license."""
 _MAX_NAME_LENGTH: Final = 200
 _DIGIT: Final = re.compile(r"\d")
 _REFERS_TO_TEXT: Final = (
-    r"unknown - see url|"
-    r"licence text|see (?:license|url)\b(?! in ).*|(?:view )?licen[cs]e(?:\.(?:txt|md|html?))?|sha256:[0-9a-f]+|<<external>>"
+    r"unknown - see url|licen[cs]e text|"
+    r"see (?:license|url)\b(?! in ).*|(?:view )?licen[cs]e(?:\.(?:txt|md|html?))?|sha256:[0-9a-f]+|<<external>>"
     r"|(?:declared|concluded) license (?:of|file:) .*|license ::(?: osi approved| dfsg approved)?"
 )
 _REFERRING: Final = re.compile(_REFERS_TO_TEXT, re.IGNORECASE | re.DOTALL)
-"""Names that only refer to a licence or its text, as cyclonedx-py, CycloneDX for .NET, NuGet, OSGi and Syft write them."""
+"""Names that only refer to a license or its text, as cyclonedx-py, CycloneDX for .NET, NuGet, OSGi and Syft write them."""
 _PLACEHOLDER: Final = re.compile(
     rf"{_REFERS_TO_TEXT}|see license in .*|unknown\b.*|custom|other|licenseref-.*", re.IGNORECASE | re.DOTALL
 )
-"""The same names, and names for a licence that SPDX does not have, as cdxgen, CycloneDX for .NET, npm and SPDX documents
+"""The same names, and names for a license that SPDX does not have, as cdxgen, CycloneDX for .NET, npm and SPDX documents
 write them."""
 
 
 class StatedLicense(NamedTuple):
-    """A licence with all details in the document.
+    """A license with all details in the document.
 
     Args:
         name: The expression, identifier or name.
-        address: The address of the licence's text.
-        text: The licence's text.
-        sibling_identifiers: Identifiers of the same component's other licences. A component may state the same licence
+        address: The address of the license's text.
+        text: The license's text.
+        sibling_identifiers: Identifiers of the same component's other licenses. A component may state the same license
             twice, once without its version.
-        references: Pairs of a reference in `name`, in lower case, and the licence that it stands for. A reference is a
-            `LicenseRef-…` that the document explains, or a `licence#N` from `combine_licences`.
+        references: Pairs of a reference in `name`, in lower case, and the license that it stands for. A reference is a
+            `LicenseRef-…` that the document explains, or a `license#N` from `combine_licenses`.
     """
 
     name: str
@@ -57,43 +57,43 @@ class StatedLicense(NamedTuple):
         return self.text if len(self.text) <= _MAX_NAME_LENGTH and "\n" not in self.text else ""
 
     @property
-    def text_licences(self) -> tuple[LicenseGroup, ...]:
-        """The licences that are recognised in the text."""
-        return licences_in_text(self.text) if self.text else ()
+    def text_licenses(self) -> tuple[LicenseGroup, ...]:
+        """The licenses that are recognized in the text."""
+        return licenses_in_text(self.text) if self.text else ()
 
     def name_fits(self, identifiers: Collection[str]) -> bool:
-        """Whether the name can mean a licence in `identifiers`.
+        """Whether the name can mean a license in `identifiers`.
 
-        `BSD License` can mean `BSD-3-Clause`. A name that only refers to a text (`See LICENSE`) can mean any licence.
+        `BSD License` can mean `BSD-3-Clause`. A name that only refers to a text (`See LICENSE`) can mean any license.
         """
         return is_referring(self.name) or any(candidate in identifiers for candidate in possible_identifiers(self.name))
 
 
 def create_stated_license(name: str, address: str, text: str) -> StatedLicense:
-    """Create a licence with an address or a text.
+    """Create a license with an address or a text.
 
     An absent name (`NOASSERTION`) is replaced with the short text, or else the address. A placeholder (`Custom`) is replaced
     only with the short text.
     """
     text = "" if text.lower() in NO_LICENSE_VALUES else text
-    licence = StatedLicense(name, address, text)
+    license = StatedLicense(name, address, text)
     if name.lower() in NO_LICENSE_VALUES:
-        return licence._replace(name=licence.short_text or address or "licence text")
-    if licence.short_text and is_placeholder(name):
-        return licence._replace(name=licence.short_text)
-    return licence
+        return license._replace(name=license.short_text or address or "license text")
+    if license.short_text and is_placeholder(name):
+        return license._replace(name=license.short_text)
+    return license
 
 
 License = str | StatedLicense
-"""An expression, identifier or name, or a licence with more details."""
+"""An expression, identifier or name, or a license with more details."""
 
 
 def is_exact(name: str) -> bool:
-    """Whether it is certain which licences a name or expression means.
+    """Whether it is certain which licenses a name or expression means.
 
     `MIT OR Apache-2.0` and `Apache License 2.0` are exact. `BSD License`, `GPL` and `LicenseRef-Acme` are not.
     """
-    if _is_expression_of_listed_licences(name):
+    if _is_expression_of_listed_licenses(name):
         return True
     # The name may be in words. `GPL` is not exact although `identifier_of` returns `GPL-1.0-or-later`: the name lacks the
     # version.
@@ -102,48 +102,48 @@ def is_exact(name: str) -> bool:
     return bool(identifier) and not lacks_version
 
 
-def _is_expression_of_listed_licences(text: str) -> bool:
-    """Whether a text is an expression, and all its licences are on SPDX's list."""
+def _is_expression_of_listed_licenses(text: str) -> bool:
+    """Whether a text is an expression, and all its licenses are on SPDX's list."""
     try:
-        licences = licences_in_expression(text)
+        licenses = licenses_in_expression(text)
     except NoExpressionError:
         return False
-    return all(is_known(licence) and "licenseref-" not in licence.lower() for licence in licences)
+    return all(is_known(license) and "licenseref-" not in license.lower() for license in licenses)
 
 
 def is_placeholder(name: str) -> bool:
-    """Whether a name says nothing about the licence."""
+    """Whether a name says nothing about the license."""
     return bool(_PLACEHOLDER.fullmatch(name))
 
 
 def is_referring(name: str) -> bool:
-    """Whether a name only points to a licence that is stated elsewhere, as `See LICENSE` does.
+    """Whether a name only points to a license that is stated elsewhere, as `See LICENSE` does.
 
-    `Custom` and `LicenseRef-Acme` do not: they claim to be separate licences.
+    `Custom` and `LicenseRef-Acme` do not: they claim to be separate licenses.
     """
     return bool(_REFERRING.fullmatch(name))
 
 
-def combine_licences(licences: Iterable[StatedLicense]) -> StatedLicense:
-    """Combine several licences that all apply into one expression, such as `licence#1 AND licence#2`.
+def combine_licenses(licenses: Iterable[StatedLicense]) -> StatedLicense:
+    """Combine several licenses that all apply into one expression, such as `license#1 AND license#2`.
 
-    `licence#N` is a generated name. The `references` of the result map it to the original licence.
+    `license#N` is a generated name. The `references` of the result map it to the original license.
     """
-    references = {f"licence#{number}": licence for number, licence in enumerate(licences, 1)}
+    references = {f"license#{number}": license for number, license in enumerate(licenses, 1)}
     return StatedLicense(" AND ".join(references), references=tuple(references.items()))
 
 
 def licenses_by_reference(references: Iterable[tuple[str, StatedLicense]]) -> Mapping[str, StatedLicense]:
-    """Return the licences that the document gives for its `LicenseRef-…`, by the reference in lower case.
+    """Return the licenses that the document gives for its `LicenseRef-…`, by the reference in lower case.
 
-    If the document explains a reference twice, both licences apply. Identifiers on SPDX's list need no explanation, and an
+    If the document explains a reference twice, both licenses apply. Identifiers on SPDX's list need no explanation, and an
     explanation cannot change their meaning.
     """
     by_reference = defaultdict[str, dict[StatedLicense, None]](dict)
-    for name, licence in references:
+    for name, license in references:
         if name.lower().startswith("licenseref-"):
-            by_reference[name.lower()][licence] = None
+            by_reference[name.lower()][license] = None
     return {
-        name: next(iter(licences)) if len(licences) == 1 else combine_licences(licences)
-        for name, licences in by_reference.items()
+        name: next(iter(licenses)) if len(licenses) == 1 else combine_licenses(licenses)
+        for name, licenses in by_reference.items()
     }

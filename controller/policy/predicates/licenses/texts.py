@@ -1,6 +1,6 @@
-"""Recognition of licences by their text: by title and first words, or by the notice that a licence asks authors to use.
+"""Recognition of licenses by their text: by title and first words, or by the notice that a license asks authors to use.
 
-A text that only mentions a licence is not that licence: the MPL's text mentions the AGPL. A file may hold several texts.
+A text that only mentions a license is not that license: the MPL's text mentions the AGPL. A file may hold several texts.
 """
 
 import re
@@ -23,7 +23,7 @@ _UNTITLED_OPENINGS: Final[Mapping[str, tuple[str, ...]]] = {
     "this is free and unencumbered software released into the public domain": ("Unlicense",),
     "business source license 1 1 parameters licensor": ("BUSL-1.1",),
 }
-"""The first words of common texts, and the licences that begin with them. These texts have no title, or their title is
+"""The first words of common texts, and the licenses that begin with them. These texts have no title, or their title is
 followed by words that differ between copies, such as the licensor's name."""
 _NOTICES: Final[Mapping[str, tuple[str, ...]]] = {
     "licensed under the apache license version 2 0 the license you may not use this file except in compliance": (
@@ -34,7 +34,7 @@ _NOTICES: Final[Mapping[str, tuple[str, ...]]] = {
     "are made available under the terms of the eclipse public license v 2 0": ("EPL-2.0",),
     "are made available under the terms of the eclipse public license v2 0": ("EPL-2.0",),
 }
-"""The notices that these licences ask authors to put into their files. A licence file may hold only the notice."""
+"""The notices that these licenses ask authors to put into their files. A license file may hold only the notice."""
 _GNU_NOTICE: Final = re.compile(
     r"under the terms of the gnu (affero general|lesser general|library general|general) public license"
     r"(?: version ([123](?: [01])?))? as published by the free software foundation(?: either version ([123](?: [01])?))?"
@@ -46,11 +46,11 @@ _GNU_VARIANTS: Final[Mapping[str, str]] = {
     "lesser general": "LGPL",
     "library general": "LGPL",
 }
-_AMENDED_LICENCES: Final = {"LGPL-3.0-only": ("GPL-3.0-only", "GPL-3.0-or-later")}
-"""By licence, the licences whose text it includes. The LGPL 3.0 is a supplement to the GPL 3.0, so its file contains the
+_AMENDED_LICENSES: Final = {"LGPL-3.0-only": ("GPL-3.0-only", "GPL-3.0-or-later")}
+"""By license, the licenses whose text it includes. The LGPL 3.0 is a supplement to the GPL 3.0, so its file contains the
 GPL's text although the GPL does not apply."""
 LicenseGroup = tuple[str, ...]
-"""A licence, or several licences whose texts begin alike. In the second case the text is one of them."""
+"""A license, or several licenses whose texts begin alike. In the second case the text is one of them."""
 
 
 def words(text: str) -> list[str]:
@@ -60,10 +60,10 @@ def words(text: str) -> list[str]:
 
 
 @lru_cache(maxsize=256)
-def licences_in_text(text: str) -> tuple[LicenseGroup, ...]:
-    """Return the licences whose text is in `text`, and the licences that a notice in it names.
+def licenses_in_text(text: str) -> tuple[LicenseGroup, ...]:
+    """Return the licenses whose text is in `text`, and the licenses that a notice in it names.
 
-    For a text that several licences share, the group has all of them: GNU's texts do not say whether later versions apply.
+    For a text that several licenses share, the group has all of them: GNU's texts do not say whether later versions apply.
     """
     text_words, openings = words(text), _openings()
     groups: dict[LicenseGroup, None] = {}  # an ordered set
@@ -72,20 +72,20 @@ def licences_in_text(text: str) -> tuple[LicenseGroup, ...]:
             if text_words[position : position + len(opening)] == opening:
                 groups[group] = None
     # If the text has the LGPL 3.0, drop the GPL 3.0 that it includes.
-    for amendment, amended in _AMENDED_LICENCES.items():
+    for amendment, amended in _AMENDED_LICENSES.items():
         if (amendment,) in groups:
             groups = {group: None for group in groups if group[0] not in amended}
-    # The full text of a GNU licence ends with a sample notice, which says "or any later version" and is not the author's
+    # The full text of a GNU license ends with a sample notice, which says "or any later version" and is not the author's
     # choice. So notices are read only if there is no such text.
     has_full_gnu_text = any("GPL-" in group[0] for group in groups)
     if not has_full_gnu_text and "gnu" in text_words:
         for notice in _GNU_NOTICE.finditer(" ".join(text_words)):
-            groups[_licence_in_gnu_notice(notice)] = None
+            groups[_license_in_gnu_notice(notice)] = None
     return tuple(groups)
 
 
-def _licence_in_gnu_notice(notice: re.Match[str]) -> LicenseGroup:
-    """Return the licence in a GNU notice.
+def _license_in_gnu_notice(notice: re.Match[str]) -> LicenseGroup:
+    """Return the license in a GNU notice.
 
     "version 2 as published by …" is `GPL-2.0-only`, and "… either version 2" is `GPL-2.0-or-later`. A notice without a
     version allows every version, which is `GPL-1.0-or-later`.
@@ -99,7 +99,7 @@ def _licence_in_gnu_notice(notice: re.Match[str]) -> LicenseGroup:
 
 @lru_cache(maxsize=1)
 def _openings() -> Mapping[tuple[str, str], list[tuple[list[str], LicenseGroup]]]:
-    """Return the first words of all known texts with their licences, by the first two words."""
+    """Return the first words of all known texts with their licenses, by the first two words."""
     known = [(listed.opening, (name,)) for name, listed in LICENSES.items() if listed.opening]
     by_first_words = defaultdict(list)
     for opening, group in (*known, *_UNTITLED_OPENINGS.items(), *_NOTICES.items()):

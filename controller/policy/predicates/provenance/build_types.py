@@ -55,7 +55,7 @@ def _read_workflow(build: Build) -> BuildSource | str:
     """Read `externalParameters.workflow`, the repository in which the workflow ran.
 
     The ref is taken from the entry for that repository in `resolvedDependencies`. `workflow.ref` is only the fallback,
-    because it can be wrong: if an organisation requires a workflow from another repository, it is a ref of that repository.
+    because it can be wrong: if an organization requires a workflow from another repository, it is a ref of that repository.
     """
     workflow = member(build.parameters, "workflow")
     if not text(workflow, "repository"):

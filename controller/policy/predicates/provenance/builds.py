@@ -27,7 +27,7 @@ _EMPTY: Final[Mapping[str, Any]] = MappingProxyType({})
 
 
 class BuildSource(Struct, frozen=True):
-    """The normalised address of the repository that was built, and its Git ref.
+    """The normalized address of the repository that was built, and its Git ref.
 
     `ref` is empty if the document has none, or shows that the builder did not check it. `why_no_ref` then may say more.
     """
@@ -125,7 +125,7 @@ class Build(Struct, frozen=True):
 
 
 def normalize_repository(repository: str) -> str:
-    """Normalise a repository's address: remove `git+`, a login and a final `/` or `.git`; lower scheme and host."""
+    """Normalize a repository's address: remove `git+`, a login and a final `/` or `.git`; lower scheme and host."""
     address = repository.removeprefix(_GIT).rstrip("/").removesuffix(".git")
     scheme, separator, rest = address.partition("://")
     host, slash, path = _LOGIN.sub("", rest).partition("/")

@@ -1,4 +1,4 @@
-"""Evaluate the rules of a policy for SBOMs: complete, without denied packages and licences.
+"""Evaluate the rules of a policy for SBOMs: complete, without denied packages and licenses.
 
 `ContentAuthority` calls `SbomRule.read` with the predicate of a verified attestation. The SBOM is decoded JSON, in CycloneDX
 (which has the member `bomFormat`) or SPDX. Its entries are read as `Component`s: packages, files, and the image itself. For
@@ -46,10 +46,10 @@ _NOTHING_COMPARED: Final = Reason(
     Code.ADVISORY_UNCERTAIN, "no package in the SBOM has a package URL of a type that feeds cover, so none was compared"
 )
 _SPDX_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
-_WITHOUT_LICENCE: Final = ("",)
-"""The licences to evaluate for a component that states none. An `allow` list refuses the empty licence."""
+_WITHOUT_LICENSE: Final = ("",)
+"""The licenses to evaluate for a component that states none. An `allow` list refuses the empty license."""
 _FIELDS_IN_FILTER: Final = frozenset(
-    {"denied", "licences", "requires_supplier", "max_components", "allow_empty", "lists_packages", "license_exemptions"}
+    {"denied", "licenses", "requires_supplier", "max_components", "allow_empty", "lists_packages", "license_exemptions"}
 )
 """The fields of `SbomRule` that `ComponentFilter` takes into account. If a policy sets another field, nothing is skipped."""
 
@@ -59,17 +59,17 @@ class SbomRule(Fingerprinted, frozen=True):
 
     Attributes:
         denied: The denied packages.
-        licences: The lists of licences.
+        licenses: The lists of licenses.
         requires_supplier: Whether every component must have a supplier.
         max_components: The maximum number of components.
         allow_empty: Whether a document may have no components.
         lists_packages: Whether `listed` in the result has the data of a `PackageList`. The rule itself knows no feed, so its
             cached results serve every later feed.
-        license_exemptions: The packages to which `licences` does not apply.
+        license_exemptions: The packages to which `licenses` does not apply.
     """
 
     denied: tuple[DeniedPackage, ...]
-    licences: LicenseLists
+    licenses: LicenseLists
     requires_supplier: bool
     max_components: int
     allow_empty: bool = False
@@ -84,7 +84,7 @@ class SbomRule(Fingerprinted, frozen=True):
         """
         sbom = read_sbom(predicate)
         _check_format(sbom, context.predicate_type)
-        evaluation = LicenseEvaluation(self.licences)
+        evaluation = LicenseEvaluation(self.licenses)
         rows = PackageRows() if self.lists_packages else None
         # The SBOM of a multi-platform image may list only the images of its platforms, and no software. The problem
         # `_LISTS_ONLY_IMAGES` counts as a missing SBOM, not as a failing one. An SBOM with a denied image fails below.
@@ -120,7 +120,7 @@ class SbomRule(Fingerprinted, frozen=True):
         Raises:
             Refused: For the reasons that `read` lists.
         """
-        return self._first_violation(read_sbom(predicate), LicenseEvaluation(self.licences), allow_empty=self.allow_empty)
+        return self._first_violation(read_sbom(predicate), LicenseEvaluation(self.licenses), allow_empty=self.allow_empty)
 
     def component_filter(
         self, evaluation: LicenseEvaluation | None = None, rows: PackageRows | None = None
@@ -129,17 +129,17 @@ class SbomRule(Fingerprinted, frozen=True):
         further_fields = _fields_outside_filter(type(self))
         if any(getattr(self, field.name) != field.default for field in further_fields):
             return ComponentFilter.skipping_nothing()
-        licence_evaluation = evaluation or LicenseEvaluation(self.licences)
+        license_evaluation = evaluation or LicenseEvaluation(self.licenses)
 
-        def accepts_licences(licences: Sequence[License]) -> bool:
+        def accepts_licenses(licenses: Sequence[License]) -> bool:
             if self.license_exemptions:  # only reading a component shows whether its unrecognized license is reported
-                return _are_flawless(licences, licence_evaluation)
-            # With `map`, a stray StopIteration would end the loop and accept the licences.
-            return not any(licence_evaluation.problem(licence) for licence in licences or _WITHOUT_LICENCE)
+                return _are_flawless(licenses, license_evaluation)
+            # With `map`, a stray StopIteration would end the loop and accept the licenses.
+            return not any(license_evaluation.problem(license) for license in licenses or _WITHOUT_LICENSE)
 
         return ComponentFilter(
             denied=DeniedPackages(self.denied) if self.denied else None,
-            accepts_licences=accepts_licences,
+            accepts_licenses=accepts_licenses,
             is_supplier=_is_supplier if self.requires_supplier else None,
             max_components=self.max_components,
             rows=rows,
@@ -162,7 +162,7 @@ class SbomRule(Fingerprinted, frozen=True):
     def _first_violation(
         self, sbom: Mapping[str, Any], evaluation: LicenseEvaluation, *, allow_empty: bool, rows: PackageRows | None = None
     ) -> Reason | None:
-        """Return the first violation: an incomplete document, a denied package, a licence, a missing supplier."""
+        """Return the first violation: an incomplete document, a denied package, a license, a missing supplier."""
         component_filter = self.component_filter(evaluation, rows)
         candidates = tuple(components(sbom, self.max_components, component_filter))  # without the skipped components
         if rows is not None:
@@ -174,12 +174,12 @@ class SbomRule(Fingerprinted, frozen=True):
         if defect and (defect.trait is Trait.NO_COMPONENTS or defect.code is Code.WRONG_PREDICATE_TYPE):
             return defect
 
-        # Components for the operating system or a layer need neither licence nor supplier. But if the document lists only
-        # such components, they are checked: otherwise the document would pass without any licence.
-        packages_needing_licence = [package for package in packages if not package.is_system_or_layer]
-        if not packages_needing_licence and not has_skipped_package:
-            packages_needing_licence = packages
-        violation = self._component_problem(sbom, candidates, packages_needing_licence, evaluation)
+        # Components for the operating system or a layer need neither license nor supplier. But if the document lists only
+        # such components, they are checked: otherwise the document would pass without any license.
+        packages_needing_license = [package for package in packages if not package.is_system_or_layer]
+        if not packages_needing_license and not has_skipped_package:
+            packages_needing_license = packages
+        violation = self._component_problem(sbom, candidates, packages_needing_license, evaluation)
         if violation is None:
             return defect or self._unreadable_purl_problem(candidates)
         if violation.code is not Code.PACKAGE_DENIED:
@@ -219,14 +219,14 @@ class SbomRule(Fingerprinted, frozen=True):
         packages: Sequence[Component],
         evaluation: LicenseEvaluation,
     ) -> Iterator[Reason | None]:
-        """Apply every rule for components. `packages` are the `candidates` that need a licence and a supplier."""
+        """Apply every rule for components. `packages` are the `candidates` that need a license and a supplier."""
         yield self._denied_package_problem(candidates, sbom)
         unlicensed: list[Component] = []
         others: list[Component] = []
         for package in self._without_exempted(packages, evaluation):
             (unlicensed if _only_lacks_license(package, evaluation) else others).append(package)
-        yield self._licence_problem(others, evaluation)
-        yield self._non_package_licence_problem(candidates, sbom, evaluation)
+        yield self._license_problem(others, evaluation)
+        yield self._non_package_license_problem(candidates, sbom, evaluation)
         yield self._missing_license_problem(unlicensed)
         yield self._supplier_problem(packages)
 
@@ -258,8 +258,8 @@ class SbomRule(Fingerprinted, frozen=True):
 
     def _with_packages(self, warning: Reason, sbom: Mapping[str, Any]) -> Reason:
         """Add to the warning about unrecognized licenses the packages that `onUnrecognized: Deny` would refuse."""
-        strict = replace(self, licences=replace(self.licences, unrecognized=OnFinding.DENY))
-        refusal = strict._first_violation(sbom, LicenseEvaluation(strict.licences), allow_empty=True)  # noqa: SLF001 - a copy
+        strict = replace(self, licenses=replace(self.licenses, unrecognized=OnFinding.DENY))
+        refusal = strict._first_violation(sbom, LicenseEvaluation(strict.licenses), allow_empty=True)  # noqa: SLF001 - a copy
         return replace(warning, items=refusal.items, item_count=refusal.item_count) if refusal else warning
 
     def _without_exempted(self, candidates: Sequence[Component], evaluation: LicenseEvaluation) -> Sequence[Component]:
@@ -268,7 +268,7 @@ class SbomRule(Fingerprinted, frozen=True):
             return candidates
         remaining = []
         for component in candidates:
-            if not _are_flawless(component.licences, evaluation) and is_exempt(component, self.license_exemptions):
+            if not _are_flawless(component.licenses, evaluation) and is_exempt(component, self.license_exemptions):
                 evaluation.exempted.append(_name_and_version(component))
             else:
                 remaining.append(component)
@@ -278,52 +278,52 @@ class SbomRule(Fingerprinted, frozen=True):
         if not unlicensed:
             return None
         found = first_few([f"{NO_LICENSE} ({package})" for package in unlicensed])
-        reason = Reason(Code.LICENSE_DENIED, f"{_LABEL} states no license for a package", str(self.licences), found)
+        reason = Reason(Code.LICENSE_DENIED, f"{_LABEL} states no license for a package", str(self.licenses), found)
         return reason.listing(map(_name_and_version, unlicensed)).noting(Clue.MISSING_LICENSE)
 
-    def _licence_problem(self, candidates: Iterable[Component], evaluation: LicenseEvaluation) -> Reason | None:
-        """Find components with a licence that `evaluation` does not accept."""
+    def _license_problem(self, candidates: Iterable[Component], evaluation: LicenseEvaluation) -> Reason | None:
+        """Find components with a license that `evaluation` does not accept."""
         descriptions: list[str] = []
         items: list[str] = []
-        licences_of_refused_components: list[License] = []
+        licenses_of_refused_components: list[License] = []
         for component in candidates:
-            licences = component.licences or _WITHOUT_LICENCE
-            for licence in licences:
-                if problem := evaluation.problem(licence):
+            licenses = component.licenses or _WITHOUT_LICENSE
+            for license in licenses:
+                if problem := evaluation.problem(license):
                     descriptions.append(f"{problem} ({component})")
                     items.append(f"{_name_and_version(component)} ({problem})")
-                    licences_of_refused_components += licences
+                    licenses_of_refused_components += licenses
                     break
         if not descriptions:
             return None
         found = first_few(descriptions)
         # The message differs if the policy's `onUnrecognized` is the only cause. So evaluate again without that setting.
-        lists_only = LicenseEvaluation(replace(self.licences, unrecognized=None))
-        if any(lists_only.problem(licence) for licence in licences_of_refused_components):
-            return Reason(Code.LICENSE_DENIED, "a licence in the image is not accepted", str(self.licences), found).listing(
+        lists_only = LicenseEvaluation(replace(self.licenses, unrecognized=None))
+        if any(lists_only.problem(license) for license in licenses_of_refused_components):
+            return Reason(Code.LICENSE_DENIED, "a license in the image is not accepted", str(self.licenses), found).listing(
                 items
             )
-        reason = Reason(Code.LICENSE_DENIED, "a licence in the image is not recognised", ONLY_RECOGNIZED, found)
+        reason = Reason(Code.LICENSE_DENIED, "a license in the image is not recognized", ONLY_RECOGNIZED, found)
         return reason.listing(items).noting(Clue.UNRECOGNIZED_LICENSE)
 
-    def _non_package_licence_problem(
+    def _non_package_license_problem(
         self, candidates: Iterable[Component], sbom: Mapping[str, Any], evaluation: LicenseEvaluation
     ) -> Reason | None:
-        """Find a denied licence of a file, or of the program that the document describes.
+        """Find a denied license of a file, or of the program that the document describes.
 
-        Only `deny` applies, and neither `allow` nor `onUnrecognized`: files need no licence, and a company's own program
-        rarely has a licence that a list would allow (npm writes `UNLICENSED`).
+        Only `deny` applies, and neither `allow` nor `onUnrecognized`: files need no license, and a company's own program
+        rarely has a license that a list would allow (npm writes `UNLICENSED`).
         """
-        if not self.licences.deny:
+        if not self.licenses.deny:
             return None
         files = () if "bomFormat" in sbom else spdx.files(sbom, _LABEL)  # SPDX lists files apart from the packages
-        non_packages = [component for component in (*candidates, *files) if not component.is_package and component.licences]
+        non_packages = [component for component in (*candidates, *files) if not component.is_package and component.licenses]
         if len(non_packages) > self.max_components:
             raise _over_limit(self.max_components)
-        deny_only = LicenseEvaluation(LicenseLists(deny=self.licences.deny))
+        deny_only = LicenseEvaluation(LicenseLists(deny=self.licenses.deny))
         checked = self._without_exempted(non_packages, deny_only)
         evaluation.exempted += deny_only.exempted
-        return self._licence_problem(checked, deny_only)
+        return self._license_problem(checked, deny_only)
 
     def _supplier_problem(self, packages: Iterable[Component]) -> Reason | None:
         if not self.requires_supplier:
@@ -337,15 +337,15 @@ class SbomRule(Fingerprinted, frozen=True):
         ).listing(without_supplier)
 
 
-def _are_flawless(licences: Sequence[License], evaluation: LicenseEvaluation) -> bool:
-    return all(evaluation.is_flawless(licence) for licence in licences or _WITHOUT_LICENCE)
+def _are_flawless(licenses: Sequence[License], evaluation: LicenseEvaluation) -> bool:
+    return all(evaluation.is_flawless(license) for license in licenses or _WITHOUT_LICENSE)
 
 
 def _only_lacks_license(package: Component, evaluation: LicenseEvaluation) -> bool:
     """Whether an `allow` list refuses a package for no other reason than that the document states no license."""
     if not evaluation.lists.allow:
         return False
-    return {evaluation.problem(licence) for licence in package.licences or _WITHOUT_LICENCE} - {""} == {NO_LICENSE}
+    return {evaluation.problem(license) for license in package.licenses or _WITHOUT_LICENSE} - {""} == {NO_LICENSE}
 
 
 def _name_and_version(component: Component) -> str:

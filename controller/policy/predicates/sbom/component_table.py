@@ -81,8 +81,8 @@ class Columns(Struct, frozen=True):
         names: The names.
         versions: The versions.
         purls: The package URL, or an empty text.
-        licences: The licences as JSON values, in the form of the document's format.
-        read_licences: Turns a value of `licences` into the licences that apply together, or raises `Refused`.
+        licenses: The licenses as JSON values, in the form of the document's format.
+        read_licenses: Turns a value of `licenses` into the licenses that apply together, or raises `Refused`.
         read_suppliers: Returns the column of suppliers. Few policies need it, so it is built on demand.
         read_source_packages: Returns a column of texts that contain the name of the source package, also on demand. It
             raises `LookupError` or `TypeError` if a component states its source package in an unexpected form.
@@ -94,8 +94,8 @@ class Columns(Struct, frozen=True):
     names: Sequence[str]
     versions: Sequence[str]
     purls: Sequence[str]
-    licences: Sequence[Any]
-    read_licences: Callable[[Any], Sequence[License]]
+    licenses: Sequence[Any]
+    read_licenses: Callable[[Any], Sequence[License]]
     read_suppliers: Callable[[], Sequence[str]]
     read_source_packages: Callable[[], Sequence[str]]
     non_packages: frozenset[int]
@@ -149,7 +149,7 @@ class ComponentFilter:
 
     Args:
         denied: Denied packages, or None.
-        accepts_licences: Whether the policy accepts licences that apply together.
+        accepts_licenses: Whether the policy accepts licenses that apply together.
         is_supplier: Whether a text names a supplier, or None if the policy does not require a supplier.
         max_components: The limit for the document. From this number on, nothing is skipped, so that the caller can count
             the remaining components and refuse a document that has too many.
@@ -164,14 +164,14 @@ class ComponentFilter:
     def __init__(
         self,
         denied: DeniedPackages | None,
-        accepts_licences: Callable[[Sequence[License]], bool],
+        accepts_licenses: Callable[[Sequence[License]], bool],
         is_supplier: Callable[[str], bool] | None,
         max_components: int,
         rows: PackageRows | None = None,
     ) -> None:
         self._rows = rows
         self._denied = denied
-        self._accepts_licences = accepts_licences
+        self._accepts_licenses = accepts_licenses
         self._is_supplier = is_supplier
         self._max_components = max_components
         self._seen_count = 0
@@ -181,7 +181,7 @@ class ComponentFilter:
     @classmethod
     def skipping_nothing(cls) -> "ComponentFilter":
         """Return a filter that chooses every component, because its limit is reached from the start."""
-        return cls(denied=None, accepts_licences=lambda _licences: False, is_supplier=None, max_components=0)
+        return cls(denied=None, accepts_licenses=lambda _licenses: False, is_supplier=None, max_components=0)
 
     def choose(self, entries: Sequence[Any], build_columns: BuildColumns) -> Iterator[Any]:
         """Yield the components (any JSON values) that must be read, in their order."""
@@ -223,17 +223,17 @@ class ComponentFilter:
             suppliers = columns.read_suppliers()
             refused_suppliers = {name for name in set(suppliers) if not self._is_supplier(name)}
             positions |= _positions_of(suppliers, refused_suppliers)
-        return positions | self._positions_with_refused_licences(columns)
+        return positions | self._positions_with_refused_licenses(columns)
 
-    def _positions_with_refused_licences(self, columns: Columns) -> set[int]:
+    def _positions_with_refused_licenses(self, columns: Columns) -> set[int]:
         # Check each distinct value only once. The values are lists and objects, which cannot be hashed, so their JSON is
         # the key. The split leaves an empty last line, hence `strict=False`.
-        json_lines = _JSON_ENCODER.encode_lines(columns.licences).split(b"\n")
-        licences_by_json = dict(zip(json_lines, columns.licences, strict=False))
+        json_lines = _JSON_ENCODER.encode_lines(columns.licenses).split(b"\n")
+        licenses_by_json = dict(zip(json_lines, columns.licenses, strict=False))
         refused_lines = set()
-        for line, licences in licences_by_json.items():
+        for line, licenses in licenses_by_json.items():
             try:
-                is_accepted = self._accepts_licences(columns.read_licences(licences))
+                is_accepted = self._accepts_licenses(columns.read_licenses(licenses))
             except Refused:
                 is_accepted = False
             if not is_accepted:

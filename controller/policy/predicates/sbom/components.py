@@ -15,12 +15,12 @@ class Component(NamedTuple):
         name: The name.
         version: The version.
         purls: The package URLs.
-        licences: The licences. All of them apply.
+        licenses: The licenses. All of them apply.
         supplier: The supplier.
         reference: The identifier of the component in the document.
         is_package: Whether it is a package inside the image. It is False for a file, and for the subject of the document:
             the image, or the described program. Only a package needs a name and a supplier.
-        is_system_or_layer: Whether it is the operating system or a layer, and has no licence. It only groups packages.
+        is_system_or_layer: Whether it is the operating system or a layer, and has no license. It only groups packages.
         is_software: Whether it is software, and not hardware, data, a model or cryptography.
         source: The source package as `NAME@VERSION`, if the document states it outside of the package URL.
         is_described_image: Whether it is the image that the document describes. Its version is then a tag or digest.
@@ -32,7 +32,7 @@ class Component(NamedTuple):
     name: str
     version: str
     purls: tuple[str, ...]
-    licences: tuple[License, ...] = ()
+    licenses: tuple[License, ...] = ()
     supplier: str = ""
     reference: str = ""
     is_package: bool = True

@@ -13,7 +13,7 @@ from controller.policy.predicates.fields import as_list, as_object, member, text
 from controller.policy.predicates.licenses.stated import License
 from controller.policy.predicates.sbom.component_table import ChooseComponents, Columns, ComponentRows, choose_all
 from controller.policy.predicates.sbom.components import Component
-from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated, read_licences
+from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated, read_licenses
 from controller.policy.predicates.sbom.package_urls import is_web_address
 from controller.policy.predicates.sbom.source_packages import source_in_properties, source_names_in_properties
 
@@ -24,7 +24,7 @@ _OPERATING_SYSTEM: Final = "operating-system"
 _PROGRAM_TYPES: Final = frozenset({"application", "framework", "library", "platform"})
 """Types of the component in `metadata`, if the document describes a program in the image and not the image."""
 _NON_PACKAGE_TYPES: Final = frozenset({"file", "cryptographic-asset", "device"})
-"""Types of components that are not packages. They need neither licence nor supplier."""
+"""Types of components that are not packages. They need neither license nor supplier."""
 _NON_SOFTWARE_TYPES: Final = frozenset({"cryptographic-asset", "device", "machine-learning-model", "data"})
 """Types of components that are not software (cyclonedx.org/docs/1.7/json, `components[].type`)."""
 _OTHER_CONTENT: Final = ("vulnerabilities", "services", "formulation", "declarations", "definitions")
@@ -81,10 +81,10 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
     if is_web_address(purl):  # some generators write a web address in place of a package URL
         purl = ""
 
-    # The licence of the image itself is not evaluated, but that of a described program is. A package URL with a digest
+    # The license of the image itself is not evaluated, but that of a described program is. A package URL with a digest
     # shows that the root is an image, even if its type says `application`.
     is_described_program = is_root and kind in _PROGRAM_TYPES and not sha256_in_purl(purl)
-    licences = _component_licences(entry) if not is_root or is_described_program else ()
+    licenses = _component_licenses(entry) if not is_root or is_described_program else ()
 
     full_name = f"{group}/{name}" if group else name
     version = text(entry.get("version"))
@@ -92,8 +92,8 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
     supplier = _supplier_name(entry.get("supplier"))
     reference = text(entry.get("bom-ref"))
     is_package = not is_root and kind not in _NON_PACKAGE_TYPES
-    # Such an entry only groups the packages of the operating system, and needs neither licence nor supplier.
-    is_system_or_layer = kind == _OPERATING_SYSTEM and not purl and not licences
+    # Such an entry only groups the packages of the operating system, and needs neither license nor supplier.
+    is_system_or_layer = kind == _OPERATING_SYSTEM and not purl and not licenses
     is_software = kind not in _NON_SOFTWARE_TYPES
     source = source_in_properties(entry.get("properties"))
     is_container = kind == _CONTAINER
@@ -103,7 +103,7 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
         full_name,
         version,
         purls,
-        licences,
+        licenses,
         supplier,
         reference,
         is_package,
@@ -116,12 +116,12 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
     )
 
 
-def _component_licences(entry: Mapping[str, Any]) -> tuple[License, ...]:
-    """Return the licences that a component states, or else the licences that the generator found in its files."""
-    licences = read_licences(entry.get("licenses"))
-    if is_stated(licences):
-        return licences
-    return read_licences(member(entry, "evidence").get("licenses")) or licences
+def _component_licenses(entry: Mapping[str, Any]) -> tuple[License, ...]:
+    """Return the licenses that a component states, or else the licenses that the generator found in its files."""
+    licenses = read_licenses(entry.get("licenses"))
+    if is_stated(licenses):
+        return licenses
+    return read_licenses(member(entry, "evidence").get("licenses")) or licenses
 
 
 def _build_columns(table: ComponentRows) -> Columns:
@@ -130,7 +130,7 @@ def _build_columns(table: ComponentRows) -> Columns:
     A row of `table` is a component, and a column is one member of all components, such as all names. `must_read` has the
     positions of the components that the columns do not show completely. `choose` never leaves these out.
     """
-    licences = table.column("licenses")
+    licenses = table.column("licenses")
     kinds = table.texts("type")
     present_kinds = set(kinds)
     must_read = set[int]()
@@ -141,10 +141,10 @@ def _build_columns(table: ComponentRows) -> Columns:
         for position, evidence in enumerate(table.column("evidence")):
             if evidence is None:
                 continue
-            # No column shows `evidence`, so the component must be read if `evidence` may supply licences. It must also be
-            # read if it states no licences: `_component_licences` then parses `evidence`, which may raise `Refused`.
-            may_have_licences = not isinstance(evidence, dict) or "licenses" in evidence
-            if may_have_licences or not licences[position]:
+            # No column shows `evidence`, so the component must be read if `evidence` may supply licenses. It must also be
+            # read if it states no licenses: `_component_licenses` then parses `evidence`, which may raise `Refused`.
+            may_have_licenses = not isinstance(evidence, dict) or "licenses" in evidence
+            if may_have_licenses or not licenses[position]:
                 must_read.add(position)
     # A component that `choose` leaves out counts as software, so a component that is not software must be read.
     if present_kinds & _NON_SOFTWARE_TYPES:
@@ -152,17 +152,17 @@ def _build_columns(table: ComponentRows) -> Columns:
     non_packages = frozenset[int]()
     if present_kinds & _NON_PACKAGE_TYPES:
         non_packages = frozenset(position for position, kind in enumerate(kinds) if kind in _NON_PACKAGE_TYPES)
-        # The column of licences is checked against the rules for packages, which are too strict for a file. So the column
-        # omits the licence of a non-package, and a non-package that has a licence is read instead.
-        must_read |= {position for position in non_packages if licences[position]}
-        licences = [None if position in non_packages else value for position, value in enumerate(licences)]
+        # The column of licenses is checked against the rules for packages, which are too strict for a file. So the column
+        # omits the license of a non-package, and a non-package that has a license is read instead.
+        must_read |= {position for position in non_packages if licenses[position]}
+        licenses = [None if position in non_packages else value for position, value in enumerate(licenses)]
     names = table.texts("name")
     return Columns(
         names=names,
         versions=table.texts("version"),
         purls=table.texts("purl"),
-        licences=licences,
-        read_licences=read_licences,
+        licenses=licenses,
+        read_licenses=read_licenses,
         read_suppliers=lambda: [_supplier_name(supplier) for supplier in table.column("supplier")],
         read_source_packages=partial(source_names_in_properties, table.column("properties")),
         non_packages=non_packages,

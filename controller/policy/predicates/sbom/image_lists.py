@@ -1,4 +1,4 @@
-"""Recognise an SBOM that lists images instead of software, as ko, apko and Konflux write it for an index."""
+"""Recognize an SBOM that lists images instead of software, as ko, apko and Konflux write it for an index."""
 
 from collections.abc import Iterable
 from typing import Final

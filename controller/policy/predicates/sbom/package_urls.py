@@ -46,7 +46,7 @@ _SHORT_NAME_IN_LINE: Final = re.compile(
     r"|.*)$",  # any other line matches without group 1, so that `findall` has a result for every line
     re.ASCII | re.MULTILINE,
 )
-"""Matches a line in lower case. Group 1 is the short name, if the line is a package URL that needs no canonicalisation."""
+"""Matches a line in lower case. Group 1 is the short name, if the line is a package URL that needs no canonicalization."""
 _MAX_LENGTH: Final = 8192
 """Maximum length of a package URL, in characters. A longer text is not a package URL."""
 _LOCAL_GO_MODULE: Final = re.compile(r"pkg:golang/\.{1,2}(?:/|$)", re.IGNORECASE)

@@ -20,7 +20,7 @@ from controller.policy.predicates.sbom.component_table import ChooseComponents, 
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import is_web_address, parse_purl
 from controller.policy.predicates.sbom.source_packages import source_in_source_info
-from controller.policy.predicates.sbom.spdx_licenses import LicencesByReference, read_extracted_licences, read_licences
+from controller.policy.predicates.sbom.spdx_licenses import LicensesByReference, read_extracted_licenses, read_licenses
 
 _VERSIONS: Final = frozenset({"SPDX-2.2", "SPDX-2.3"})
 _REQUIRED_MEMBERS: Final = ("SPDXID", "name", "documentNamespace", "creationInfo")
@@ -33,7 +33,7 @@ _LAYER_QUALIFIER: Final = "mediatype=application/vnd.oci.image.layer."
 """The beginning of a qualifier in apko's package URLs of layers. The package URL of an image does not have it."""
 
 _NON_PACKAGE_PURPOSES: Final = frozenset({"FILE", "DEVICE"})
-"""Purposes that need neither licence nor supplier."""
+"""Purposes that need neither license nor supplier."""
 _CONTAINER_PURPOSE: Final = "CONTAINER"
 _DESCRIBING_RELATIONSHIPS: Final = ("DESCRIBES", "DESCRIBED_BY")
 
@@ -79,31 +79,31 @@ def components(document: Mapping[str, Any], label: str, choose: ChooseComponents
         Refused: `Malformed`, `Ambiguous`.
     """
     roots = root_ids(document, label)
-    extracted_licences = read_extracted_licences(document, label)
+    extracted_licenses = read_extracted_licenses(document, label)
     entries = as_list(document.get("packages"), f"{label}: packages")
-    build_columns = partial(_build_columns, roots=roots, extracted_licences=extracted_licences)
+    build_columns = partial(_build_columns, roots=roots, extracted_licenses=extracted_licenses)
     for entry in choose(entries, build_columns):
-        yield _read_package(as_object(entry, f"{label}: a package"), roots, extracted_licences)
+        yield _read_package(as_object(entry, f"{label}: a package"), roots, extracted_licenses)
 
 
-def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_licences: LicencesByReference) -> Component:
+def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_licenses: LicensesByReference) -> Component:
     identifier = text(package.get("SPDXID"))
     purpose = text(package.get("primaryPackagePurpose")).upper()
     purls = tuple(_purls(package))
     is_root = identifier in roots
-    licence_values = (package.get("licenseConcluded"), package.get("licenseDeclared"))
-    is_root_image = is_root and _is_image(package)  # the licence of the image itself is not evaluated
-    licences = () if is_root_image else read_licences(licence_values, extracted_licences)
+    license_values = (package.get("licenseConcluded"), package.get("licenseDeclared"))
+    is_root_image = is_root and _is_image(package)  # the license of the image itself is not evaluated
+    licenses = () if is_root_image else read_licenses(license_values, extracted_licenses)
     return Component(
         name=text(package.get("name")),
         version=text(package.get("versionInfo")),
         purls=purls,
-        licences=licences,
+        licenses=licenses,
         supplier=_supplier_name(package.get("supplier")),
         reference=identifier,
         is_package=not is_root and purpose not in _NON_PACKAGE_PURPOSES,
-        # An operating system or a layer needs no licence. If it states one, it counts as an ordinary package.
-        is_system_or_layer=not licences and _is_system_or_layer(purpose, purls),
+        # An operating system or a layer needs no license. If it states one, it counts as an ordinary package.
+        is_system_or_layer=not licenses and _is_system_or_layer(purpose, purls),
         source=source_in_source_info(text(package.get("sourceInfo"))),
         # This flag exempts the name from the policy's list of denied packages. So a digest, which is enough for
         # `is_root_image`, is not enough here: the root must state the purpose CONTAINER.
@@ -115,25 +115,25 @@ def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_l
 
 
 def files(document: Mapping[str, Any], label: str) -> Iterator[Component]:
-    """Yield a single example file per concluded licence of files (SPDX 2.3, 8.5). An example is enough for a message.
+    """Yield a single example file per concluded license of files (SPDX 2.3, 8.5). An example is enough for a message.
 
-    `licenseInfoInFiles` is ignored: it lists licences that a file only mentions.
+    `licenseInfoInFiles` is ignored: it lists licenses that a file only mentions.
 
     Raises:
         Refused: `Malformed`.
     """
-    file_name_by_licence: dict[str, str] = {}
+    file_name_by_license: dict[str, str] = {}
     for entry in as_list(document.get("files"), f"{label}: files"):
         if isinstance(entry, Mapping):
-            licence = text(entry.get("licenseConcluded"))
-            if licence.upper() not in EMPTY_VALUES:
-                file_name_by_licence[licence] = text(entry.get("fileName"))
-    if not file_name_by_licence:
+            license = text(entry.get("licenseConcluded"))
+            if license.upper() not in EMPTY_VALUES:
+                file_name_by_license[license] = text(entry.get("fileName"))
+    if not file_name_by_license:
         return
-    extracted_licences = read_extracted_licences(document, label)
-    for licence, file_name in file_name_by_licence.items():
-        licences = read_licences((licence,), extracted_licences)
-        yield Component(name=file_name, version="", purls=(), licences=licences, is_package=False)
+    extracted_licenses = read_extracted_licenses(document, label)
+    for license, file_name in file_name_by_license.items():
+        licenses = read_licenses((license,), extracted_licenses)
+        yield Component(name=file_name, version="", purls=(), licenses=licenses, is_package=False)
 
 
 def _is_system_or_layer(purpose: str, purls: Sequence[str]) -> bool:
@@ -150,7 +150,7 @@ def _is_layer(purl: str) -> bool:
     return any(detail.lower().startswith(_LAYER_QUALIFIER) for detail in package.details)
 
 
-def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licences: LicencesByReference) -> Columns:
+def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licenses: LicensesByReference) -> Columns:
     """Return a list per field, such as all names, in the order of the packages. `table` has a row per package.
 
     `must_read` has the positions of the packages that a filter must not skip: roots, entries with the purpose FILE or
@@ -166,15 +166,15 @@ def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licenc
     root_positions = set[int]()
     if roots:
         root_positions = {position for position, identifier in enumerate(table.texts("SPDXID")) if identifier in roots}
-    licences = list(zip(table.column("licenseConcluded"), table.column("licenseDeclared"), strict=True))
-    for position in non_packages | root_positions:  # the rules for the licences of packages do not apply to them
-        licences[position] = (None, None)
+    licenses = list(zip(table.column("licenseConcluded"), table.column("licenseDeclared"), strict=True))
+    for position in non_packages | root_positions:  # the rules for the licenses of packages do not apply to them
+        licenses[position] = (None, None)
     return Columns(
         names=table.texts("name"),
         versions=table.texts("versionInfo"),
         purls=purls,
-        licences=licences,
-        read_licences=partial(read_licences, extracted_licences=extracted_licences),
+        licenses=licenses,
+        read_licenses=partial(read_licenses, extracted_licenses=extracted_licenses),
         read_suppliers=lambda: [_supplier_name(supplier) for supplier in table.column("supplier")],
         read_source_packages=partial(table.texts, "sourceInfo"),
         non_packages=non_packages,
@@ -234,7 +234,7 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
     """Return the identifiers of the packages that the document describes.
 
     If it describes several packages, only images among them are returned. Otherwise a document could describe all its
-    packages, and none of them would need a licence.
+    packages, and none of them would need a license.
     """
     described_ids = {
         identifier

@@ -1,6 +1,6 @@
 """Translate SPDX 3.0 into the members of SPDX 2.3 that policies read, so that both versions have the same rules.
 
-SPDX 3 is a graph (https://github.com/spdx/spdx-3-model). Packages, licences and suppliers are separate objects, which
+SPDX 3 is a graph (https://github.com/spdx/spdx-3-model). Packages, licenses and suppliers are separate objects, which
 relationships and references connect.
 """
 
@@ -11,7 +11,7 @@ from typing import Any, Final
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.fields import text
 from controller.policy.predicates.sbom.spdx3_graph import Graph, Node, kind, values, vocabulary_term
-from controller.policy.predicates.sbom.spdx3_licenses import Licences
+from controller.policy.predicates.sbom.spdx3_licenses import Licenses
 
 _COLLECTIONS: Final = ("SpdxDocument", "software_Sbom", "Bom", "Bundle")
 _AI_AND_DATASET_KINDS: Final = frozenset({"ai_AIPackage", "dataset_DatasetPackage"})
@@ -21,7 +21,7 @@ _OTHER_PROFILES: Final = ("security_", "build_")
 """Prefixes of the types that describe vulnerabilities and builds."""
 _CONCLUDED: Final = "hasconcludedlicense"
 _DECLARED: Final = "hasdeclaredlicense"
-"""The types of relationships between a package and its licences, in the spelling of `vocabulary_term`."""
+"""The types of relationships between a package and its licenses, in the spelling of `vocabulary_term`."""
 _PURPOSES: Final[Mapping[str, str]] = {"operatingsystem": "OPERATING-SYSTEM"}
 """Purposes that SPDX 2.3 does not simply write in upper case."""
 
@@ -50,8 +50,8 @@ def as_spdx2(document: Node, label: str) -> dict[str, Any]:
         "creationInfo": {"creators": [f"Tool: {name}" for name in reader.tools()]},
         "documentDescribes": reader.described_ids(),
         "packages": [reader.package_entry(node) for node in packages],
-        "files": [{"fileName": node.get("name"), "licenseConcluded": reader.licence(node, _CONCLUDED)} for node in files],
-        "hasExtractedLicensingInfos": reader.licences.extracted_licences,
+        "files": [{"fileName": node.get("name"), "licenseConcluded": reader.license(node, _CONCLUDED)} for node in files],
+        "hasExtractedLicensingInfos": reader.licenses.extracted_licenses,
     }
 
 
@@ -93,7 +93,7 @@ class _Reader:
     """Collects the values of a package from the objects and relationships of the graph."""
 
     def __init__(self, graph: Graph) -> None:
-        self.licences = Licences(graph)
+        self.licenses = Licenses(graph)
         self._graph = graph
         self._targets_by_origin_and_type = _index_relationships(graph)
 
@@ -118,15 +118,15 @@ class _Reader:
                 for checksum in hashes
                 if kind(checksum) != "PackageVerificationCode"  # not a checksum of the package, but of its files' hashes
             ],
-            "licenseConcluded": self.licence(node, _CONCLUDED),
-            "licenseDeclared": self.licence(node, _DECLARED),
+            "licenseConcluded": self.license(node, _CONCLUDED),
+            "licenseDeclared": self.license(node, _DECLARED),
             "supplier": text(self._graph.resolve(node.get("suppliedBy")).get("name")),
             "sourceInfo": text(node.get("software_sourceInfo")),
         }
 
-    def licence(self, node: Node, relationship_type: str) -> str:
-        """Return the concluded or the declared licences of an object as an expression."""
-        return self.licences.expression(self._targets(node, relationship_type))
+    def license(self, node: Node, relationship_type: str) -> str:
+        """Return the concluded or the declared licenses of an object as an expression."""
+        return self.licenses.expression(self._targets(node, relationship_type))
 
     def described_ids(self) -> list[str]:
         """Return the identifiers of the objects that the document, or an SBOM in it, describes."""

@@ -1,7 +1,7 @@
-"""Write the licences of an SPDX 3.0 document as expressions, which `spdx3.py` needs for the form of SPDX 2.3.
+"""Write the licenses of an SPDX 3.0 document as expressions, which `spdx3.py` needs for the form of SPDX 2.3.
 
-A licence is an object of its own: an expression as a text (profile SimpleLicensing), or a tree of objects
-(ExpandedLicensing). For example, a `DisjunctiveLicenseSet` with two listed licences becomes `MIT OR Apache-2.0`.
+A license is an object of its own: an expression as a text (profile SimpleLicensing), or a tree of objects
+(ExpandedLicensing). For example, a `DisjunctiveLicenseSet` with two listed licenses becomes `MIT OR Apache-2.0`.
 See https://github.com/spdx/spdx-3-model/blob/main/model/Licensing/Licensing.md.
 """
 
@@ -15,8 +15,8 @@ from controller.policy.predicates.licenses.expression import MAX_EXPRESSION_LENG
 from controller.policy.predicates.sbom.spdx3_graph import Graph, Node, kind, values, vocabulary_term
 
 _NO_ASSERTION: Final = "NOASSERTION"
-_NO_LICENCE: Final = re.compile(r"(?:expandedlicensing)?(?:noassertion|none)(?:license|element)?")
-_LISTED_LICENCE_URL: Final = re.compile(r"https?://spdx\.org/licenses/([A-Za-z0-9.+-]+)")
+_NO_LICENSE: Final = re.compile(r"(?:expandedlicensing)?(?:noassertion|none)(?:license|element)?")
+_LISTED_LICENSE_URL: Final = re.compile(r"https?://spdx\.org/licenses/([A-Za-z0-9.+-]+)")
 _REFERENCE: Final = re.compile(r"LicenseRef-[A-Za-z0-9.-]+$")
 _OPERATORS_BY_SET_KIND: Final = {
     "expandedlicensing_ConjunctiveLicenseSet": " AND ",
@@ -25,84 +25,84 @@ _OPERATORS_BY_SET_KIND: Final = {
 _MAX_DEPTH: Final = 16
 
 
-class Licences:
-    """Writes the licences of a graph as expressions.
+class Licenses:
+    """Writes the licenses of a graph as expressions.
 
     Attributes:
-        extracted_licences: The licences behind each `LicenseRef-…`, as entries of `hasExtractedLicensingInfos` in SPDX 2.3.
+        extracted_licenses: The licenses behind each `LicenseRef-…`, as entries of `hasExtractedLicensingInfos` in SPDX 2.3.
     """
 
     def __init__(self, graph: Graph) -> None:
-        self.extracted_licences: list[dict[str, Any]] = []
+        self.extracted_licenses: list[dict[str, Any]] = []
         self._graph = graph
         self._expressions_by_id: dict[str, str] = {}
 
-    def expression(self, licences: Sequence[Any]) -> str:
-        """Return the expression for licences (objects or references) that all apply.
+    def expression(self, licenses: Sequence[Any]) -> str:
+        """Return the expression for licenses (objects or references) that all apply.
 
         Raises:
             Refused: `Malformed`.
         """
-        expressions = [self._write(licence, levels_left=_MAX_DEPTH) for licence in licences]
+        expressions = [self._write(license, levels_left=_MAX_DEPTH) for license in licenses]
         if all(expression.upper() == _NO_ASSERTION for expression in expressions):
             return _NO_ASSERTION
         return self._join(" AND ", expressions)
 
-    def _write(self, licence: Any, levels_left: int) -> str:
-        """Return the expression for a licence (an object or a reference). It is cached by the licence's identifier."""
+    def _write(self, license: Any, levels_left: int) -> str:
+        """Return the expression for a license (an object or a reference). It is cached by the license's identifier."""
         if levels_left == 0:
             expected = f"at most {_MAX_DEPTH} levels"
-            raise Refused(Code.MALFORMED, f"{self._graph.label}: licences are nested too deeply", expected=expected)
-        identifier = self._graph.identifier(licence)
+            raise Refused(Code.MALFORMED, f"{self._graph.label}: licenses are nested too deeply", expected=expected)
+        identifier = self._graph.identifier(license)
         if identifier in self._expressions_by_id:
             return self._expressions_by_id[identifier]
-        expression = self._write_node(self._graph.resolve(licence), identifier, levels_left - 1)
+        expression = self._write_node(self._graph.resolve(license), identifier, levels_left - 1)
         if identifier:
             self._expressions_by_id[identifier] = expression
         return expression
 
     def _write_node(self, node: Node, identifier: str, levels_left: int) -> str:
-        """Return the expression for a set, an operator, an expression as a text, or a single licence."""
+        """Return the expression for a set, an operator, an expression as a text, or a single license."""
         if operator := _OPERATORS_BY_SET_KIND.get(kind(node)):
             members = [self._write(member, levels_left) for member in values(node, "expandedlicensing_member")]
             return self._join(operator, members)
         if kind(node) == "expandedlicensing_OrLaterOperator":
             return self._write(node.get("expandedlicensing_subjectLicense"), levels_left) + "+"
         if kind(node) == "expandedlicensing_WithAdditionOperator":
-            licence = self._write(node.get("expandedlicensing_subjectExtendableLicense"), levels_left)
+            license = self._write(node.get("expandedlicensing_subjectExtendableLicense"), levels_left)
             exception = self._write(node.get("expandedlicensing_subjectAddition"), levels_left)
-            return f"{licence} WITH {exception}"
+            return f"{license} WITH {exception}"
         if expression := text(node.get("simplelicensing_licenseExpression")):
-            # These entries map the `LicenseRef-…` in the expression to the objects with the licences.
+            # These entries map the `LicenseRef-…` in the expression to the objects with the licenses.
             for entry in map(self._graph.resolve, values(node, "simplelicensing_customIdToUri")):
-                self._add_extracted_licence(text(entry.get("key")), self._graph.resolve(entry.get("value")))
+                self._add_extracted_license(text(entry.get("key")), self._graph.resolve(entry.get("value")))
             return expression
-        return self._write_single_licence(node, identifier)
+        return self._write_single_license(node, identifier)
 
-    def _write_single_licence(self, node: Node, identifier: str) -> str:
-        """Return the SPDX identifier of a licence or an exception. `node` is empty if the document only refers to it.
+    def _write_single_license(self, node: Node, identifier: str) -> str:
+        """Return the SPDX identifier of a license or an exception. `node` is empty if the document only refers to it.
 
-        If it is not on SPDX's list, it gets a `LicenseRef-…`, and an entry in `extracted_licences`.
+        If it is not on SPDX's list, it gets a `LicenseRef-…`, and an entry in `extracted_licenses`.
         """
-        if listed_licence := _LISTED_LICENCE_URL.fullmatch(identifier):
-            return listed_licence[1]
+        if listed_license := _LISTED_LICENSE_URL.fullmatch(identifier):
+            return listed_license[1]
         name = text(node.get("name"))
         # SPDX writes `NoAssertion` or `None` as a name, or as an identifier such as `…/NoAssertionLicense`. Syft puts an
         # object without a name behind this identifier, and writes `NOASSERTION` in place of a missing text.
         has_text = text(node.get("simplelicensing_licenseText")).upper() not in {"", "NONE", _NO_ASSERTION}
-        if _NO_LICENCE.fullmatch(vocabulary_term(name or identifier)) and not has_text:
+        if _NO_LICENSE.fullmatch(vocabulary_term(name or identifier)) and not has_text:
             return _NO_ASSERTION
         if kind(node).startswith("expandedlicensing_Listed") and is_identifier(name):
             return name
         reference_match = _REFERENCE.search(identifier) or _REFERENCE.search(name)
-        reference = reference_match[0] if reference_match else f"LicenseRef-unnamed-{len(self.extracted_licences)}"
-        self._add_extracted_licence(reference, node or {"name": identifier})
+        reference = reference_match[0] if reference_match else f"LicenseRef-unnamed-{len(self.extracted_licenses)}"
+        self._add_extracted_license(reference, node or {"name": identifier})
         return reference
 
-    def _add_extracted_licence(self, reference: str, node: Node) -> None:
-        """Add the name, text and addresses of the licence behind a reference to `extracted_licences`."""
+    def _add_extracted_license(self, reference: str, node: Node) -> None:
+        """Add the name, text and addresses of the license behind a reference to `extracted_licenses`."""
         body, addresses = node.get("simplelicensing_licenseText"), values(node, "expandedlicensing_seeAlso")
-        self.extracted_licences.append(
+        self.extracted_licenses.append(
             {"licenseId": reference, "name": node.get("name"), "extractedText": body, "seeAlsos": addresses}
         )
 
@@ -115,6 +115,6 @@ class Licences:
         if sum(len(member) + added_per_member for member in distinct) > MAX_EXPRESSION_LENGTH:
             expected = f"at most {MAX_EXPRESSION_LENGTH} characters"
             raise Refused(
-                Code.MALFORMED, f"{self._graph.label}: the licences of a component are too long", expected=expected
+                Code.MALFORMED, f"{self._graph.label}: the licenses of a component are too long", expected=expected
             )
         return operator.join(f"({member})" if " " in member else member for member in distinct)

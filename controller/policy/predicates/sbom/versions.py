@@ -293,9 +293,9 @@ def _gem_key(text: str) -> Key | None:
     """Read a version of RubyGems. A word marks a pre-release. Zeros before a word or at the end are left out."""
     if not re.fullmatch(r"[vV]?\d+(\.[0-9A-Za-z]+)*(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?", text):
         return None
-    normalised = text.lstrip("vV").replace("-", ".pre.").lower()
+    normalized = text.lstrip("vV").replace("-", ".pre.").lower()
     parts: list[_VersionPart] = []
-    for part in re.findall(r"\d+|[a-z]+", normalised):
+    for part in re.findall(r"\d+|[a-z]+", normalized):
         if part.isdigit():
             parts.append(_VersionPart(_GEM_NUMBER_RANK, number=int(part)))
         else:

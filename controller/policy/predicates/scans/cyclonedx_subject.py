@@ -40,7 +40,7 @@ def check_scan(bom: Mapping[str, Any]) -> None:
         raise NoScanError("vulnerabilities without the components that were scanned, as in VEX")
     vulnerabilities = bom.get("vulnerabilities")
     entries = vulnerabilities if isinstance(vulnerabilities, list) else []
-    # The last test recognises VEX by an `analysis` in every vulnerability. It would wrongly reject a scan without findings,
+    # The last test recognizes VEX by an `analysis` in every vulnerability. It would wrongly reject a scan without findings,
     # and a scan by a scanner that adds an analysis itself.
     if not entries or not tools.isdisjoint(_SCANNERS_WITH_ANALYSIS):
         return

@@ -1,4 +1,4 @@
-"""Recognise reports of scans for licences, secrets or misconfigurations. They look like a scan without vulnerabilities."""
+"""Recognize reports of scans for licenses, secrets or misconfigurations. They look like a scan without vulnerabilities."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -8,8 +8,8 @@ from controller.policy.predicates.fields import member, text, texts
 from controller.policy.predicates.scans.model import NoScanError
 
 _OTHER_CLASSES: Final[Mapping[str, str]] = {
-    "license": "licences",
-    "license-file": "licences",
+    "license": "licenses",
+    "license-file": "licenses",
     "config": "misconfigurations",
 }
 """Classes of Trivy's results that other scanners write (aquasecurity/trivy, pkg/types/report.go).

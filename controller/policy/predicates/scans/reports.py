@@ -1,7 +1,7 @@
 """Vulnerability scans in attestations: cosign's type `vuln`, in-toto's `vulns`, or a CycloneDX document.
 
 `check.py` chooses `read_cosign`, `read_in_toto` or `read_cyclonedx` by the predicate type. The predicates
-of cosign and in-toto wrap the scanner's own *report*, whose format is recognised by its members.
+of cosign and in-toto wrap the scanner's own *report*, whose format is recognized by its members.
 """
 
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ from controller.policy.predicates.scans.model import (
 
 _SUPPORTED_FORMATS: Final = "a report of Trivy (schema 2) or Grype as JSON, or CycloneDX 1.4 to 1.7 with vulnerabilities"
 _REPORT_MEMBERS: Final = ("SchemaVersion", "matches", "bomFormat")
-"""Members by which the known reports are recognised."""
+"""Members by which the known reports are recognized."""
 _NO_TIME: Final = (None, "0001-01-01T00:00:00Z")
 """Values for an absent time. cosign rewrites the predicate, and writes Go's zero time."""
 
@@ -137,7 +137,7 @@ def _require_vulnerability_scan(scan: Scan, predicate: Mapping[str, Any], report
     """Return the scan if it has a finding, or if the scanner at least looked for vulnerabilities.
 
     Raises:
-        NoScanError: The scanner looked only for something else, such as licences or secrets.
+        NoScanError: The scanner looked only for something else, such as licenses or secrets.
     """
     findings = iter(scan.findings)  # an iterator: the first finding is taken out here, and must be put back
     if first := next(findings, None):

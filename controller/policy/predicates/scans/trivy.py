@@ -20,7 +20,7 @@ from controller.policy.predicates.scans.programs import Programs
 
 _SCHEMA: Final = 2
 _PACKAGE_CLASSES: Final = frozenset({"os-pkgs", "lang-pkgs"})
-"""Classes of results that list vulnerabilities; the other classes are secrets, licences and misconfigurations."""
+"""Classes of results that list vulnerabilities; the other classes are secrets, licenses and misconfigurations."""
 _IMAGE: Final = "container_image"
 _SBOM_TYPES: Final = frozenset({"cyclonedx", "spdx"})
 

@@ -13,7 +13,7 @@ from controller.registry.auth.cloud.services import IdentityServices, access_tok
 from controller.registry.auth.cloud.tokens import Token
 
 _PRODUCT_NAME: Final = Path("/sys/class/dmi/id/product_name")
-"""Google's libraries and the kubelet recognise its machines by this file."""
+"""Google's libraries and the kubelet recognize its machines by this file."""
 METADATA_HOST: Final = "GCE_METADATA_HOST"
 
 

@@ -78,7 +78,7 @@ class _Login:
     """The short-lived password of a registry.
 
     Two objects for the same registry compare equal, even with different passwords. So the client, which remembers the
-    login that worked, still recognises the login after the password was renewed.
+    login that worked, still recognizes the login after the password was renewed.
     """
 
     registry: str

@@ -29,7 +29,7 @@ def is_enforced(run: Translation, spec: Node, rule: Node, check: Node) -> bool:
     If only some versions do, add a note to `run` that the imported policy may be stricter than the original.
     """
     default, rules = spec["validationFailureAction"], list(spec["rules"])
-    # The action that each possible behaviour of Kyverno would apply to this item.
+    # The action that each possible behavior of Kyverno would apply to this item.
     readings = [
         _first_action([rule]) or default,  # the rule decides
         _first_action(rules) or default,  # the first rule with an action decides

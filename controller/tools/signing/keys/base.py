@@ -134,7 +134,7 @@ async def in_thread(work: Callable[[], _T]) -> _T:
     result: Future[_T] = Future()
 
     def run() -> None:
-        # False if the caller was cancelled before the thread started.
+        # False if the caller was canceled before the thread started.
         if result.set_running_or_notify_cancel():
             try:
                 result.set_result(work())

@@ -56,7 +56,7 @@ async def test_the_table_names_the_workload_and_the_match(scene: SearchScene) ->
         (("--license", "GPL-3.0-only"), []),
     ],
 )
-async def test_packages_and_licences(scene: SearchScene, question: tuple[str, ...], found: list[str]) -> None:
+async def test_packages_and_licenses(scene: SearchScene, question: tuple[str, ...], found: list[str]) -> None:
     scene.image("java", CLEAN, LOG4J)
     scene.image("debian", DemoComponent("debian/liblzma5", "5.6.0?upstream=xz-utils", "deb"))
     node = scene.image("node")

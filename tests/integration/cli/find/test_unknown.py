@@ -114,11 +114,11 @@ async def test_every_platform_needs_a_document(scene: SearchScene) -> None:
 async def test_a_document_without_an_answer_is_no_proof(scene: SearchScene) -> None:
     scene.sbom(scene.image("empty"))
     scene.sbom(scene.image("other-image"), CLEAN, about=ImageBuilder(scene.registry).image("shop/other", "1"))
-    scene.attest(scene.image("no-licences"), CYCLONEDX, indexes.platform_cyclonedx("express"))
+    scene.attest(scene.image("no-licenses"), CYCLONEDX, indexes.platform_cyclonedx("express"))
     scene.sbom(scene.image("empty-and-full", CLEAN))
 
     assert await scene.answer(*OLD_LOG4J) == (3, [], ["empty", "other-image"])
-    assert await scene.answer("--license", "AGPL-*") == (3, [], ["empty", "no-licences", "other-image"])
+    assert await scene.answer("--license", "AGPL-*") == (3, [], ["empty", "no-licenses", "other-image"])
 
 
 async def test_a_clean_document_does_not_outvote_an_unread_one(scene: SearchScene) -> None:

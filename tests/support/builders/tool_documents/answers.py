@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.support.builders.tool_documents import contents
-from tests.support.builders.tool_documents.contents import Licences, Package
+from tests.support.builders.tool_documents.contents import Licenses, Package
 
 FOLDER: Final = Path(__file__).parents[3] / "data" / "documents"
 
@@ -20,9 +20,9 @@ class Document:
         packages: The packages of the software that the document lists.
         present: Further entries of `packages.deny` that must find something.
         absent: Further entries of `packages.deny` that must find nothing.
-        licences: The licences that the packages declare and the tool writes.
-        hints: The same where the tool writes the licence's text, or also licences of parts: enough to deny, not to allow.
-        other_licences: Entries of `licenses.deny` that must find nothing.
+        licenses: The licenses that the packages declare and the tool writes.
+        hints: The same where the tool writes the license's text, or also licenses of parts: enough to deny, not to allow.
+        other_licenses: Entries of `licenses.deny` that must find nothing.
         has_suppliers: Whether every package has a supplier; None if the tool writes something similar.
     """
 
@@ -30,9 +30,9 @@ class Document:
     packages: Sequence[Package]
     present: Sequence[str] = ()
     absent: Sequence[str] = ()
-    licences: Licences = field(default_factory=dict)
-    hints: Licences = field(default_factory=dict)
-    other_licences: Sequence[str] = ("EUPL-*", "OSL-*", "CDDL-*", "SSPL-*")
+    licenses: Licenses = field(default_factory=dict)
+    hints: Licenses = field(default_factory=dict)
+    other_licenses: Sequence[str] = ("EUPL-*", "OSL-*", "CDDL-*", "SSPL-*")
     has_suppliers: bool | None = False
 
 
@@ -43,8 +43,8 @@ DOCUMENTS: Final = (
             contents.DEBIAN,
             present=("pkg:deb/debian/glibc@2.36", "pkg:deb/debian/gcc-12", "pkg:deb/debian/openss*@<3.0.20"),
             absent=("pkg:deb/debian/bash", "pkg:deb/debian/libc", "pkg:rpm/redhat/git", "pkg:deb/debian/libstdc++"),
-            hints=contents.DEBIAN_LICENCES,
-            other_licences=("AGPL-*", "MPL-*", "EPL-*", "SSPL-*"),
+            hints=contents.DEBIAN_LICENSES,
+            other_licenses=("AGPL-*", "MPL-*", "EPL-*", "SSPL-*"),
             has_suppliers=None,
         )
         for file in ("syft-debian.cyclonedx.json", "syft-debian.spdx.json")
@@ -55,8 +55,8 @@ DOCUMENTS: Final = (
             contents.ALPINE,
             present=("pkg:apk/alpine/openssl", "pkg:apk/alpine/openssl@3.3.2", "pkg:apk/alpine/ca-certificates@<=20240705"),
             absent=("pkg:apk/alpine/openssl@<3.3.2", "pkg:apk/alpine/busybox-extras", "pkg:deb/debian/musl"),
-            licences=contents.ALPINE_LICENCES,
-            other_licences=("LGPL-*", "BSD-*", "EPL-*"),
+            licenses=contents.ALPINE_LICENSES,
+            other_licenses=("LGPL-*", "BSD-*", "EPL-*"),
             has_suppliers=suppliers,
         )
         for file, suppliers in (("syft-alpine.cyclonedx.json", None), ("syft-alpine.spdx.json", True))
@@ -66,8 +66,8 @@ DOCUMENTS: Final = (
             file,
             contents.REDHAT,
             absent=("pkg:rpm/redhat/openssl", "pkg:rpm/redhat/systemd", "pkg:deb/debian/bash"),
-            licences=contents.REDHAT_LICENCES,
-            other_licences=("GPL-2.0-*", "BSD-*", "EPL-*"),
+            licenses=contents.REDHAT_LICENSES,
+            other_licenses=("GPL-2.0-*", "BSD-*", "EPL-*"),
             has_suppliers=suppliers,
         )
         for file, suppliers in (("syft-redhat.cyclonedx.json", None), ("syft-redhat.spdx.json", True))
@@ -78,9 +78,9 @@ DOCUMENTS: Final = (
             (*contents.JAVA, contents.DERBY),
             present=("pkg:maven/com.mysql/*",),
             absent=contents.JAVA_ABSENT,
-            licences=contents.JAVA_LICENCES,
+            licenses=contents.JAVA_LICENSES,
             hints={"mysql-connector-j": ("GPL-2.0-*",)},
-            other_licences=("AGPL-*", "MPL-*"),
+            other_licenses=("AGPL-*", "MPL-*"),
         )
         for file in ("syft-java.cyclonedx.json", "syft-java.spdx.json")
     ),
@@ -94,8 +94,8 @@ DOCUMENTS: Final = (
         "cyclonedx-maven-plugin.json",
         contents.MAVEN,
         absent=("pkg:maven/commons-cli/commons", "pkg:maven/ch.qos.logback/logback-classic", "pkg:maven/mysql/mysql"),
-        licences=contents.MAVEN_LICENCES,
-        other_licences=("MPL-*", "BSD-*", "MIT", "GPL-3.0-*"),
+        licenses=contents.MAVEN_LICENSES,
+        other_licenses=("MPL-*", "BSD-*", "MIT", "GPL-3.0-*"),
     ),
     *(
         Document(file, contents.LOCK_FILES, absent=("pkg:gem/noko", "pkg:swift/github.com/apple/swift", "pkg:npm/http"))
@@ -106,7 +106,7 @@ DOCUMENTS: Final = (
             file,
             (*contents.GO, contents.GO_FORK, contents.GO_LIBRARY),
             absent=(*contents.GO_ABSENT, contents.GO_FORKED, "pkg:golang/github.com/pkg/errors"),
-            licences={"stdlib": ("BSD-3-Clause",)},
+            licenses={"stdlib": ("BSD-3-Clause",)},
         )
         for file in ("syft-go.cyclonedx.json", "syft-go.spdx.json")
     ),
@@ -114,41 +114,41 @@ DOCUMENTS: Final = (
         "cdxgen-go.json",
         contents.GO,
         absent=contents.GO_ABSENT,
-        hints={**contents.GO_LICENCES, "yaml-v3": ("MIT",)},
-        other_licences=("GPL-*", "LGPL-*", "AGPL-*"),
+        hints={**contents.GO_LICENSES, "yaml-v3": ("MIT",)},
+        other_licenses=("GPL-*", "LGPL-*", "AGPL-*"),
     ),
     Document(
         "cyclonedx-gomod.json",
         (*contents.GO, contents.GO_FORK, contents.GO_LIBRARY),
         absent=(*contents.GO_ABSENT, contents.GO_FORKED),
-        licences=contents.GO_LICENCES,
-        other_licences=("GPL-*", "LGPL-*", "AGPL-*"),
+        licenses=contents.GO_LICENSES,
+        other_licenses=("GPL-*", "LGPL-*", "AGPL-*"),
     ),
     Document(
         "syft-python.cyclonedx.json",
         contents.PYTHON,
-        licences=contents.PYTHON_LICENCES,
+        licenses=contents.PYTHON_LICENSES,
         has_suppliers=None,
     ),
     Document(
         "syft-python.spdx.json",
         contents.PYTHON,
-        licences=contents.PYTHON_LICENCES,
+        licenses=contents.PYTHON_LICENSES,
         has_suppliers=True,
     ),
     Document(
         "cyclonedx-py.json",
         (*contents.PYTHON, contents.DATEUTIL),
         absent=("pkg:pypi/dateutil", "pkg:pypi/zope", "pkg:npm/certifi"),
-        licences=contents.PYTHON_LICENCES,
+        licenses=contents.PYTHON_LICENSES,
         hints={"python-dateutil": ("Apache-2.0", "BSD-*")},
-        other_licences=("AGPL-*", "LGPL-*", "EPL-*"),
+        other_licenses=("AGPL-*", "LGPL-*", "EPL-*"),
     ),
     Document(
         "cdxgen-python.json",
         contents.PYTHON,
         absent=("pkg:pypi/dateutil", "pkg:pypi/zope", "pkg:npm/certifi"),
-        licences=contents.PYTHON_LICENCES,
+        licenses=contents.PYTHON_LICENSES,
         has_suppliers=None,
     ),
     *(
@@ -158,8 +158,8 @@ DOCUMENTS: Final = (
             hints={"eyes": ("MIT",)} if file == "cyclonedx-npm.json" else {},
             present=() if more else tuple(contents.NODE_PRICES.present),
             absent=contents.NODE_ABSENT,
-            licences=contents.NODE_LICENCES,
-            other_licences=contents.NODE_OTHER_LICENCES,
+            licenses=contents.NODE_LICENSES,
+            other_licenses=contents.NODE_OTHER_LICENSES,
         )
         for file, more in (
             ("cdxgen-node.json", (contents.NODE_PRICES,)),

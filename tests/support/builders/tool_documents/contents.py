@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-Licences = Mapping[str, Sequence[str]]
-"""The licences of each package, as entries of `licenses.deny` and `licenses.allow`; all apply. `named` spells the names."""
+Licenses = Mapping[str, Sequence[str]]
+"""The licenses of each package, as entries of `licenses.deny` and `licenses.allow`; all apply. `named` spells the names."""
 
 
 def canonical_name(name: str) -> str:
@@ -55,7 +55,7 @@ PYTHON: Final = (
     Package("pkg:pypi/ruamel-yaml", "0.19.1", "0.20", "pkg:pypi/ruamel*", ("pkg:pypi/ruamel.yaml",)),
     Package("pkg:pypi/zope-interface", "8.7", "8.8", "pkg:pypi/zope*", ("pkg:pypi/zope.interface",)),
 )
-PYTHON_LICENCES: Final[Licences] = {
+PYTHON_LICENSES: Final[Licenses] = {
     "certifi": ("MPL-2.0",),
     "unidecode": ("GPL-*",),
     "typing-extensions": ("PSF-2.0",),
@@ -73,13 +73,13 @@ NODE: Final = (
 NODE_PRICES: Final = Package("pkg:npm/%40shop/prices", "2.1.0", "2.2.0", "pkg:npm/@shop/*")
 NODE_EYES: Final = Package("pkg:npm/eyes", "0.1.8", "0.1.9")
 NODE_ABSENT: Final = ("pkg:npm/lodash", "pkg:npm/is", "pkg:npm/prices", "pkg:npm/%40sindresorhus/prices", "pkg:pypi/jszip")
-NODE_LICENCES: Final[Licences] = {
+NODE_LICENSES: Final[Licenses] = {
     "is": ("MIT",),
     "prices": ("AGPL-3.0-only",),
     "pako": ("MIT", "Zlib"),
     "spdx-exceptions": ("CC-BY-3.0",),
 }
-NODE_OTHER_LICENCES: Final = ("GPL-*", "LGPL-*", "BSD-*", "Apache-*")
+NODE_OTHER_LICENSES: Final = ("GPL-*", "LGPL-*", "BSD-*", "Apache-*")
 
 GO: Final = (
     Package(
@@ -95,7 +95,7 @@ GO: Final = (
     Package("pkg:golang/github.com/moby/sys/userns", "0.1.0", "0.2.0", "pkg:golang/github.com/moby/sys/*"),
     Package("pkg:golang/gopkg.in/yaml.v3", "3.0.1", "3.0.2", "pkg:golang/gopkg.in/yaml*"),
 )
-GO_LICENCES: Final[Licences] = {
+GO_LICENSES: Final[Licenses] = {
     "distribution": ("Apache-2.0",),
     "golang-lru/v2": ("MPL-2.0",),
     "userns": ("Apache-2.0",),
@@ -115,7 +115,7 @@ JAVA: Final = (
     Package("pkg:maven/com.google.zxing/core", "3.5.1", "3.5.2", "pkg:maven/com.google.zxing/*"),
 )
 DERBY: Final = Package("pkg:maven/org.apache.derby/derby", "10.14.2.0", "10.15.1.3", "pkg:maven/org.apache.derby/*")
-JAVA_LICENCES: Final[Licences] = {"commons-cli": ("Apache-2.0",), "core": ("Apache-2.0",), "derby": ("Apache-2.0",)}
+JAVA_LICENSES: Final[Licenses] = {"commons-cli": ("Apache-2.0",), "core": ("Apache-2.0",), "derby": ("Apache-2.0",)}
 JAVA_ABSENT: Final = (
     "pkg:maven/org.processing/core",
     "pkg:maven/commons-io/commons-io",
@@ -129,7 +129,7 @@ MAVEN: Final = (
     Package("pkg:maven/com.itextpdf/kernel", "7.2.5", "7.2.6", "pkg:maven/com.itextpdf/*"),
     Package("pkg:maven/com.google.guava/guava", "33.2.1-jre", "33.3.0-jre", "pkg:maven/com.google.guava/*"),
 )
-MAVEN_LICENCES: Final[Licences] = {
+MAVEN_LICENSES: Final[Licenses] = {
     "commons-cli": ("Apache-2.0",),
     "mysql-connector-j": ("GPL-2.0-only",),
     "trove4j": ("LGPL-2.1-*",),
@@ -150,7 +150,7 @@ DEBIAN: Final = (
     ),
     Package("pkg:deb/debian/tzdata", "2025b", "2025c", "pkg:deb/debian/tz*"),
 )
-DEBIAN_LICENCES: Final[Licences] = {
+DEBIAN_LICENSES: Final[Licenses] = {
     "base-files": ("GPL-*",),
     "git": ("GPL-2.0-only",),
     "libc6": ("LGPL-2.1-*",),
@@ -166,7 +166,7 @@ ALPINE: Final = (
     Package("pkg:apk/alpine/ca-certificates-bundle", "20240705", "20250101", "pkg:apk/alpine/ca-certificates*"),
     Package("pkg:apk/alpine/ghostscript", "10.03.1", "10.04.0"),
 )
-ALPINE_LICENCES: Final[Licences] = {
+ALPINE_LICENSES: Final[Licenses] = {
     "musl": ("MIT",),
     "busybox": ("GPL-2.0-only",),
     "libcrypto3": ("Apache-2.0",),
@@ -181,7 +181,7 @@ REDHAT: Final = (
     Package("pkg:rpm/redhat/nss", "3.101.0", "3.102.0"),
     Package("pkg:rpm/redhat/systemd-libs", "252", "253"),
 )
-REDHAT_LICENCES: Final[Licences] = {
+REDHAT_LICENSES: Final[Licenses] = {
     "bash": ("GPL-3.0-or-later",),
     "openssl-libs": ("Apache-2.0",),
     "ghostscript": ("AGPL-3.0-or-later",),

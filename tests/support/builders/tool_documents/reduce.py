@@ -51,8 +51,8 @@ def _component(component: Mapping[str, Any]) -> dict[str, Any]:
     short = {name: value for name, value in component.items() if name in _COMPONENT}
     if inner := component.get("components"):
         short["components"] = [_component(one) for one in inner]
-    if licences := component.get("evidence", {}).get("licenses"):
-        short["evidence"] = {"licenses": licences}
+    if licenses := component.get("evidence", {}).get("licenses"):
+        short["evidence"] = {"licenses": licenses}
     if urls := [one for one in component.get("externalRefs", ()) if one["referenceType"] == "purl"]:
         short["externalRefs"] = urls
     return short

@@ -196,7 +196,7 @@ def outvoted_sbom(scenario: Scenario) -> Iterator[None]:
 
 
 @TABLE.row(Code.LICENSE_DENIED)
-def denied_licence(scenario: Scenario) -> Iterator[None]:
+def denied_license(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"licenses": {"deny": ["SSPL-1.0"]}})
     attest_sbom(scenario, DemoComponent("docstore", "1.0.0", license="SSPL-1.0"))
     yield

@@ -143,7 +143,7 @@ def keyless_build_without_provenance(scenario: Scenario) -> Iterator[None]:
 
 
 @TABLE.row(Code.PACKAGE_DENIED)
-def package_and_licence_under_a_long_name(scenario: Scenario) -> Iterator[None]:
+def package_and_license_under_a_long_name(scenario: Scenario) -> Iterator[None]:
     scenario.spec["require"] = [SIGNED, SBOM]
     path = "customer-experience/search-and-recommendations/production/query-understanding-api"
     short_name, scenario.image = scenario.name, scenario.images.image(path, "2026.12.30-rc.4-g1a2b3c4")
@@ -156,7 +156,7 @@ def package_and_licence_under_a_long_name(scenario: Scenario) -> Iterator[None]:
 
 
 @TABLE.row(Code.LICENSE_DENIED)
-def licence_and_no_signature(scenario: Scenario) -> Iterator[None]:
+def license_and_no_signature(scenario: Scenario) -> Iterator[None]:
     scenario.spec["require"] = [SIGNED, SBOM]
     attest_sbom(scenario, AGPL)
     yield
@@ -164,7 +164,7 @@ def licence_and_no_signature(scenario: Scenario) -> Iterator[None]:
 
 
 @TABLE.row(Code.LICENSE_DENIED)
-def unrecognised_licence(scenario: Scenario) -> Iterator[None]:
+def unrecognized_license(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"licenses": {"deny": ["AGPL-*"], "onUnrecognized": "Deny"}})
     attest_sbom(scenario, DemoComponent("pdfkitx", "2.0.0", license="Pdfkitx Terms of Use"))
     yield

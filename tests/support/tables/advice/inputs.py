@@ -131,7 +131,7 @@ def manifest_without_flag(scenario: Scenario) -> Iterator[None]:
 
 
 @TABLE.row(Code.INVALID_SETTINGS, "unmatchedImages")
-def misspelt_setting(scenario: Scenario) -> Iterator[None]:
+def misspelled_setting(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
     scenario.settings["unmatchedImage"] = "Deny"
     scenario.use_command("verify", scenario.name, *scenario.flags())

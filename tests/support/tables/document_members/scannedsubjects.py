@@ -80,7 +80,7 @@ ROWS: Final[tuple[Row, ...]] = (
     _row(
         "Trivy, JSON",
         "`Results[].Class`",
-        "`os-pkgs` and `lang-pkgs` list packages; other classes are secrets, licences and misconfigurations",
+        "`os-pkgs` and `lang-pkgs` list packages; other classes are secrets, licenses and misconfigurations",
         f"{TRIVY}/pkg/types/report.go",
         "refused",
         trivy(),

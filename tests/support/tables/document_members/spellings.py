@@ -65,9 +65,9 @@ ROWS: Final[tuple[Row, ...]] = (
     _spdx3(
         "sbom.licenses",
         "relationships `hasConcludedLicense`, `hasDeclaredLicense`",
-        "the concluded licence, or else the declared licence",
+        "the concluded license, or else the declared license",
         f"{MODEL}/Licensing/Licensing.md",
-        "no licence: refused by `allow`",
+        "no license: refused by `allow`",
         {"licenses": {"allow": ["MIT"]}},
         document(package(), *expression("MIT")),
         *(document(package(), *expression("AGPL-3.0-only")), "LicenseDenied"),
@@ -76,7 +76,7 @@ ROWS: Final[tuple[Row, ...]] = (
     _spdx3(
         "sbom.requireSupplier",
         "`suppliedBy`",
-        "the person or organisation that distributes the package",
+        "the person or organization that distributes the package",
         f"{MODEL}/Core/Properties/suppliedBy.md",
         "refused",
         {"requireSupplier": True},

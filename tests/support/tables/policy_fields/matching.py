@@ -8,7 +8,7 @@ from tests.support.builders.policies import (
 )
 from tests.support.signers.keys import signing_key
 from tests.support.tables.policy_fields.case import FieldCase
-from tests.support.tables.policy_fields.specs import AWAY, LABELLED, SIGNED, selecting
+from tests.support.tables.policy_fields.specs import AWAY, LABELED, SIGNED, selecting
 
 CASES: dict[str, FieldCase] = {
     "signatureRepositories": FieldCase(
@@ -107,7 +107,7 @@ CASES: dict[str, FieldCase] = {
         ("Deny", "Allow"),
         "NoEvidence",
         (),
-        LABELLED,
+        LABELED,
     ),
     "match.objectSelector.matchLabels": FieldCase(
         spec(**selecting({"objectSelector": {"matchLabels": {"app": "web"}}})),
@@ -115,7 +115,7 @@ CASES: dict[str, FieldCase] = {
         ("Deny", "Allow"),
         "NoEvidence",
         (),
-        LABELLED,
+        LABELED,
     ),
     "match.objectSelector.matchExpressions": FieldCase(
         spec(**selecting({"objectSelector": {}})),
@@ -123,7 +123,7 @@ CASES: dict[str, FieldCase] = {
         ("Deny", "Allow"),
         "NoEvidence",
         (),
-        LABELLED,
+        LABELED,
     ),
     "match.objectSelector.matchExpressions.key": FieldCase(
         spec(**selecting({"objectSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}})),
@@ -131,7 +131,7 @@ CASES: dict[str, FieldCase] = {
         ("Deny", "Allow"),
         "NoEvidence",
         (),
-        LABELLED,
+        LABELED,
     ),
     "match.objectSelector.matchExpressions.operator": FieldCase(
         spec(**selecting({"objectSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]}})),
@@ -139,7 +139,7 @@ CASES: dict[str, FieldCase] = {
         ("Deny", "Allow"),
         "NoEvidence",
         (),
-        LABELLED,
+        LABELED,
     ),
     "match.objectSelector.matchExpressions.values": FieldCase(
         spec(**selecting({"objectSelector": {"matchExpressions": [{"key": "app", "operator": "In", "values": ["web"]}]}})),
@@ -147,6 +147,6 @@ CASES: dict[str, FieldCase] = {
         ("Deny", "Allow"),
         "NoEvidence",
         (),
-        LABELLED,
+        LABELED,
     ),
 }

@@ -123,4 +123,4 @@ def authority_of(*keys: dict[str, Any]) -> dict[str, Any]:
 OUTSIDE = "OutsideValidity"
 TWO = (authority_for("release", role="engineering"), authority_for("ci", role="quality"))
 ANY_OF = {"of": ["release", "ci"]}
-LABELLED = {"workload": Workload("shop", {"app": "web"}, "Pod")}
+LABELED = {"workload": Workload("shop", {"app": "web"}, "Pod")}

@@ -114,7 +114,7 @@ def test_a_feed_agrees_with_the_algorithm_of_the_schema(ecosystem: str) -> None:
 def test_adjacent_intervals_may_be_written_in_any_order(end: str) -> None:
     source, versions = random.Random(end), [f"{number}.0.0" for number in range(1, 12)]
     for _ in range(200):
-        # The ends are at every second version, and neighbouring intervals may share one.
+        # The ends are at every second version, and neighboring intervals may share one.
         ends = sorted(source.choices(range(0, len(versions), 2), k=2 * source.randrange(1, 4)))
         pairs = sorted({pair for pair in zip(ends[::2], ends[1::2], strict=True) if end != "fixed" or pair[0] < pair[1]})
         events = [event for first, last in pairs for event in ({"introduced": versions[first]}, {end: versions[last]})]

@@ -78,7 +78,7 @@ def test_an_invalid_expression_is_refused_when_the_policy_compiles(text: str, wo
     assert words in str(compile_error(text))
 
 
-def test_an_error_about_a_misspelt_variable_suggests_the_correct_name() -> None:
+def test_an_error_about_a_misspelled_variable_suggests_the_correct_name() -> None:
     assert "expected image.name (did you mean it?)" in str(compile_error("image.nmae == 'x'"))
 
 

@@ -65,7 +65,7 @@ PURLS = (
 )
 NEEDED = frozenset({"name", "version", "versionInfo", "referenceType", "referenceLocator"})
 SOURCES = ("core", "Core", "libstdc++", "xz", " core", "c\u00f8re")
-LICENCES = ("MIT", "GPL-3.0-only", "MIT OR GPL-3.0-only", "NOASSERTION", "The licence", "LicenseRef-acme", " ")
+LICENSES = ("MIT", "GPL-3.0-only", "MIT OR GPL-3.0-only", "NOASSERTION", "The license", "LicenseRef-acme", " ")
 
 
 class Writer:
@@ -98,9 +98,9 @@ class Writer:
             name=NAMES,
             version=VERSIONS,
             purl=PURLS,
-            licenses=self._licences,
+            licenses=self._licenses,
             supplier=lambda: self.record(name=("Acme", "NONE")),
-            evidence=lambda: self.record(licenses=self._licences),
+            evidence=lambda: self.record(licenses=self._licenses),
             properties=partial(self.several, self._property, 3),
             **(inner if self._random.random() < 0.2 else {}),
         )
@@ -109,10 +109,10 @@ class Writer:
         names = tuple(f"aquasecurity:trivy:{name}" for name in ("SrcName", "SrcVersion", "PkgType"))
         return self.record(name=names, value=(*SOURCES, *VERSIONS))
 
-    def _licences(self) -> Any:
-        folded = {"ID": LICENCES} if self._random.random() < self._oddity else {}
-        inner = partial(self.record, id=LICENCES, name=LICENCES, **folded)
-        return self.several(partial(self.record, expression=LICENCES, license=inner), 2)
+    def _licenses(self) -> Any:
+        folded = {"ID": LICENSES} if self._random.random() < self._oddity else {}
+        inner = partial(self.record, id=LICENSES, name=LICENSES, **folded)
+        return self.several(partial(self.record, expression=LICENSES, license=inner), 2)
 
     def spdx(self) -> Any:
         folded = {"NAME": NAMES} if self._random.random() < self._oddity else {}
@@ -124,8 +124,8 @@ class Writer:
             supplier=("Organization: Acme", "Person: ", "NOASSERTION"),
             primaryPackagePurpose=("LIBRARY", "file", "APPLICATION", "CONTAINER"),
             sourceInfo=tuple(f"built package from: {name} 1.0-1" for name in SOURCES),
-            licenseConcluded=LICENCES,
-            licenseDeclared=LICENCES,
+            licenseConcluded=LICENSES,
+            licenseDeclared=LICENSES,
             externalRefs=partial(self.several, partial(self.record, referenceType=kinds, referenceLocator=PURLS), 2),
             **folded,
         )
@@ -162,7 +162,7 @@ RULES = st.builds(
         [
             LicenseLists(),
             LicenseLists(deny=("gpl-*",)),
-            LicenseLists(allow=("mit", "the licence")),
+            LicenseLists(allow=("mit", "the license")),
             *(LicenseLists(deny=("gpl-*",), unrecognized=one) for one in OnFinding),
         ]
     ),

@@ -95,22 +95,22 @@ def test_packages_by_name(document: Document) -> None:
 
 @pytest.mark.parametrize(
     ("document", "component"),
-    [(document, component) for document in DOCUMENTS for component in (*document.licences, *document.hints)],
+    [(document, component) for document in DOCUMENTS for component in (*document.licenses, *document.hints)],
     ids=lambda one: one.file if isinstance(one, Document) else one,
 )
-def test_licence_of_package(document: Document, component: str) -> None:
-    licences = document.licences.get(component, ())
-    assert missed(document, "licenses", licences or document.hints[component], component) == []
-    if licences:
-        questions = ({"licenses": {"allow": allow}} for allow in (list(licences), ["EUPL-1.2"]))
+def test_license_of_package(document: Document, component: str) -> None:
+    licenses = document.licenses.get(component, ())
+    assert missed(document, "licenses", licenses or document.hints[component], component) == []
+    if licenses:
+        questions = ({"licenses": {"allow": allow}} for allow in (list(licenses), ["EUPL-1.2"]))
         allowed, other = reasons(document, questions, component)
         assert allowed is None
         assert other is not None
 
 
 @by_document
-def test_licences_of_other_packages_are_not_found(document: Document) -> None:
-    assert reasons(document, [{"licenses": {"deny": list(document.other_licences)}}]) == [None]
+def test_licenses_of_other_packages_are_not_found(document: Document) -> None:
+    assert reasons(document, [{"licenses": {"deny": list(document.other_licenses)}}]) == [None]
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ ONLY_MIT = LicenseLists(allow=("mit",))
 
 def read(entry: str, *components: dict[str, Any], lists: LicenseLists = ONLY_MIT, **rules: Any) -> ReadResult:
     rules = {"denied": (), "requires_supplier": False, **rules}
-    rule = SbomRule(licences=lists, max_components=100, license_exemptions=(parse_exemption(entry, "package"),), **rules)
+    rule = SbomRule(licenses=lists, max_components=100, license_exemptions=(parse_exemption(entry, "package"),), **rules)
     return rule.read({**bill(CYCLONEDX), "components": list(components)}, ReadContext(IMAGE, CYCLONEDX, 0))
 
 
@@ -94,7 +94,7 @@ def test_an_unclear_range_is_invalid(versions: str) -> None:
         (LicenseLists(deny=("agpl-*",)), "Acme terms", "library"),
         (LicenseLists(unrecognized=OnFinding.WARN), "Acme terms", "library"),
         (LicenseLists(unrecognized=OnFinding.DENY), "Acme terms", "library"),
-        (LicenseLists(unrecognized=OnFinding.DENY), "no licence", "library"),
+        (LicenseLists(unrecognized=OnFinding.DENY), "no license", "library"),
     ],
 )
 def test_every_license_rule_is_waived_for_that_package_alone(lists: LicenseLists, license_name: str, kind: str) -> None:

@@ -15,12 +15,12 @@ from tests.support.builders.policies import policy_document, reason_codes, spec,
 from tests.support.signers import sigstore
 from tests.support.signers.authorities import ISSUER, SUBJECT
 from tests.support.signers.keys import signing_key
-from tests.support.tables.document_members import licences, packages, provenance, scankinds, spellings, vulnerabilities
+from tests.support.tables.document_members import licenses, packages, provenance, scankinds, spellings, vulnerabilities
 from tests.support.tables.document_members.row import Row
 
 PAGE: Final = Path("tests/support/tables/document_members/README.md")
 HEADING: Final = "# What each member of a document means\n"
-ROWS: Final = (*provenance.ROWS, *packages.ROWS, *licences.ROWS, *spellings.ROWS, *vulnerabilities.ROWS, *scankinds.ROWS)
+ROWS: Final = (*provenance.ROWS, *packages.ROWS, *licenses.ROWS, *spellings.ROWS, *vulnerabilities.ROWS, *scankinds.ROWS)
 PRIVATE: Final = sigstore.PrivateSigstore("private")
 
 

@@ -1,4 +1,4 @@
-"""Documents and rules with exactly one fault, each beside its valid neighbour."""
+"""Documents and rules with exactly one fault, each beside its valid neighbor."""
 
 from typing import Any
 
@@ -37,21 +37,21 @@ _KNOWN_ONLY = {**_NO_GPL, "onUnrecognized": "Deny"}
 _ONLY_MIT = {"allow": ["MIT"]}
 _MIT_TEXT = "Permission is hereby granted, free of charge, to any person obtaining a copy of this software. " * 3
 _MANY = "MIT/" * (MAX_EXPRESSION_LENGTH // 4)
-LICENCES = {
+LICENSES = {
     "denied after the length limit": (_KNOWN_ONLY, "MIT/ISC", f"{_MANY}GPL-3.0-only"),
     "allowed and denied after the length limit": ({**_NO_GPL, "allow": ["MIT", "GPL-*"]}, "MIT/MIT", f"{_MANY}GPL-3.0-only"),
     "expression too long": (_ONLY_MIT, "MIT OR ISC", "MIT OR " * 600 + "ISC"),
     "expression too deep": (_ONLY_MIT, "(" * 32 + "MIT OR ISC" + ")" * 32, "(" * 33 + "MIT OR ISC" + ")" * 33),
     "exception missing": (_ONLY_MIT, "MIT OR ISC WITH LLVM-exception", "MIT OR ISC WITH"),
-    "text of a denied licence": ({"deny": ["MIT"]}, "ISC", _MIT_TEXT),
+    "text of a denied license": ({"deny": ["MIT"]}, "ISC", _MIT_TEXT),
     "denied words in a text": ({"deny": ["*not for resale*"]}, _MIT_TEXT, f"{_MIT_TEXT} Not for resale."),
     "unknown name not allowed": ({"allow": ["Acme Terms*"], "onUnrecognized": "Deny"}, "Acme Terms", "Other Terms"),
 }
 
 
-@pytest.mark.parametrize("fault", LICENCES)
-def test_a_licence(fault: str) -> None:
-    rule, *names = LICENCES[fault]
+@pytest.mark.parametrize("fault", LICENSES)
+def test_a_license(fault: str) -> None:
+    rule, *names = LICENSES[fault]
     found = [code({"sbom": {"licenses": rule}}, (SPDX, bill(SPDX, licenseDeclared=name))) for name in names]
     assert found == ["", "LicenseDenied"]
 
@@ -83,7 +83,7 @@ def test_the_form_of_an_sbom(fault: str) -> None:
 
 
 @pytest.mark.parametrize("sbom", ["<bom/>", "SPDXVersion: SPDX-2.3\n", {"artifacts": []}])
-def test_an_unsupported_format_is_recognised(sbom: object) -> None:
+def test_an_unsupported_format_is_recognized(sbom: object) -> None:
     with pytest.raises(Refused) as caught:
         read_sbom(sbom)
     assert (caught.value.reason.code, caught.value.reason.has(Clue.UNREAD_SBOM_FORMAT)) == (Code.MALFORMED, True)
@@ -106,7 +106,7 @@ def test_only_npm_has_aliases(kind: str, expected: str) -> None:
 
 
 @pytest.mark.parametrize(("kind", "expected"), [("oci", ""), ("npm", "LicenseDenied")])
-def test_only_a_layer_needs_no_licence(kind: str, expected: str) -> None:
+def test_only_a_layer_needs_no_license(kind: str, expected: str) -> None:
     purl = f"pkg:{kind}/part@1?mediaType=application/vnd.oci.image.layer.v1.tar"
     sbom = bill(SPDX, licenseDeclared="MIT")
     sbom["packages"] += bill(SPDX, SPDXID="SPDXRef-2", externalRefs=[{"referenceType": "purl", "referenceLocator": purl}])[
@@ -266,7 +266,7 @@ def test_provenance_must_agree_with_each_claim(claim: str, valid: str, faulty: s
 
 
 def test_an_sbom_with_a_package_does_not_list_only_images() -> None:
-    image, package = (Component(name="a", version="1", purls=(f"pkg:{kind}/a@1",), licences=()) for kind in ("oci", "npm"))
+    image, package = (Component(name="a", version="1", purls=(f"pkg:{kind}/a@1",), licenses=()) for kind in ("oci", "npm"))
     assert [lists_only_images(listed) for listed in ([image], [image, package])] == [True, False]
 
 

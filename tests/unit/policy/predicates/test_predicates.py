@@ -1,4 +1,4 @@
-"""SBOMs and other predicates: denied packages, licences, and refusal of unreadable documents."""
+"""SBOMs and other predicates: denied packages, licenses, and refusal of unreadable documents."""
 
 import json
 from typing import Any
@@ -83,7 +83,7 @@ def test_ranges() -> None:
             DeniedPackage.parse(wrong, "spec.require[0].sbom.packages.deny[0]")
 
 
-LICENCES = [
+LICENSES = [
     ("MIT", ("MIT",), (), ""),
     ("mit", ("MIT",), (), ""),
     ("GPL-3.0-only", (), ("GPL-*",), "GPL-3.0-only"),
@@ -96,8 +96,8 @@ LICENCES = [
     ("GPL-2.0-only", (), ("GPL-2.0-only WITH Classpath-exception-2.0",), ""),
     ("GPL-2.0-with-classpath-exception", ("GPL-2.0-only",), (), ""),
     ("MIT WITH", ("MIT",), (), "MIT WITH"),
-    ("NOASSERTION", ("MIT",), (), "no licence"),
-    ("", ("MIT",), (), "no licence"),
+    ("NOASSERTION", ("MIT",), (), "no license"),
+    ("", ("MIT",), (), "no license"),
     ("NONE", (), ("GPL-*",), ""),
     ("The GPL-3.0-only, or so", (), ("GPL-*",), "The GPL-3.0-only, or so"),
     ("((MIT)", ("MIT",), (), "((MIT)"),
@@ -121,13 +121,13 @@ LICENCES = [
 ]
 
 
-@pytest.mark.parametrize(("text", "allow", "deny", "bad"), LICENCES, ids=[case[0][:40] for case in LICENCES])
-def test_licences(text: str, allow: tuple[str, ...], deny: tuple[str, ...], bad: str) -> None:
+@pytest.mark.parametrize(("text", "allow", "deny", "bad"), LICENSES, ids=[case[0][:40] for case in LICENSES])
+def test_licenses(text: str, allow: tuple[str, ...], deny: tuple[str, ...], bad: str) -> None:
     lists = LicenseLists(tuple(name.lower() for name in allow), tuple(name.lower() for name in deny))
     assert lists.problem(text)[: len(bad) or None] == bad
 
 
-def test_only_a_star_is_a_wildcard_in_a_licence() -> None:
+def test_only_a_star_is_a_wildcard_in_a_license() -> None:
     assert parse_list_entry("gpl-2.0-with-font-*", "allow") == (
         "gpl-2.0-with-font-*",
         "gpl-2.0-only with font-exception-2.0",
@@ -193,13 +193,13 @@ class TestDocuments:
         for lacking in (bill(CYCLONEDX), bill(CYCLONEDX, supplier={"name": ""}), bill(SPDX, supplier="NOASSERTION")):
             assert code(rule(supplier=True), lacking) is Code.SUPPLIER_MISSING
 
-    def test_cyclonedx_licences_in_each_form(self) -> None:
-        for licences in (
+    def test_cyclonedx_licenses_in_each_form(self) -> None:
+        for licenses in (
             [{"expression": "GPL-3.0-only"}],
             [{"license": {"id": "GPL-3.0-only"}}],
             [{"license": {"name": "GPL-3.0-only"}}],
         ):
-            assert code(rule(deny=("GPL-*",)), bill(CYCLONEDX, licenses=licences)) is Code.LICENSE_DENIED
+            assert code(rule(deny=("GPL-*",)), bill(CYCLONEDX, licenses=licenses)) is Code.LICENSE_DENIED
         both = [{"license": {"id": "MIT"}}, {"license": {"id": "GPL-3.0-only"}}]
         assert code(rule(deny=("GPL-*",)), bill(CYCLONEDX, licenses=both)) is Code.LICENSE_DENIED
         assert code(rule(allow=("MIT",)), bill(CYCLONEDX)) is Code.LICENSE_DENIED

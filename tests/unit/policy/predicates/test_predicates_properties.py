@@ -1,4 +1,4 @@
-"""Readers of SBOMs, licences, scans, OpenVEX and provenance refuse malformed documents and raise no other error."""
+"""Readers of SBOMs, licenses, scans, OpenVEX and provenance refuse malformed documents and raise no other error."""
 
 import contextlib
 from typing import Any

@@ -190,7 +190,7 @@ def test_tekton_s_inputs_are_the_source(made: Any) -> None:
     assert found(with_value(predicate, path, listed[:-1])) == "no Git repository among the inputs of the run"
 
 
-def test_a_tekton_definition_is_recognised_by_address_and_commit() -> None:
+def test_a_tekton_definition_is_recognized_by_address_and_commit() -> None:
     """A repository often has the pipeline on its main branch, and the source on a different branch."""
     main, branch = repository(f"git+{SHOP}.git"), repository(f"git+{SHOP}.git", "1" * 40)
     made = with_value(pipelinerun(), "invocation/configSource", {**main, "entryPoint": "build.yaml"})

@@ -86,10 +86,10 @@ class TestOtherScans:
 
     def test_a_trace_of_the_scanner_for_vulnerabilities(self) -> None:
         low = trivy(trivy_vulnerability(severity="LOW"))["Results"][0] | {"Packages": [{}]}
-        licence = {"Class": "license"}
+        license = {"Class": "license"}
         for document in (
-            predicate(trivy(Results=[low, licence])),
-            predicate(trivy(Results=[{"Class": "os-pkgs"}, licence])),
+            predicate(trivy(Results=[low, license])),
+            predicate(trivy(Results=[{"Class": "os-pkgs"}, license])),
             predicate(listing("license", Metadata={"OS": {"EOSL": True}})),
             invoked(predicate(listing("license")), ["--scanners=vuln,license"]),
         ):

@@ -1,4 +1,4 @@
-"""SPDX 3.0: the rules for SBOMs apply to its packages, licences and suppliers."""
+"""SPDX 3.0: the rules for SBOMs apply to its packages, licenses and suppliers."""
 
 from typing import Any
 
@@ -52,19 +52,19 @@ def test_a_denied_package_in_any_place(denied: dict[str, Any]) -> None:
     assert result(DENY, package(spdxId="urn:other"), denied) == "PackageDenied"
 
 
-def licence_set(kind: str, *members: Any) -> dict[str, Any]:
+def license_set(kind: str, *members: Any) -> dict[str, Any]:
     return {"type": f"expandedlicensing_{kind}junctiveLicenseSet", "expandedlicensing_member": list(members)}
 
 
 @pytest.mark.parametrize(
-    ("licences", "denied", "allowed"),
+    ("licenses", "denied", "allowed"),
     [
         ([MIT], False, True),
         ([GPL], True, False),
         ([MIT, GPL], True, False),
-        ([licence_set("Dis", MIT, GPL)], False, True),
-        ([licence_set("Con", MIT, GPL)], True, False),
-        ([licence_set("Con", GPL, licence_set("Dis", MIT, GPL))], True, False),
+        ([license_set("Dis", MIT, GPL)], False, True),
+        ([license_set("Con", MIT, GPL)], True, False),
+        ([license_set("Con", GPL, license_set("Dis", MIT, GPL))], True, False),
         ([{"type": "expandedlicensing_OrLaterOperator", "expandedlicensing_subjectLicense": GPL}], True, False),
         (
             [
@@ -84,11 +84,11 @@ def licence_set(kind: str, *members: Any) -> dict[str, Any]:
         (["expandedlicensing_NoAssertionLicense"], False, False),
         ([MIT, "expandedlicensing_NoAssertionLicense"], False, False),
         ([GPL, "expandedlicensing_NoAssertionLicense"], True, False),
-        ([MIT, "https://example.com/another-document#licence"], False, False),
+        ([MIT, "https://example.com/another-document#license"], False, False),
     ],
 )
-def test_licence_objects(licences: list[Any], *, denied: bool, allowed: bool) -> None:
-    nodes = (package(), related("hasDeclaredLicense", *licences))
+def test_license_objects(licenses: list[Any], *, denied: bool, allowed: bool) -> None:
+    nodes = (package(), related("hasDeclaredLicense", *licenses))
     assert result({"licenses": {"deny": ["GPL-*"]}}, *nodes) == ("LicenseDenied" if denied else "")
     assert result({"licenses": {"allow": ["MIT"]}}, *nodes) == ("" if allowed else "LicenseDenied")
 
@@ -99,29 +99,29 @@ def test_the_origin_of_a_relationship_as_a_list() -> None:
     assert result({}, package(), {**relationship, "from": ["urn:other", PACKAGE]}) == "Malformed"
 
 
-def test_the_concluded_licence_counts_unless_it_says_nothing() -> None:
+def test_the_concluded_license_counts_unless_it_says_nothing() -> None:
     rule, declared = {"licenses": {"deny": ["GPL-*"]}}, (package(), *expression("GPL-2.0-only"))
     assert result(rule, *declared, *expression("MIT", "hasConcludedLicense")) == ""
     nothing = "https://spdx.org/rdf/3.0.1/terms/ExpandedLicensing/NoAssertionLicense"
     assert result(rule, *declared, related("hasConcludedLicense", nothing)) == "LicenseDenied"
 
 
-def test_licences_of_files_references_and_prefixes() -> None:
+def test_licenses_of_files_references_and_prefixes() -> None:
     rule = {"licenses": {"deny": ["GPL-*"]}}
     file = node("software_File", "File", name="a.c")
     assert result(rule, package(), file, related("hasConcludedLicense", GPL, origin=file["spdxId"])) == "LicenseDenied"
 
-    licence, relationship = expression("LicenseRef-1")
+    license, relationship = expression("LicenseRef-1")
     text = node("simplelicensing_SimpleLicensingText", "Text", simplelicensing_licenseText="GPLv2")
-    licence["simplelicensing_customIdToUri"] = [{"type": "DictionaryEntry", "key": "LicenseRef-1", "value": text["spdxId"]}]
-    assert result(rule, package(), licence, relationship, text) == "LicenseDenied"
+    license["simplelicensing_customIdToUri"] = [{"type": "DictionaryEntry", "key": "LicenseRef-1", "value": text["spdxId"]}]
+    assert result(rule, package(), license, relationship, text) == "LicenseDenied"
 
     in_full = related("HAS_DECLARED_LICENSE", GPL, origin=PACKAGE.replace("SPDXRef:", "https://example.com/1#"))
     context: dict[str, Any] = {"@context": [CONTEXT, {"SPDXRef": "https://example.com/1#"}]}
     assert result(rule, package(), in_full, **context) == "LicenseDenied"
 
 
-CIRCLE = {**licence_set("Con", MIT, "urn:circle"), "spdxId": "urn:circle"}
+CIRCLE = {**license_set("Con", MIT, "urn:circle"), "spdxId": "urn:circle"}
 
 
 @pytest.mark.parametrize(

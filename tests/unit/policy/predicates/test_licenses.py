@@ -1,4 +1,4 @@
-"""Licences in the spellings of SBOM generators: names, URLs, texts and references."""
+"""Licenses in the spellings of SBOM generators: names, URLs, texts and references."""
 
 import base64
 from typing import Any
@@ -8,7 +8,7 @@ import pytest
 from controller.gate.decision.report import Verdict
 from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
 from controller.policy.predicates.licenses.spdx_list import LICENSES
-from controller.policy.predicates.licenses.texts import licences_in_text
+from controller.policy.predicates.licenses.texts import licenses_in_text
 from tests.support.builders.evidence import attestation, bill, statement
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
 from tests.support.signers.keys import signing_key
@@ -21,7 +21,7 @@ NOTICE = """This program is free software: you can redistribute it and/or modify
 under the terms of the GNU Affero General Public License as published by the
 Free Software Foundation, either version 3 of the License, or (at your option)
 any later version."""
-MENTION = "Acme Public License\n\nThis licence is not compatible with the GNU Affero General Public License, Version 3.0."
+MENTION = "Acme Public License\n\nThis license is not compatible with the GNU Affero General Public License, Version 3.0."
 APACHE = "Apache License\nVersion 2.0, January 2004\nhttp://www.apache.org/licenses/\n\nTERMS AND CONDITIONS"
 AGPL_DENIED = {"deny": ["AGPL-*"]}
 CLASSPATH_IDENTIFIER = "GPL-2.0-only WITH Classpath-exception-2.0"
@@ -34,8 +34,8 @@ def evaluated(document: Any, kind: str, licenses: dict[str, Any]) -> str:
     return " ".join((report.verdict.value, *(code.value for code in reason_codes(report))))
 
 
-def stated(*licences: dict[str, Any]) -> dict[str, Any]:
-    return bill(CYCLONEDX, licenses=list(licences))
+def stated(*licenses: dict[str, Any]) -> dict[str, Any]:
+    return bill(CYCLONEDX, licenses=list(licenses))
 
 
 def named(name: str, **more: Any) -> dict[str, Any]:
@@ -66,16 +66,16 @@ DENIED = [
     (named('"GNU AGPL, Version 3";link="https://www.gnu.org/licenses/agpl-3.0.html"'), "OSGi's header"),
     (
         named("MIT;description='a',Acme;link=https://www.gnu.org/licenses/agpl-3.0.html"),
-        "the second licence of OSGi's header",
+        "the second license of OSGi's header",
     ),
     (named('"Acme"', **text(AGPL)), "a text beside OSGi's header"),
     (named('MIT;also="AGPL-3.0-only"'), "an attribute that OSGi's header does not have"),
 ]
 
 
-@pytest.mark.parametrize("licence", [one for one, _ in DENIED], ids=[what for _, what in DENIED])
-def test_a_denied_licence_is_found(licence: dict[str, Any]) -> None:
-    assert evaluated(stated(licence), CYCLONEDX, AGPL_DENIED) == "Deny LicenseDenied"
+@pytest.mark.parametrize("license", [one for one, _ in DENIED], ids=[what for _, what in DENIED])
+def test_a_denied_license_is_found(license: dict[str, Any]) -> None:
+    assert evaluated(stated(license), CYCLONEDX, AGPL_DENIED) == "Deny LicenseDenied"
 
 
 ADMITTED = [
@@ -90,9 +90,9 @@ ADMITTED = [
 ]
 
 
-@pytest.mark.parametrize("licence", [one for one, _ in ADMITTED], ids=[what for _, what in ADMITTED])
-def test_a_similar_licence_is_not_the_denied_licence(licence: dict[str, Any]) -> None:
-    assert evaluated(stated(licence), CYCLONEDX, AGPL_DENIED) == "Allow"
+@pytest.mark.parametrize("license", [one for one, _ in ADMITTED], ids=[what for _, what in ADMITTED])
+def test_a_similar_license_is_not_the_denied_license(license: dict[str, Any]) -> None:
+    assert evaluated(stated(license), CYCLONEDX, AGPL_DENIED) == "Allow"
 
 
 APACHE_NOTICE = """Copyright 2017 Acme
@@ -105,7 +105,7 @@ CLASSPATH = "GNU General Public License, version 2 (GPL2), with the classpath ex
 
 
 @pytest.mark.parametrize(
-    ("licence", "denied", "others"),
+    ("license", "denied", "others"),
     [
         (named(BUNDLE), "Apache-2.0", "MIT"),
         (named("declared license file: LICENSE", **text(APACHE_NOTICE)), "Apache-2.0", "Apache-1.1"),
@@ -117,9 +117,9 @@ CLASSPATH = "GNU General Public License, version 2 (GPL2), with the classpath ex
         ({"expression": "GPL-2.0-only"}, "GPL-2.0-only", "GPL-2.0-or-later"),
     ],
 )
-def test_only_the_named_licence_is_denied(licence: dict[str, Any], denied: str, others: str) -> None:
-    assert evaluated(stated(licence), CYCLONEDX, {"deny": [denied]}) == "Deny LicenseDenied"
-    assert evaluated(stated(licence), CYCLONEDX, {"deny": [others]}) == "Allow"
+def test_only_the_named_license_is_denied(license: dict[str, Any], denied: str, others: str) -> None:
+    assert evaluated(stated(license), CYCLONEDX, {"deny": [denied]}) == "Deny LicenseDenied"
+    assert evaluated(stated(license), CYCLONEDX, {"deny": [others]}) == "Allow"
 
 
 ALLOWED = [
@@ -135,7 +135,7 @@ ALLOWED = [
     ([named("GPL v2 with Acme Exception")], ["GPL-2.0-only"], "Deny LicenseDenied"),
     ([named("BSD License", url="https://opensource.org/licenses/BSD-3-Clause")], ["BSD-3-Clause"], "Allow"),
     ([named("MIT, not for sale", url="https://opensource.org/licenses/MIT")], ["MIT"], "Deny LicenseDenied"),
-    ([named("CUSTOM", **text(APACHE))], ["Apache-2.0"], "Deny LicenseDenied"),  # the following text may restrict the licence
+    ([named("CUSTOM", **text(APACHE))], ["Apache-2.0"], "Deny LicenseDenied"),  # the following text may restrict the license
     ([named("License :: OSI Approved :: Apache Software License")], ["Apache-2.0"], "Deny LicenseDenied"),
     (
         [named("License :: OSI Approved :: Apache Software License"), {"license": {"id": "Apache-2.0"}}],
@@ -168,9 +168,9 @@ ALLOWED = [
 ]
 
 
-@pytest.mark.parametrize(("licences", "allow", "expected"), ALLOWED)
-def test_a_list_of_allowed_licences(licences: list[dict[str, Any]], allow: list[str], expected: str) -> None:
-    assert evaluated(stated(*licences), CYCLONEDX, {"allow": allow}) == expected
+@pytest.mark.parametrize(("licenses", "allow", "expected"), ALLOWED)
+def test_a_list_of_allowed_licenses(licenses: list[dict[str, Any]], allow: list[str], expected: str) -> None:
+    assert evaluated(stated(*licenses), CYCLONEDX, {"allow": allow}) == expected
 
 
 @pytest.mark.slow
@@ -211,7 +211,7 @@ REFERENCES = [
     ("LicenseRef-1", {"name": "Acme", "extractedText": 'This component is licensed under "AGPLv3+"'}, AGPL_DENIED, False),
     ("DocumentRef-a:LicenseRef-1", {"name": "MIT"}, {"allow": ["MIT"]}, False),  # another document's reference
     ("LicenseRef-2", {"name": "MIT"}, {"allow": ["MIT"]}, False),
-    ("LicenseRef-AGPL-3.0", {}, AGPL_DENIED, False),  # the document has no definition, and the name identifies the licence
+    ("LicenseRef-AGPL-3.0", {}, AGPL_DENIED, False),  # the document has no definition, and the name identifies the license
 ]
 
 
@@ -227,8 +227,8 @@ def test_references_are_resolved_within_the_document(
     ("name", "denied"),
     [("LicenseRef-Acme", "LicenseRef-Acme"), ("LicenseRef-AGPL-3.0", "AGPL-*"), ("Custom", "Custom*"), ("Custom", "AGPL-*")],
 )
-def test_another_licence_beside_an_identifier_counts(name: str, denied: str) -> None:
-    """Only names that refer to a licence, such as `LICENSE.txt`, can stand for the identifier beside them."""
+def test_another_license_beside_an_identifier_counts(name: str, denied: str) -> None:
+    """Only names that refer to a license, such as `LICENSE.txt`, can stand for the identifier beside them."""
     both = stated({"license": {"id": "MIT"}}, named(name, **text(AGPL)))
     assert evaluated(both, CYCLONEDX, {"deny": [denied]}) == "Deny LicenseDenied"
     assert evaluated(both, CYCLONEDX, {"deny": ["GPL-3.0-only"]}) == "Allow"
@@ -251,21 +251,21 @@ def test_a_document_cannot_redefine_an_identifier_of_the_spdx_list() -> None:
     assert evaluated(document, SPDX, {"allow": ["MIT", "AGPL-3.0-only"]}) == "Allow"
 
 
-def test_licences_in_the_evidence_field_are_used_if_none_are_declared() -> None:
+def test_licenses_in_the_evidence_field_are_used_if_none_are_declared() -> None:
     found = {"licenses": [{"license": {"id": "AGPL-3.0-only"}}]}
     for name, expected in (("NOASSERTION", "Deny LicenseDenied"), ("MIT", "Allow")):
         document = bill(CYCLONEDX, licenses=[named(name)], evidence=found)
         assert evaluated(document, CYCLONEDX, AGPL_DENIED) == expected
 
 
-def about(kind: str, licence: str) -> dict[str, Any]:
-    """A CycloneDX document about something that has a licence."""
-    root = {"type": kind, "name": "shop/web", "licenses": [named(licence)]}
+def about(kind: str, license: str) -> dict[str, Any]:
+    """A CycloneDX document about something that has a license."""
+    root = {"type": kind, "name": "shop/web", "licenses": [named(license)]}
     return {**bill(CYCLONEDX, licenses=[named("MIT")]), "metadata": {"component": root}}
 
 
 @pytest.mark.parametrize(
-    ("kind", "licence", "licenses", "expected"),
+    ("kind", "license", "licenses", "expected"),
     [
         ("application", "AGPL-3.0-only", AGPL_DENIED, "Deny LicenseDenied"),
         ("application", "UNLICENSED", {**AGPL_DENIED, "onUnrecognized": "Deny"}, "Allow"),
@@ -273,19 +273,19 @@ def about(kind: str, licence: str) -> dict[str, Any]:
         ("container", "AGPL-3.0-only", AGPL_DENIED, "Allow"),  # the image itself
     ],
 )
-def test_the_licence_of_the_documents_main_component(
-    kind: str, licence: str, licenses: dict[str, Any], expected: str
+def test_the_license_of_the_documents_main_component(
+    kind: str, license: str, licenses: dict[str, Any], expected: str
 ) -> None:
     """cyclonedx-npm and `npm sbom` describe a single program in the image, and its packages."""
-    assert evaluated(about(kind, licence), CYCLONEDX, licenses) == expected
-    program = {"name": "web", "SPDXID": "SPDXRef-web", "versionInfo": "1", "licenseDeclared": licence}
+    assert evaluated(about(kind, license), CYCLONEDX, licenses) == expected
+    program = {"name": "web", "SPDXID": "SPDXRef-web", "versionInfo": "1", "licenseDeclared": license}
     document = bill(SPDX, licenseDeclared="MIT")
     document["packages"] += [{**program, "primaryPackagePurpose": "CONTAINER" if kind == "container" else "LIBRARY"}]
     assert evaluated({**document, "documentDescribes": ["SPDXRef-web"]}, SPDX, licenses) == expected
 
 
 @pytest.mark.parametrize(
-    ("licence", "licenses", "expected"),
+    ("license", "licenses", "expected"),
     [
         ("AGPL-3.0-only", AGPL_DENIED, "Deny LicenseDenied"),
         ("LicenseRef-Acme", {**AGPL_DENIED, "onUnrecognized": "Deny"}, "Allow"),
@@ -293,16 +293,16 @@ def test_the_licence_of_the_documents_main_component(
         ("NOASSERTION", {"allow": ["MIT"]}, "Allow"),
     ],
 )
-def test_the_licence_of_a_file(licence: str, licenses: dict[str, Any], expected: str) -> None:
+def test_the_license_of_a_file(license: str, licenses: dict[str, Any], expected: str) -> None:
     cyclonedx, spdx = bill(CYCLONEDX, licenses=[named("MIT")]), bill(SPDX, licenseDeclared="MIT")
-    file = {"name": "a.py", "SPDXID": "SPDXRef-a", "primaryPackagePurpose": "FILE", "licenseDeclared": licence}
-    listed = [{"type": "file", "name": "a.py", "licenses": [named(licence)]}]
-    found = [{"type": "file", "name": "a.py", "evidence": {"licenses": [named(licence)]}}]
+    file = {"name": "a.py", "SPDXID": "SPDXRef-a", "primaryPackagePurpose": "FILE", "licenseDeclared": license}
+    listed = [{"type": "file", "name": "a.py", "licenses": [named(license)]}]
+    found = [{"type": "file", "name": "a.py", "evidence": {"licenses": [named(license)]}}]
     for components in (listed, found):
         document = {**cyclonedx, "components": [*cyclonedx["components"], *components]}
         assert evaluated(document, CYCLONEDX, licenses) == expected
     assert evaluated({**spdx, "packages": [*spdx["packages"], file]}, SPDX, licenses) == expected
-    assert evaluated({**spdx, "files": [{"fileName": "./a.py", "licenseConcluded": licence}]}, SPDX, licenses) == expected
+    assert evaluated({**spdx, "files": [{"fileName": "./a.py", "licenseConcluded": license}]}, SPDX, licenses) == expected
 
 
 def test_a_files_section_that_is_not_a_list_is_malformed() -> None:
@@ -310,7 +310,7 @@ def test_a_files_section_that_is_not_a_list_is_malformed() -> None:
     assert evaluated(document, SPDX, AGPL_DENIED) == "Deny Malformed"
 
 
-def test_a_pattern_for_references_does_not_mean_several_licences_of_a_java_archive() -> None:
+def test_a_pattern_for_references_does_not_mean_several_licenses_of_a_java_archive() -> None:
     assert evaluated(stated(named("MIT;link='https://a.example',ISC")), CYCLONEDX, {"deny": ["LicenseRef-*"]}) == "Allow"
 
 
@@ -332,7 +332,7 @@ UNRECOGNIZED = [
 
 
 @pytest.mark.parametrize(("name", "unknown"), UNRECOGNIZED)
-def test_unrecognized_licences(name: str, *, unknown: bool) -> None:
+def test_unrecognized_licenses(name: str, *, unknown: bool) -> None:
     """The default passes them and says so, `Warn` warns, `Deny` refuses."""
     document = stated(named(name))
     for wanted, expected in (
@@ -346,22 +346,22 @@ def test_unrecognized_licences(name: str, *, unknown: bool) -> None:
         report = verdict(checked, attestation(statement(CYCLONEDX, document), signing_key()))
         assert report.verdict is (expected if unknown else Verdict.ALLOW)
         note = report.policies[0].requirements[0].note
-        assert ("1 licence is not recognised" in note) is (unknown and wanted is None)
+        assert ("1 license is not recognized" in note) is (unknown and wanted is None)
 
 
-def test_a_refusal_distinguishes_unrecognized_from_denied_licences() -> None:
+def test_a_refusal_distinguishes_unrecognized_from_denied_licenses() -> None:
     licenses = {"deny": ["AGPL-*"], "onUnrecognized": "Deny"}
     checked = policy_document(spec(require=[{"name": "bill", "onMissing": "Deny", "sbom": {"licenses": licenses}}]))
-    for name, message in (("permissive", "not recognised"), ("AGPL-3.0-only", "not accepted")):
+    for name, message in (("permissive", "not recognized"), ("AGPL-3.0-only", "not accepted")):
         report = verdict(checked, attestation(statement(CYCLONEDX, stated(named(name))), signing_key()))
         reason = report.policies[0].requirements[0].reason
         assert reason
-        assert reason.message == f"a licence in the image is {message}"
+        assert reason.message == f"a license in the image is {message}"
         assert ("agpl-*" in reason.expected) is (name != "permissive")
 
 
-def test_a_name_without_version_may_be_a_denied_licence() -> None:
-    """`MPL` is denied where each version is, and not recognised where only some are."""
+def test_a_name_without_version_may_be_a_denied_license() -> None:
+    """`MPL` is denied where each version is, and not recognized where only some are."""
     document = stated(named("MPL"))
     assert evaluated(document, CYCLONEDX, {"deny": ["MPL-*"]}) == "Deny LicenseDenied"
     assert evaluated(document, CYCLONEDX, {"deny": ["MPL-1.1"]}) == "Allow"
@@ -371,13 +371,13 @@ def test_a_name_without_version_may_be_a_denied_licence() -> None:
 @pytest.mark.parametrize(
     ("name", "denied"), [("Affero GPL", "AGPL-*"), ("GNU Lesser GPL", "LGPL-*"), ("General Public License", "GPL-*")]
 )
-def test_names_of_gnu_licences_without_a_version(name: str, denied: str) -> None:
-    for licence in (name, f"{name}, MIT"):
-        assert evaluated(stated(named(licence)), CYCLONEDX, {"deny": [denied]}) == "Deny LicenseDenied"
-        assert evaluated(stated(named(licence)), CYCLONEDX, {"deny": ["MPL-*"]}) == "Allow"
+def test_names_of_gnu_licenses_without_a_version(name: str, denied: str) -> None:
+    for license in (name, f"{name}, MIT"):
+        assert evaluated(stated(named(license)), CYCLONEDX, {"deny": [denied]}) == "Deny LicenseDenied"
+        assert evaluated(stated(named(license)), CYCLONEDX, {"deny": ["MPL-*"]}) == "Allow"
 
 
-def test_a_text_in_place_of_an_object_states_a_licence() -> None:
+def test_a_text_in_place_of_an_object_states_a_license() -> None:
     document = bill(CYCLONEDX, licenses=["AGPL-3.0-only"])
     assert evaluated(document, CYCLONEDX, {"deny": ["AGPL-*"]}) == "Deny LicenseDenied"
     assert evaluated(document, CYCLONEDX, {"deny": ["MPL-*"]}) == "Allow"
@@ -402,14 +402,14 @@ def test_fedoras_former_short_names() -> None:
     assert {name.partition("-")[0] for name in possible_identifiers("GFDL")} == {"GFDL"}
 
 
-def test_each_licence_of_the_list_is_found_by_its_name_and_text() -> None:
-    """Names and first words that several licences share never lead to a licence that does not share them."""
+def test_each_license_of_the_list_is_found_by_its_name_and_text() -> None:
+    """Names and first words that several licenses share never lead to a license that does not share them."""
     for identifier, listed in LICENSES.items():
         assert identifier_of(identifier) == identifier
         found = identifier_of(listed.name)
         assert not found or LICENSES[found].name.startswith(listed.name[:3]) or found == identifier, listed
         if listed.opening:
-            assert (identifier,) in licences_in_text(listed.opening)
+            assert (identifier,) in licenses_in_text(listed.opening)
 
 
 @pytest.mark.parametrize(
@@ -432,7 +432,7 @@ def test_a_document_without_software_is_no_sbom(content: dict[str, Any]) -> None
     assert evaluated(with_software, CYCLONEDX, {}) == "Allow"
 
 
-def test_cryptography_beside_software_needs_no_licence() -> None:
+def test_cryptography_beside_software_needs_no_license() -> None:
     document = stated({"expression": "MIT"})
     document["components"].append({"type": "cryptographic-asset", "name": "RSA-2048"})
     assert evaluated(document, CYCLONEDX, {"allow": ["MIT"]}) == "Allow"

@@ -1,4 +1,4 @@
-"""`catalogue.md` has the webhook's answer for every row of the table of advice. `SIGWARD_SNAPSHOTS=write` renews it."""
+"""`catalog.md` has the webhook's answer for every row of the table of advice. `SIGWARD_SNAPSHOTS=write` renews it."""
 
 import os
 import re
@@ -18,12 +18,12 @@ from tests.support.tables.advice.follower import faults_of_advice
 from tests.support.tables.advice.outputs import fixed
 from tests.support.tables.advice.scenario import AdviceRow, Scenario
 
-CATALOGUE = Path(__file__).parent / "catalogue.md"
+CATALOG = Path(__file__).parent / "catalog.md"
 HEAD = """\
 # Every refusal and warning
 
 Each entry has the answer of the webhook in mode `Enforce`, and then in mode `Warn` if that differs.
-`test_catalogue.py` writes this file. It gives hosts, hashes and sizes a fixed value.
+`test_catalog.py` writes this file. It gives hosts, hashes and sizes a fixed value.
 The catalog continues with [imported policies](imported.md) and [the examples](../../repository/docs/refusals.md).
 """
 
@@ -48,7 +48,7 @@ async def answers(row: AdviceRow, folder: Path, kinds: set[Kind]) -> list[tuple[
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("without_lag")
-async def test_the_catalogue_is_current_and_has_every_kind(tmp_path: Path) -> None:
+async def test_the_catalog_is_current_and_has_every_kind(tmp_path: Path) -> None:
     kinds: set[Kind] = set()
     parts = [HEAD]
     for row in ROWS:
@@ -59,13 +59,13 @@ async def test_the_catalogue_is_current_and_has_every_kind(tmp_path: Path) -> No
             for line in lines:
                 assert not line.startswith("Warning: ") or re.fullmatch(rf"Warning: (?=Sigward).{{1,{MAX_WARNING}}}", line)
     if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
-        CATALOGUE.write_text("\n".join(parts), encoding="utf-8")
-    assert "\n".join(parts) == CATALOGUE.read_text(encoding="utf-8"), __doc__
+        CATALOG.write_text("\n".join(parts), encoding="utf-8")
+    assert "\n".join(parts) == CATALOG.read_text(encoding="utf-8"), __doc__
     assert set(Kind) - kinds == set()
 
 
 def test_refusals_are_short() -> None:
-    blocks = CATALOGUE.read_text(encoding="utf-8").replace("\n    ", "\n").split("\n\n")
+    blocks = CATALOG.read_text(encoding="utf-8").replace("\n    ", "\n").split("\n\n")
     refusals = [block.partition("\nWarning")[0] for block in blocks if block.startswith("Sigward refused")]
     assert median(len(text) for text in refusals if text.count("\n- ") == 1) <= 420
     (wrong_branch,) = (text for text in refusals if "fix-login" in text)

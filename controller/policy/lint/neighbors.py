@@ -10,11 +10,11 @@ _CLUSTER_SCOPE: Final = ""
 """The namespace in the ID of a cluster policy."""
 
 
-class Neighbours:
+class Neighbors:
     """An index of policies by their namespace and by the *prefix* of their image patterns: the text before the first `*`.
 
     Two patterns can match the same name only if the longer prefix begins with the shorter prefix. So `ghcr.io/acme/**` is a
-    neighbour of `ghcr.io/**`, but not of `ghcr.io/corp/*`.
+    neighbor of `ghcr.io/**`, but not of `ghcr.io/corp/*`.
     """
 
     def __init__(self, policies: Sequence[LintedPolicy]) -> None:

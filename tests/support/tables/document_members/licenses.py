@@ -1,4 +1,4 @@
-"""Rows of the table of meanings: licences, and which documents count as an SBOM."""
+"""Rows of the table of meanings: licenses, and which documents count as an SBOM."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -21,8 +21,8 @@ _AGPL: Final = "GNU AFFERO GENERAL PUBLIC LICENSE\n Version 3, 19 November 2007\
 _MPL: Final = "Mozilla Public License Version 2.0\n==================================\n\n1. Definitions\n\n1.1. Contributor"
 
 
-def _cyclonedx(*licences: Mapping[str, Any]) -> dict[str, Any]:
-    return bill(_CYCLONEDX, licenses=list(licences))
+def _cyclonedx(*licenses: Mapping[str, Any]) -> dict[str, Any]:
+    return bill(_CYCLONEDX, licenses=list(licenses))
 
 
 def _named(name: str, **more: Any) -> dict[str, Any]:
@@ -39,11 +39,11 @@ def _components(*kinds: str) -> dict[str, Any]:
     return {**bill(_CYCLONEDX), "components": [{"type": kind, "name": "x", "version": "1"} for kind in kinds]}
 
 
-def _cyclonedx_file(*licences: Mapping[str, Any]) -> dict[str, Any]:
+def _cyclonedx_file(*licenses: Mapping[str, Any]) -> dict[str, Any]:
     document = bill(_CYCLONEDX)
     return {
         **document,
-        "components": [*document["components"], {"type": "file", "name": "a.py", "licenses": list(licences)}],
+        "components": [*document["components"], {"type": "file", "name": "a.py", "licenses": list(licenses)}],
     }
 
 
@@ -86,9 +86,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="SPDX: Syft, Trivy",
         member="`packages[].licenseConcluded`",
-        meaning="the licence that an analysis found; it counts instead of `licenseDeclared`",
+        meaning="the license that an analysis found; it counts instead of `licenseDeclared`",
         link="https://spdx.github.io/spdx-spec/v2.3/package-information/#713-concluded-license-field",
-        absent="the declared licence counts, also for `NOASSERTION` and `NONE`",
+        absent="the declared license counts, also for `NOASSERTION` and `NONE`",
         require=_DENIED,
         predicate_type=_SPDX,
         good=_spdx("MIT", "AGPL-3.0-only"),
@@ -101,9 +101,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="SPDX: sbom4files",
         member="`files[].licenseConcluded`",
-        meaning="the licence of a file; `licenseInfoInFiles` lists licences that the file only mentions, and does not count",
+        meaning="the license of a file; `licenseInfoInFiles` lists licenses that the file only mentions, and does not count",
         link="https://spdx.github.io/spdx-spec/v2.3/file-information/#85-concluded-license-field",
-        absent="no effect: files need no licence",
+        absent="no effect: files need no license",
         require=_DENIED,
         predicate_type=_SPDX,
         good=_spdx_file("MIT", "AGPL-3.0-only"),
@@ -116,9 +116,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="CycloneDX: sbom4files",
         member="`components[].licenses` of a component of type `file`",
-        meaning="the licence of a file",
+        meaning="the license of a file",
         link=f"{_DOCUMENTATION}components_items_licenses",
-        absent="no effect: files need no licence",
+        absent="no effect: files need no license",
         require=_DENIED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx_file({"license": {"id": "MIT"}}),
@@ -131,9 +131,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="SPDX: Syft, Trivy",
         member="`hasExtractedLicensingInfos[].name`",
-        meaning="the licence that a `LicenseRef-…` stands for, as the package names it: `AGPLv3+`",
+        meaning="the license that a `LicenseRef-…` stands for, as the package names it: `AGPLv3+`",
         link="https://spdx.github.io/spdx-spec/v2.3/other-licensing-information-detected/",
-        absent="the text or an address names the licence; without them it is not recognised",
+        absent="the text or an address names the license; without them it is not recognized",
         require=_DENIED,
         predicate_type=_SPDX,
         good=_spdx("NOASSERTION", "LicenseRef-1", name="ASL 2.0"),
@@ -146,9 +146,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="SPDX: Syft",
         member="`hasExtractedLicensingInfos[].extractedText`",
-        meaning="the licence's text, or its name if `name` is absent",
+        meaning="the license's text, or its name if `name` is absent",
         link=_SYFT,
-        absent="the licence is not recognised",
+        absent="the license is not recognized",
         require=_DENIED,
         predicate_type=_SPDX,
         good=_spdx("NOASSERTION", "LicenseRef-1", extractedText="MIT"),
@@ -163,7 +163,7 @@ ROWS: Final[tuple[Row, ...]] = (
         member="`components[].licenses[].license.name`",
         meaning="the manifest header `Bundle-License`: names, each with attributes such as `link`",
         link="https://docs.osgi.org/specification/osgi.core/8.0.0/framework.module.html",
-        absent="only the name states the licence",
+        absent="only the name states the license",
         require=_DENIED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx(_named('"Acme";link="https://www.apache.org/licenses/LICENSE-2.0.txt"')),
@@ -206,9 +206,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="CycloneDX for .NET",
         member="`components[].licenses[].license.url`",
-        meaning="the licence's address, if the name is only `Unknown - See URL`",
+        meaning="the license's address, if the name is only `Unknown - See URL`",
         link="https://github.com/CycloneDX/cyclonedx-dotnet/blob/HEAD/docs/license-resolution.md",
-        absent="the licence is not recognised",
+        absent="the license is not recognized",
         require=_DENIED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx(_named("Unknown - See URL", url="https://www.apache.org/licenses/LICENSE-2.0")),
@@ -221,9 +221,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="CycloneDX: cdxgen, cyclonedx-py",
         member="`components[].licenses[].license.text`",
-        meaning="the licence's text, plain or in base64; read only if nothing else states the licence",
+        meaning="the license's text, plain or in base64; read only if nothing else states the license",
         link=f"{_DOCUMENTATION}components_items_licenses",
-        absent="the licence is not recognised",
+        absent="the license is not recognized",
         require=_DENIED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx(_named("CUSTOM", text={"content": _MPL})),
@@ -236,9 +236,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="CycloneDX 1.7",
         member="`components[].licenses[].expressionDetails`",
-        meaning="text and address of the licences in `expression`",
+        meaning="text and address of the licenses in `expression`",
         link=f"{_DOCUMENTATION}components_items_licenses",
-        absent="a `LicenseRef-…` in the expression is not recognised",
+        absent="a `LicenseRef-…` in the expression is not recognized",
         require=_DENIED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx(
@@ -261,9 +261,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="CycloneDX 1.6",
         member="`components[].licenses[].license.acknowledgement`",
-        meaning="`concluded` marks a licence that an analysis found; it counts instead of the declared licences, as in SPDX",
+        meaning="`concluded` marks a license that an analysis found; it counts instead of the declared licenses, as in SPDX",
         link=f"{_DOCUMENTATION}components_items_licenses",
-        absent="all licences apply",
+        absent="all licenses apply",
         require=_DENIED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx(_named("MIT", acknowledgement="concluded"), _named("AGPL-3.0-only", acknowledgement="declared")),
@@ -276,9 +276,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.deny",
         tool="Syft, of RPM packages",
         member="`components[].licenses[].license.name`",
-        meaning="Fedora's former short name of the licence: `AGPLv3+`, `MPLv2.0`",
+        meaning="Fedora's former short name of the license: `AGPLv3+`, `MPLv2.0`",
         link="https://docs.fedoraproject.org/en-US/legal/update-existing-packages/",
-        absent="a component without a licence passes `deny`, and never `allow`",
+        absent="a component without a license passes `deny`, and never `allow`",
         require=_DENIED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx(_named("MPLv2.0")),
@@ -291,7 +291,7 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.allow",
         tool="cyclonedx-py",
         member="`components[].licenses[].license.name`",
-        meaning="a classifier beside the identifier of the same licence; it may lack the version",
+        meaning="a classifier beside the identifier of the same license; it may lack the version",
         link="https://github.com/CycloneDX/cyclonedx-python/blob/main/cyclonedx_py/_internal/utils/packaging.py",
         absent="without the identifier, a classifier without a version is allowed if each version is",
         require=_ONLY_APACHE,
@@ -306,9 +306,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.allow",
         tool="Syft, of Alpine packages",
         member="`components[].licenses[].license.name`",
-        meaning="a word of the package's expression; `AND`, `OR` and `WITH` are no licences",
+        meaning="a word of the package's expression; `AND`, `OR` and `WITH` are no licenses",
         link="https://github.com/anchore/syft/issues/1817",
-        absent="a component without a licence is not allowed",
+        absent="a component without a license is not allowed",
         require=_ONLY_APACHE,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx({"license": {"id": "Apache-2.0"}}, _named("OR"), _named("MIT")),
@@ -321,9 +321,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.onUnrecognized",
         tool="Syft",
         member="`components[].licenses[].license.name`",
-        meaning="the hash of a licence text that Syft could not classify: `sha256:…`",
+        meaning="the hash of a license text that Syft could not classify: `sha256:…`",
         link=_SYFT,
-        absent="`NOASSERTION`, `NONE` and `UNKNOWN` state no licence, so none is unrecognised",
+        absent="`NOASSERTION`, `NONE` and `UNKNOWN` state no license, so none is unrecognized",
         require=_RECOGNIZED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx(_named("GPL-2+")),
@@ -336,9 +336,9 @@ ROWS: Final[tuple[Row, ...]] = (
         field="sbom.licenses.onUnrecognized",
         tool="npm sbom, cyclonedx-npm",
         member="`components[].licenses[].license.name`",
-        meaning="`SEE LICENSE IN FILE` and `UNLICENSED`, which are no SPDX licences",
+        meaning="`SEE LICENSE IN FILE` and `UNLICENSED`, which are no SPDX licenses",
         link="https://docs.npmjs.com/cli/v11/configuring-npm/package-json#license",
-        absent="a component without a licence has no unrecognised licence",
+        absent="a component without a license has no unrecognized license",
         require=_RECOGNIZED,
         predicate_type=_CYCLONEDX,
         good=_cyclonedx({"license": {"id": "ISC"}}),
