@@ -2,13 +2,11 @@
 
 import asyncio
 import base64
-import io
 import json
 import os
 import re
 import signal
 import subprocess
-import tarfile
 import textwrap
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -21,6 +19,7 @@ from typing import Any, Final
 import pytest
 
 from controller.tools.demo.images import Image
+from tests.compatibility.checkout import checkout
 from tests.compatibility.releases import RELEASES, STORING, Release, release_of, since
 from tests.e2e import every_field
 from tests.e2e.background import Loop
@@ -49,18 +48,6 @@ SETTINGS: Final = {
     "reverification": {"delay": "1s"},
     "roots": {"refresh": "0s"},
 }
-
-
-def checkout(released: Release, parent: Path) -> Path:
-    """Return a folder with the chart and the code of a release."""
-    command = ["git", "-C", str(REPOSITORY), "archive", released.commit, "charts/sigward", "controller"]
-    done = subprocess.run(command, capture_output=True, check=False)
-    if done.returncode != 0:
-        reason = done.stderr.decode(errors="replace").strip()
-        pytest.fail(f"commit {released.commit} is not in this clone. Get its history: git fetch --unshallow. ({reason})")
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(parent / str(released), filter="data")
-    return parent / str(released)
 
 
 @pytest.fixture

@@ -1,0 +1,219 @@
+"""The upgrade from the newest release and the rollback, with the steps of docs/guides/operations/upgrading.md."""
+
+import base64
+import hashlib
+import json
+import re
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from controller import __version__
+from controller.base.structs import replace
+from tests.compatibility.checkout import checkout
+from tests.compatibility.releases import RELEASES, release_of
+from tests.nodes import quickstart
+from tests.nodes.cluster import TIMEOUT, Cluster, Object
+from tests.nodes.commands import wait_until
+from tests.nodes.installation import Installation, pod_with
+from tests.nodes.lab.layout import REGISTRY, WORKER
+from tests.nodes.lab.machines import Lab
+from tests.nodes.publisher import Image, Publisher, layer
+from tests.nodes.quickstart import CHART, DENIED, NAMESPACE, wait_for_answer
+
+EARLIER: Final = RELEASES[-1]
+IMAGES: Final = {"earlier": f"{REGISTRY}/sigward:earlier", "current": f"{REGISTRY}/sigward:{__version__}"}
+OWN: Final = f"--namespace={NAMESPACE}"
+PACKAGE: Final = "left-pad"
+WARNED: Final = ("Warn", {"Revoked"})
+REFUSED: Final = ("Deny", {"PackageDenied"})
+EARLIER_RESULT: Final = WARNED if release_of("0.6.0") == EARLIER else REFUSED
+"""For an SBOM by a revoked key with a denied package. Rule 15 applies after 0.6.0."""
+
+
+def push_earlier_image(cluster: Cluster, source: Path) -> None:
+    """Push the built image with the earlier package first on Python's path. The dependencies remain the current ones."""
+    package = (path for path in (source / "controller").rglob("*") if path.is_file())
+    with layer(cluster.folder, {f"earlier/{path.relative_to(source)}": path.read_bytes() for path in package}) as code:
+        changes = (f"--append={code}", "--env=PYTHONPATH=/earlier", f"--tag={IMAGES['earlier']}")
+        cluster.shell.run("crane", "mutate", *changes, IMAGES["current"])
+
+
+def uninstall(cluster: Cluster) -> None:
+    """Remove the release. The policies and their keys remain."""
+    cluster.helm("uninstall", "sigward", OWN, "--ignore-not-found", "--wait", TIMEOUT)
+    wait_until("Sigward's Pods have ended", lambda: not cluster.items("pods", OWN, "--field-selector=status.phase=Running"))
+
+
+@pytest.fixture
+def sigward(lab: Lab, publisher: Publisher, outcome: quickstart.Outcome, tmp_path: Path) -> Iterator[Installation]:
+    """A new installation of the earlier release. It is removed at the end, so the next test installs the current one."""
+    cluster, source = lab.cluster, checkout(EARLIER, tmp_path)
+    push_earlier_image(cluster, source)
+    uninstall(cluster)
+    try:
+        options = (OWN, "--values=-", "--set=image.tag=earlier", "--wait", TIMEOUT)
+        cluster.helm("install", "sigward", source / "charts" / "sigward", *options, stdin=json.dumps(cluster.values))
+        wait_for_answer(cluster, outcome.unsigned, DENIED)
+        yield Installation(cluster, publisher, outcome.signed, outcome.unsigned)
+    finally:
+        uninstall(cluster)
+
+
+@dataclass(frozen=True)
+class CommandLines:
+    """An administrator's `sigward` in both versions. They run in a Pod, because only Pods may reach the lab's registry."""
+
+    cluster: Cluster
+    namespace: str
+
+    def attempt(self, version: str, *arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+        place = ("administrator", f"--namespace={self.namespace}", f"--container={version}")
+        return self.cluster.attempt("exec", "--stdin", *place, "--", "sigward", *arguments, stdin=stdin)
+
+    def findings(self, version: str) -> dict[str, tuple[str, set[str]]]:
+        """Return the verdict and the reason codes for each Pod that `verify --running` warns about or would refuse."""
+        done = self.attempt(version, "verify", "--running", f"--namespace={self.namespace}", "--output=json")
+        assert done.returncode in {0, 1}, done.stdout + done.stderr
+        found = {}
+        for workload in json.loads(done.stdout)["workloads"]:
+            for image in workload["images"]:
+                if image["verdict"] != "Allow":
+                    reasons = [each["reason"] for policy in image["policies"] for each in policy["requirements"]]
+                    found[workload["object"]["name"]] = (image["verdict"], {each["code"] for each in reasons if each})
+        assert done.returncode == int(any(verdict == "Deny" for verdict, _ in found.values())), done.stdout
+        return found
+
+
+@pytest.fixture
+def command_lines(sigward: Installation, namespace: str) -> Iterator[CommandLines]:
+    cluster = sigward.cluster
+    common = {"command": ["sleep", "infinity"], "env": [{"name": "SIGWARD_OFFLINE", "value": "1"}]}
+    containers = [{"name": version, "image": image, **common} for version, image in IMAGES.items()]
+    spec = {"containers": containers, "terminationGracePeriodSeconds": 0}
+    binding = ("clusterrolebinding", "upgrade-administrator")
+    cluster.kubectl("create", *binding, "--clusterrole=cluster-admin", f"--serviceaccount={namespace}:default")
+    with ExitStack() as undo:
+        undo.callback(cluster.kubectl, "delete", *binding)
+        metadata = {"name": "administrator", "namespace": namespace}
+        cluster.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+        cluster.kubectl("wait", "pod/administrator", f"--namespace={namespace}", "--for=condition=Ready", TIMEOUT)
+        yield CommandLines(cluster, namespace)
+
+
+def policy_with_a_revoked_key(cluster: Cluster, public_key: str) -> Object:
+    """Return a policy that still lists the revoked key, denies the package, and only warns about a missing SBOM."""
+    der = base64.b64decode("".join(public_key.strip().splitlines()[1:-1]))
+    policy = quickstart.policy(cluster, "rotated", "rotated")
+    policy["spec"]["authorities"][0]["keys"].append({"pem": public_key})
+    policy["spec"]["require"][1] |= {"onMissing": "Warn", "sbom": {"packages": {"deny": [f"pkg:npm/{PACKAGE}"]}}}
+    policy["spec"]["revoked"] = {"keys": [f"sha256:{hashlib.sha256(der).hexdigest()}"]}
+    return policy
+
+
+@pytest.fixture
+def tainted(sigward: Installation, namespace: str, tmp_path: Path) -> Iterator[Image]:
+    """A running image with a trusted signature. Its only SBOM is by a revoked key, and has a denied package."""
+    cluster, former = sigward.cluster, Publisher(replace(sigward.cluster, folder=tmp_path))
+    manifest = json.dumps({"name": PACKAGE, "version": "1.3.0"}).encode()
+    image = sigward.publisher.push("rotated/padded:1", {f"app/node_modules/{PACKAGE}/package.json": manifest})
+    sigward.publisher.sign(image)
+    former.attest_packages(image)
+    sigward.run_pod(namespace, "tainted", image)
+    cluster.apply(policy_with_a_revoked_key(cluster, former.public_key.read_text(encoding="utf-8")))
+    yield image
+    cluster.kubectl("delete", "clustertrustpolicy/rotated")
+
+
+def assert_admission(sigward: Installation, namespace: str, tainted: Image, result: tuple[str, set[str]]) -> None:
+    """The replicas admit the image with a warning, or refuse it because of the package."""
+    wait_for_answer(sigward.cluster, tainted, DENIED if result == REFUSED else "Warning:")
+    pod = json.dumps(pod_with(namespace, "next", tainted))
+    done = sigward.cluster.attempt("create", "--dry-run=server", "--filename=-", stdin=pod)
+    assert (done.returncode != 0, PACKAGE in done.stderr) == (result == REFUSED,) * 2, done.stderr
+
+
+def wait_until_only(sigward: Installation, version: str) -> None:
+    """Wait until the other version's Pods have ended, because they still have evidence in memory."""
+
+    def images() -> set[str]:
+        pods = sigward.cluster.items("pods", OWN, "--selector=app.kubernetes.io/component in (webhook,operator)")
+        return {pod["spec"]["containers"][0]["image"] for pod in pods}
+
+    sigward.wait_for_rollout()
+    wait_until(f"only the {version} version runs", lambda: images() == {IMAGES[version]})
+
+
+def wait_for_the_store(sigward: Installation) -> None:
+    """Wait until the operator has checked all running images, and has written their evidence."""
+    (operator,) = sigward.pods("operator")
+    path = f"/api/v1/namespaces/{NAMESPACE}/pods/{operator['metadata']['name']}:9090/proxy/metrics"
+
+    def wait_for_metric(line: str) -> None:
+        wait_until(f"the operator reports {line}", lambda: re.search(line, sigward.cluster.kubectl("get", "--raw", path)))
+
+    wait_for_metric("sigward_leader 1")
+    sigward.recheck()
+    wait_for_metric("sigward_shared_evidence_pending 0")
+
+
+def run_once(sigward: Installation, namespace: str, name: str) -> Image:
+    """Run a new image until the operator has stored its evidence. The next version's operator does not see its Pod."""
+    image = sigward.publisher.release(f"shop/{name}:1")
+    sigward.run_pod(namespace, name, image, nodeName=WORKER.name)
+    wait_for_the_store(sigward)
+    sigward.cluster.kubectl("delete", "pod", name, f"--namespace={namespace}")
+    return image
+
+
+def assert_starts_in_an_outage(
+    lab: Lab, sigward: Installation, namespace: str, known: dict[str, Image], never_run: Image
+) -> None:
+    """No running replica has seen the signed images, so only the store tells `known` from `never_run`."""
+    with lab.registry_outage():
+        for name, image in known.items():
+            pod = sigward.run_pod(namespace, name, image, nodeName=WORKER.name)
+            assert pod["spec"]["containers"][0]["image"] == image.pinned
+        for image in (never_run, sigward.unsigned):
+            refused = lab.cluster.attempt("run", "refused", f"--namespace={namespace}", f"--image={image.pinned}")
+            assert DENIED in refused.stderr
+
+
+def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_verify_predicts(
+    lab: Lab, sigward: Installation, namespace: str, command_lines: CommandLines, tainted: Image
+) -> None:
+    cluster = sigward.cluster
+    running, never_run = sigward.publisher.release("shop/running:1"), sigward.publisher.release("shop/never-run:1")
+    sigward.run_pod(namespace, "running", running, nodeName=WORKER.name)
+    stored_by_earlier = run_once(sigward, namespace, "stored-by-earlier")
+    assert_admission(sigward, namespace, tainted, EARLIER_RESULT)
+
+    # "Every upgrade", steps 1 and 4. The chart installs the CRDs, and the lab has pushed the image.
+    assert command_lines.findings("current") == {"tainted": REFUSED}
+    with sigward.load() as load:
+        cluster.helm("upgrade", "sigward", CHART, OWN, "--values=-", TIMEOUT, stdin=json.dumps(cluster.values))
+        wait_until_only(sigward, "current")
+    load.assert_undisturbed()
+    assert_admission(sigward, namespace, tainted, REFUSED)
+    stored_by_current = run_once(sigward, namespace, "stored-by-current")
+    known = {"running-2": running, "stored-by-earlier": stored_by_earlier}
+    assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
+
+    # "Rollback", steps 2 and 3. The policies have no new field to remove.
+    kinds = "clustertrustpolicies,trustpolicies,trustroots,trustexceptions,advisoryfeeds"
+    lint = command_lines.attempt("earlier", "lint", "-", stdin=cluster.kubectl("get", kinds, "-A", "-o", "yaml"))
+    assert lint.returncode == 0, lint.stdout + lint.stderr
+    assert command_lines.findings("earlier") == {"tainted": EARLIER_RESULT}
+    with sigward.load() as load:
+        cluster.helm("rollback", "sigward", "1", OWN, TIMEOUT)
+        wait_until_only(sigward, "earlier")
+    load.assert_undisturbed()
+    assert_admission(sigward, namespace, tainted, EARLIER_RESULT)
+    wait_for_the_store(sigward)
+    known = {"running-3": running, "stored-by-current": stored_by_current}
+    assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
