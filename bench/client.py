@@ -46,7 +46,7 @@ class _Review(msgspec.Struct):
     response: Answer
 
 
-class NoAnswerError(Exception):
+class NoResponseError(Exception):
     """The connection broke, or the response is not the answer to the request."""
 
 
@@ -72,7 +72,7 @@ class Client:
         """Send the review of a new Pod with these images.
 
         Raises:
-            NoAnswerError: There was no usable answer.
+            NoResponseError: There was no usable answer.
             TimeoutError: There was none before `until` (monotonic seconds). A late answer is still read, because a new
                 handshake for each would keep an overloaded machine from recovering.
         """
@@ -90,11 +90,11 @@ class Client:
                 raw = await self._exchange(f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode())
                 answer = msgspec.json.decode(raw, type=_Review).response
             except (OSError, EOFError, msgspec.DecodeError) as error:
-                raise NoAnswerError(repr(error)) from error
+                raise NoResponseError(repr(error)) from error
         if time.monotonic() > until:
             raise TimeoutError
         if answer.uid != uid:
-            raise NoAnswerError(f"expected the answer to request {uid}, found {answer.uid}")
+            raise NoResponseError(f"expected the answer to request {uid}, found {answer.uid}")
         return answer
 
     async def _exchange(self, request: bytes) -> bytes:
@@ -107,7 +107,7 @@ class Client:
             head = (await reader.readuntil(b"\r\n\r\n")).lower()
             length = _LENGTH.search(head)
             if not length or not head.startswith(b"http/1.1 200"):
-                raise NoAnswerError(repr(head))
+                raise NoResponseError(repr(head))
             body = await reader.readexactly(int(length[1]))
             keep = b"connection: close" not in head
             return body

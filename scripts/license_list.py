@@ -20,7 +20,7 @@ from controller.policy.predicates.licenses.texts import words
 _ADDRESS: Final = re.compile(r"https?://(?:www\.)?(.+)")
 _ELSEWHERE: Final = re.compile(r"archive\.org/|#")
 """URLs that no package names as its license: copies in archives, and links to lines of files."""
-_TITLES: Final = frozenset({"license", "licence", "lizenz", "commons"})  # codespell:ignore licence
+_TITLES: Final = frozenset({"license", "licence", "lizenz", "commons"})  # codespell:ignore license
 _UNTITLED: Final = frozenset({"copyright", "year", "permission", "redistribution", "redistributions"})
 """A text begins with its title if one of the former is among its first words, and none of the latter before it."""
 _SHORTEST: Final = 9

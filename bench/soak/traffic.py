@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from bench.client import Answer, Client, NoAnswerError
+from bench.client import Answer, Client, NoResponseError
 from bench.cluster import Cluster, without_digest
 from bench.soak.oracle import Image, Oracle
 from bench.soak.results import Miss, Results
@@ -114,7 +114,7 @@ class Traffic:
         except TimeoutError:
             self.results.miss(Miss.DEADLINE, f"{replica.name} after {due - replica.since:.1f} s: {path} {images[0]}")
             return None
-        except NoAnswerError as error:
+        except NoResponseError as error:
             if replica not in self.replicas:
                 self.results.events["requests to the killed replica that were sent again"] += 1
                 return await self._ask(path, images, due)

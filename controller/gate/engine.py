@@ -144,7 +144,7 @@ class Engine:
             private_allowed=self._is_policy_registry,
             resolver=resolver,
             report_quota=self._export_quota,
-            on_answer=silent_hosts.note_answer,
+            on_answer=silent_hosts.note_response,
             is_silent=silent_hosts.is_host_silent,
             extends_rejections=not is_replica,
         )

@@ -30,7 +30,7 @@ from controller.base.parsing.strict_json import array_member, read_object
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.registry.blocks import is_block
-from controller.registry.http.calls import Answer, SentAs, undecided
+from controller.registry.http.calls import Response, SentAs, undecided
 from controller.registry.manifests import read_manifest
 from controller.registry.tasks import retrieve_exception, shared_result
 
@@ -67,7 +67,7 @@ class SearchedRepository(Struct, frozen=True):
     repository: Repository
     holds_image: bool
     limits: Limits
-    get: Callable[[str, SentAs], Awaitable[Answer]]
+    get: Callable[[str, SentAs], Awaitable[Response]]
     renew: Callable[[SentAs], Awaitable[SentAs | None]]
 
 
@@ -106,11 +106,11 @@ class LoginProof:
         finally:
             self._close_read()
 
-    def can_explain(self, answer: Answer) -> bool:
+    def can_explain(self, answer: Response) -> bool:
         """Return whether this is a 403 of the registry itself, not of a mirror or of storage behind a redirect."""
         return answer.status == _FORBIDDEN and self._is_from_registry(answer)
 
-    async def explain(self, answer: Answer, repeat_as: Callable[[SentAs], Awaitable[Answer]]) -> Answer:
+    async def explain(self, answer: Response, repeat_as: Callable[[SentAs], Awaitable[Response]]) -> Response:
         """Return the answer for an evidence tag, with `login_proven` set if its 403 means "absent".
 
         Call this inside `reading`. `repeat_as` repeats the request with the renewed login, which may read the tag.
@@ -147,7 +147,7 @@ class LoginProof:
         finally:
             self._open_read()
 
-    def _is_from_registry(self, answer: Answer) -> bool:
+    def _is_from_registry(self, answer: Response) -> bool:
         """Return whether the request went to the registry itself, and the registry itself answered.
 
         A mirror may redirect to the registry. Such a request carries the mirror's login, so its answer proves nothing.
@@ -203,7 +203,7 @@ class LoginProof:
             sent_as = renewed
         return None
 
-    async def _request_manifest(self, sent_as: SentAs) -> Answer:
+    async def _request_manifest(self, sent_as: SentAs) -> Response:
         """Request the image's manifest or, in a repository that holds evidence only, the manifest of the first tag."""
         if self._searched.holds_image:
             return await self._searched.get(f"manifests/{self._digest}", sent_as)
@@ -216,7 +216,7 @@ class LoginProof:
             return listing
         return await self._searched.get(f"manifests/{tag}", listing.sent_as)
 
-    def _is_manifest(self, answer: Answer) -> bool:
+    def _is_manifest(self, answer: Response) -> bool:
         """Return whether the answer is the requested manifest, and not a web page with a login form."""
         if self._searched.holds_image:
             return Digest.of(answer.body, self._digest.algorithm) == self._digest
@@ -227,7 +227,7 @@ class LoginProof:
         return True
 
 
-def first_tag(answer: Answer, repository: Repository, limits: Limits) -> str:
+def first_tag(answer: Response, repository: Repository, limits: Limits) -> str:
     """Return the first tag of a listing (distribution specification, "Listing Tags").
 
     The result is empty if the listing is empty or malformed, or if its first entry is not a tag.

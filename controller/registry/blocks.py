@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.errors import Code, Refused, SigwardError
-from controller.registry.http.calls import Answer, describe_error
+from controller.registry.http.calls import Response, describe_error
 
 
 class _BlockRule(Struct, frozen=True):
@@ -38,7 +38,7 @@ _RULES: Final = (
 )
 
 
-def check_not_blocked(answer: Answer, what: str) -> None:
+def check_not_blocked(answer: Response, what: str) -> None:
     """Raise `Refused` (`BlockedByRegistry`) if the answer blocks the content that `what` names."""
     # Answers of the referrers API (`…/referrers/DIGEST`) are skipped. A 405 there means that the registry lacks that API,
     # and must not be mistaken for Azure's 405 for a locked image.

@@ -12,7 +12,7 @@ from http import HTTPStatus
 from typing import Final
 
 from controller.base.errors import Code, Undecided
-from controller.registry.http.calls import Answer, Login, describe_error
+from controller.registry.http.calls import Login, Response, describe_error
 
 _DATABASE_FAILURE: Final = re.compile(
     r"failed to connect to `|FATAL: |unexpected EOF|(?:read|write) tcp |driver: bad connection"
@@ -25,7 +25,7 @@ _READ_ONLY: Final = "System is currently read-only."
 """Quay's answer for a disabled namespace has the same status and code, so only the message is a sign."""
 
 
-def check_not_half_down(answer: Answer, what: str) -> None:
+def check_not_half_down(answer: Response, what: str) -> None:
     """Raise `Undecided` (`RegistryError`) if the answer is an outage in spite of its status.
 
     Call this only after the answer's challenge was answered, so that Quay has had the chance to issue a new token.
@@ -37,7 +37,7 @@ def check_not_half_down(answer: Answer, what: str) -> None:
         raise Undecided(Code.REGISTRY_ERROR, message, source=answer.host, found=describe_error(answer))
 
 
-def _problem(answer: Answer) -> str:
+def _problem(answer: Response) -> str:
     if answer.has_empty_challenge:
         # Harbor answers so to every error in looking up the project, also to "project NAME not found".
         code, message = _first_error(answer)
@@ -62,13 +62,13 @@ def _could_be_echo(sign: str, login: Login) -> bool:
     return sign in f"{login.username}:{login.password} {login.identity_token} {login.registry_token}"
 
 
-def is_unknown_repository(answer: Answer) -> bool:
+def is_unknown_repository(answer: Response) -> bool:
     """Whether a 404 is about the whole repository. zot says the same of every repository while its storage fails."""
     code, _ = _first_error(answer)
     return answer.status == HTTPStatus.NOT_FOUND and code == "NAME_UNKNOWN"
 
 
-def _first_error(answer: Answer) -> tuple[str, str]:
+def _first_error(answer: Response) -> tuple[str, str]:
     """Return the code and the message of an OCI error document; both are empty for any other body."""
     with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
         error = json.loads(answer.body)["errors"][0]

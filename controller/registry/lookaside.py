@@ -16,7 +16,7 @@ from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import StoredSignature
 from controller.base.parsing.strict_json import array_member, json_type, read_object, string_member
 from controller.base.settings import Limits
-from controller.registry.http.calls import Answer, Call, undecided
+from controller.registry.http.calls import Call, Response, undecided
 from controller.registry.http.endpoints import Endpoint
 from controller.registry.manifests import over_limit
 
@@ -28,8 +28,8 @@ _OPENPGP_SCHEMA_VERSION: Final = 2
 _OPENPGP_TYPE: Final = "atomic"
 _COUNT_LIMIT_NAME: Final = "limits.openpgpSignaturesPerImage"
 
-Fetch = Callable[[Call], Awaitable[Answer]]
-FetchWithLogin = Callable[[URL, str], Awaitable[Answer | None]]
+Fetch = Callable[[Call], Awaitable[Response]]
+FetchWithLogin = Callable[[URL, str], Awaitable[Response | None]]
 """Receives an address, and the name of its content for error messages. Returns None if the content does not exist."""
 
 

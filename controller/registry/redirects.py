@@ -9,14 +9,14 @@ from http import HTTPStatus
 from typing import Final
 
 from controller.base.structs import replace
-from controller.registry.http.calls import Answer, Call, undecided
+from controller.registry.http.calls import Call, Response, undecided
 from controller.registry.transport import RegistryTransport
 
 _API_PATH: Final = re.compile(r"/v2/(?P<repository>.+)/(?P<content>(?:manifests|referrers|blobs|tags)/[^/]+)")
 _ERROR_DOCUMENT: Final = re.compile(rb'\s*\{\s*"errors"\s*:\s*\[')
 
 
-async def after_redirect(transport: RegistryTransport, call: Call, answer: Answer) -> Answer:
+async def after_redirect(transport: RegistryTransport, call: Call, answer: Response) -> Response:
     """Return the answer to use for a request that was redirected to another host, and got a 401 or 404 there.
 
     If that host is a registry, its challenge is answered with an anonymous token: the credentials are for the first host.
@@ -39,7 +39,7 @@ async def after_redirect(transport: RegistryTransport, call: Call, answer: Answe
     return answer
 
 
-def _forwarded_repository(call: Call, answer: Answer) -> str:
+def _forwarded_repository(call: Call, answer: Response) -> str:
     """Return the repository at the other host if the redirect leads to the same content in a registry's API; else empty.
 
     Example: `/v2/pause/manifests/3.9` redirected to `/v2/k8s/images/pause/manifests/3.9` gives `k8s/images/pause`.
@@ -51,7 +51,7 @@ def _forwarded_repository(call: Call, answer: Answer) -> str:
     return ""
 
 
-def _proves_absence(call: Call, answer: Answer) -> bool:
+def _proves_absence(call: Call, answer: Response) -> bool:
     """Whether a 404 after a redirect proves that the content does not exist.
 
     It does only if the other host is a registry, and was asked for the same content. For a blob it never does: a blob is

@@ -24,7 +24,7 @@ from controller.base.structs import replace
 from controller.registry.absence import LoginProof, first_tag
 from controller.registry.blocks import check_not_blocked
 from controller.registry.half_down import check_not_half_down
-from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, Login, SentAs, undecided
+from controller.registry.http.calls import RETRIED_STATUSES, Call, Login, Response, SentAs, undecided
 from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.manifests import over_limit, read_manifest
 from controller.registry.redirects import after_redirect
@@ -166,7 +166,7 @@ class RepositoryRequests(Struct, frozen=True):
             self.transport.refuses_blob_head[host_and_login] = True
         return answer.body
 
-    async def confirm_absence(self, answer: Answer, name: Digest | str | None, what: str) -> None:
+    async def confirm_absence(self, answer: Response, name: Digest | str | None, what: str) -> None:
         """Raise `Undecided` if the 404 for the manifest `name` is a failure of the storage (`storage_failures.py`).
 
         None stands for content that the repository is known to have had, such as the layer of a signature.
@@ -176,7 +176,7 @@ class RepositoryRequests(Struct, frozen=True):
         if name is None or await may_hide_known_image(answer, name, self.had_content):
             await check_storage(self.transport, self.endpoint, self.repository, answer, what)
 
-    async def _head(self, call: Call) -> Answer:
+    async def _head(self, call: Call) -> Response:
         """Ask whether known content exists (distribution specification, "Checking if content exists in the registry").
 
         Unless the answer `_confirms` it, a GET must follow: only its body tells a block from a rejected login. And some
@@ -201,7 +201,7 @@ class RepositoryRequests(Struct, frozen=True):
         see_other: bool = True,
         sent_as: SentAs | None = None,
         proof: LoginProof | None = None,
-    ) -> Answer:
+    ) -> Response:
         """Send a request and return the answer, also if its status is an error.
 
         `path` is a path below the repository, or a complete URL. By default, the answer may be as long as a manifest.
@@ -220,24 +220,24 @@ class RepositoryRequests(Struct, frozen=True):
             return answer
 
         # If only a renewed token can read the image, the 403 may be due to the old token. `proof` then repeats the request.
-        def repeat_as(renewed: SentAs) -> Awaitable[Answer]:
+        def repeat_as(renewed: SentAs) -> Awaitable[Response]:
             return self.request(path, what, limit=limit, limit_name=limit_name, accept=accept, sent_as=renewed)
 
         return await proof.explain(answer, repeat_as)
 
-    async def _pull_manifest(self, call: Call, name: str, sent_as: SentAs | None) -> Answer:
+    async def _pull_manifest(self, call: Call, name: str, sent_as: SentAs | None) -> Response:
         """Request a manifest. At a registry with a pull quota, try a HEAD and a cached copy first (`http/quotas.py`)."""
         quotas, repository = self.transport.quotas, Repository(self.endpoint.name, self.repository.path)
         if (self.saves_pulls or repository.registry in quotas.registries) and quotas.can_head_save_pull(repository, name):
             head_answer = await self._send(replace(call, head=True), sent_as)
-            if answer_without_pull := quotas.complete_head_answer(repository, head_answer):
+            if answer_without_pull := quotas.complete_head_response(repository, head_answer):
                 return answer_without_pull
         answer = await self._send(call, sent_as)
         if answer.good and (self.saves_pulls or repository.registry in quotas.registries):
             quotas.cache_manifest(repository, answer.body)
         return answer
 
-    async def _send(self, call: Call, sent_as: SentAs | None = None, *, renews: bool = True) -> Answer:
+    async def _send(self, call: Call, sent_as: SentAs | None = None, *, renews: bool = True) -> Response:
         """Send a request with the login. With `renews`, answer a challenge, and renew an expired token or password.
 
         Raises:
@@ -263,7 +263,7 @@ class RepositoryRequests(Struct, frozen=True):
             if answer.good and _is_manifest_url(url):
                 authenticator.forget_last_challenge(endpoint, repository, login)
             else:
-                header = await self._await_header(authenticator.answer_last_challenge(endpoint, repository, login))
+                header = await self._await_header(authenticator.respond_to_last_challenge(endpoint, repository, login))
                 if header:
                     call = replace(call, authorization=header)
                     answer = await self.transport.rejections.fetch(call)
@@ -292,7 +292,7 @@ class RepositoryRequests(Struct, frozen=True):
         check_not_half_down(answer, call.what)
         return answer
 
-    async def _repeat_with_new_token(self, call: Call, sent_header: str) -> Answer | None:
+    async def _repeat_with_new_token(self, call: Call, sent_header: str) -> Response | None:
         """Repeat a request with a newer `Authorization` than `sent_header`; None if there is no newer header."""
         authenticator = self.transport.authenticator
         new_header = await self._await_header(authenticator.renew(self.endpoint, self.repository, self.login, sent_header))
@@ -317,7 +317,7 @@ class RepositoryRequests(Struct, frozen=True):
                 reason.clues
             ) from None
 
-    def check_status(self, answer: Answer, what: str) -> None:
+    def check_status(self, answer: Response, what: str) -> None:
         """Raise `Undecided` for every status except 200, with details that help to find the cause.
 
         Call this after `answer.absent` was handled.
@@ -352,7 +352,7 @@ class RepositoryRequests(Struct, frozen=True):
         return url.extend_query(ns=self.endpoint.mirror_of)
 
 
-def _confirms(head_answer: Answer, digest: Digest, size: int) -> bool:
+def _confirms(head_answer: Response, digest: Digest, size: int) -> bool:
     """Whether a HEAD announces this content. A web page with a login form has the status 200, too."""
     headers = head_answer.headers
     announced = headers.get("Docker-Content-Digest")
@@ -364,7 +364,7 @@ def _is_manifest_url(url: URL) -> bool:
     return folder.endswith("/manifests")
 
 
-def _check_announced_digest(answer: Answer, what: str) -> None:
+def _check_announced_digest(answer: Response, what: str) -> None:
     """Compare the manifest with the digest in the `Docker-Content-Digest` header.
 
     A registry that contradicts itself is not trusted: a container runtime that pulls by tag may rely on the header

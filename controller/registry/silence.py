@@ -24,7 +24,7 @@ from controller.base.concurrency.lookup import begin_shared_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, SigwardError
 from controller.base.settings import Settings
-from controller.registry.http.calls import NoAnswer
+from controller.registry.http.calls import NoResponse
 from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.ping import ping_call
 from controller.registry.transport import RegistryTransport
@@ -61,19 +61,19 @@ class _ProbedHost:
     Attributes:
         is_configured: Whether the settings or a cluster policy name its registry.
         failures: The probes in a row that had no answer.
-        has_answered: Whether it has answered a request since its first probe. Then it is not silent, and its probes end.
+        has_responded: Whether it has answered a request since its first probe. Then it is not silent, and its probes end.
         needed_at: When a request last needed it (monotonic seconds).
     """
 
     def __init__(self, *, is_configured: bool) -> None:
         self.is_configured = is_configured
         self.failures = 0
-        self.has_answered = False
+        self.has_responded = False
         self.needed_at = time.monotonic()
 
     @property
     def is_silent(self) -> bool:
-        return self.failures >= _FAILURES_UNTIL_SILENT and not self.has_answered
+        return self.failures >= _FAILURES_UNTIL_SILENT and not self.has_responded
 
 
 class SilentHosts:
@@ -90,7 +90,7 @@ class SilentHosts:
 
         def transport(**timeouts: float) -> RegistryTransport:
             own = settings.model_copy(update={"limits": settings.limits.model_copy(update={"retries": 0, **timeouts})})
-            return RegistryTransport(own, private_allowed=is_in_cluster_policy, on_answer=self.note_answer)
+            return RegistryTransport(own, private_allowed=is_in_cluster_policy, on_answer=self.note_response)
 
         limits = settings.limits
         self._transport = transport(read_timeout=limits.read_timeout / 2)
@@ -149,12 +149,12 @@ class SilentHosts:
         """Return the number of probed hosts that neither the settings nor a cluster policy name."""
         return len([host for host in self._hosts.values() if not host.is_configured])
 
-    def note_answer(self, name: str) -> None:
+    def note_response(self, name: str) -> None:
         """End the silence of a host. The transports of probes and of normal requests call this for every response."""
         if host := self._hosts.get(name):
             if host.is_silent:
                 _LOG.info("host %s answers again", name)
-            host.has_answered = True
+            host.has_responded = True
 
     def _endpoints(self, registry: str) -> tuple[Endpoint, ...]:
         endpoints = self._transport.endpoints
@@ -164,7 +164,7 @@ class SilentHosts:
         """Start a probe every second, until the host answers or is not needed for `_IDLE_SECONDS`. Then forget the host."""
         probes: set[asyncio.Task[None]] = set()
         try:
-            while not host.has_answered and time.monotonic() - host.needed_at < _IDLE_SECONDS:
+            while not host.has_responded and time.monotonic() - host.needed_at < _IDLE_SECONDS:
                 probe = asyncio.create_task(self._probe(name, host, endpoint))
                 probes.add(probe)
                 probe.add_done_callback(probes.discard)
@@ -176,7 +176,7 @@ class SilentHosts:
             await asyncio.gather(*probes, return_exceptions=True)
 
     async def _probe(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
-        """Send a probe. The transport reports an answer to `note_answer`."""
+        """Send a probe. The transport reports an answer to `note_response`."""
         outcome = await _ping(self._transport, endpoint, Requesters())
         if outcome is _Outcome.UNKNOWN:
             outcome = await self._ping_patiently(endpoint)
@@ -215,7 +215,7 @@ async def _ping(transport: RegistryTransport, endpoint: Endpoint, requesters: Re
     try:
         with begin_shared_lookup(transport.limits.lookup_timeout, requesters):
             await transport.fetch(ping_call(endpoint, transport.limits))
-    except NoAnswer:
+    except NoResponse:
         return _Outcome.NO_ANSWER
     except SigwardError as error:
         return _Outcome.UNKNOWN if error.reason.code is Code.BUSY else _Outcome.REACTION

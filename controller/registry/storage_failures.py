@@ -17,7 +17,7 @@ from controller.base.model.reference import Digest, Repository
 from controller.registry.absence import image_of
 from controller.registry.cosign_tags import cosign_tag
 from controller.registry.half_down import is_unknown_repository
-from controller.registry.http.calls import Answer, Call
+from controller.registry.http.calls import Call, Response
 from controller.registry.http.endpoints import Endpoint
 from controller.registry.manifests import fallback_tag
 from controller.registry.transport import RegistryTransport
@@ -28,7 +28,7 @@ HadContent = Callable[[Digest | str], Awaitable[bool]]
 _CATALOG_FAILURES: Final = frozenset({500, 502, 503, 504})
 
 
-async def may_hide_known_image(answer: Answer, name: Digest | str, had_content: HadContent) -> bool:
+async def may_hide_known_image(answer: Response, name: Digest | str, had_content: HadContent) -> bool:
     """Whether the 404 for the manifest `name` may be a failure of the storage, and is about a known image."""
     if not answer.body:
         # The answer to a HEAD has no error code. Asking for it costs a pull, so only a change is worth that.
@@ -44,7 +44,7 @@ async def may_hide_known_image(answer: Answer, name: Digest | str, had_content: 
 
 
 async def check_storage(
-    transport: RegistryTransport, endpoint: Endpoint, repository: Repository, answer: Answer, what: str
+    transport: RegistryTransport, endpoint: Endpoint, repository: Repository, answer: Response, what: str
 ) -> None:
     """Raise `Undecided` (`RegistryError`) if a 404 is due to the storage. If that cannot be shown, the 404 stands.
 
@@ -53,7 +53,7 @@ async def check_storage(
     if answer.host != answer.sent_as.host:
         return
 
-    async def get(call: Call) -> Answer | None:
+    async def get(call: Call) -> Response | None:
         try:
             # The registry has just answered, so a timeout here must not count as an outage.
             with current_requesters().waiting(CONFIRMING_ABSENCE):

@@ -48,7 +48,7 @@ from controller.registry.http.addresses import (
     TimedResolver,
 )
 from controller.registry.http.bodies import read_limited_body
-from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, Login, read_url
+from controller.registry.http.calls import RETRIED_STATUSES, Call, Login, Response, read_url
 from controller.registry.http.connection_errors import (
     broken_connection_error,
     busy_error,
@@ -180,7 +180,7 @@ class RegistryTransport:
             self._cloud = CloudLogins(self._settings, self.fetch)
         return self._cloud.add(endpoint, logins, note)
 
-    async def fetch(self, call: Call) -> Answer:
+    async def fetch(self, call: Call) -> Response:
         """Send a request and follow redirects. Repeat it after 429, 5xx and broken connections while the lookup has time.
 
         Raises:
@@ -206,7 +206,7 @@ class RegistryTransport:
             raise result.error
         return result
 
-    async def _follow_redirects(self, call: Call, lookup: Lookup) -> Answer | _BrokenConnection:
+    async def _follow_redirects(self, call: Call, lookup: Lookup) -> Response | _BrokenConnection:
         """Send a request, and return the first result that is no redirect to follow."""
         url, authorization = call.url, call.authorization
         redirects = 0
@@ -228,7 +228,7 @@ class RegistryTransport:
             redirects += 1
         raise over_limit(f"{call.what}: the number of redirects", "limits.redirects", self.limits.redirects, "more")
 
-    async def _exchange(self, call: Call, url: URL, authorization: str, lookup: Lookup) -> Answer | _BrokenConnection:
+    async def _exchange(self, call: Call, url: URL, authorization: str, lookup: Lookup) -> Response | _BrokenConnection:
         """Wait in the queue for the host, send a single request, and read its answer."""
         host = host_and_port(url)
         now = asyncio.get_running_loop().time
@@ -246,7 +246,7 @@ class RegistryTransport:
                         log_result(response.status)
                         self._on_answer(host)
                         body = await read_limited_body(call, response, self.limits)
-                        return Answer(response.status, response.headers, body, url, phrase=response.reason or "")
+                        return Response(response.status, response.headers, body, url, phrase=response.reason or "")
         except (ClientError, OSError, ValueError) as error:  # TimeoutError is an OSError
             log_result(type(error).__name__)
             # Four causes are raised, in this order: a delay in Sigward's own queues, its lag, a failure of the proxy, and an
@@ -380,7 +380,7 @@ class RegistryTransport:
         return session(PublicConnector, PublicResolver(self._resolver)), session(TCPConnector, self._resolver)
 
 
-def _redirect_target(call: Call, url: URL, answer: Answer) -> URL | None:
+def _redirect_target(call: Call, url: URL, answer: Response) -> URL | None:
     """Return the address to which the answer redirects; None if the answer is final.
 
     Raises:

@@ -7,7 +7,7 @@ from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.model.verified import Signer
 from controller.gate.admission.mirror_pods import creates_mirror_pod
-from controller.gate.admission.review import Review, ReviewAnswer, ReviewHeader
+from controller.gate.admission.review import Review, ReviewHeader, ReviewResponse
 from controller.gate.decision.report import PolicyResult, Report, Verdict
 from controller.policy.api.installation_check import PROBE_NAME, PROBE_NOTE
 from controller.policy.compile.compiled_feed import FeedBuild
@@ -41,7 +41,7 @@ def audit_line(
     header: ReviewHeader,
     review: Review | None,
     verdict: str,
-    answer: ReviewAnswer,
+    answer: ReviewResponse,
     reports: Sequence[Report],
     seconds: float,
     details: PolicyDetails,

@@ -13,7 +13,7 @@ from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.pods import BUILT_IN
-from controller.gate.admission.review import Operation, Review, ReviewAnswer
+from controller.gate.admission.review import Operation, Review, ReviewResponse
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.matching import MatchedPolicies, PolicySelector
 from controller.gate.decision.report import PolicyResult, Report, Verdict
@@ -85,15 +85,15 @@ async def are_the_only_obstacle(
     return await cluster.awaits_credentials(workload, denials, deadline)  # once, because it may read every pull secret
 
 
-def admit(review: Review, reports: Sequence[Report], evaluator: Evaluator) -> tuple[Sequence[Report], ReviewAnswer]:
+def admit(review: Review, reports: Sequence[Report], evaluator: Evaluator) -> tuple[Sequence[Report], ReviewResponse]:
     """Return the reports with `Warn` in place of `Deny`, and the answer. The results of the policies stay undecided."""
     is_update = review.operation is Operation.UPDATE
     unchecked = dict.fromkeys(report.container_image.image for report in reports if report.verdict is Verdict.DENY)
     # The other warnings come first, so that many unchecked images cannot crowd out the one about a revoked image.
-    warnings = list(evaluator.make_answer([report for report in reports if report.verdict is not Verdict.DENY]).warnings)
+    warnings = list(evaluator.make_response([report for report in reports if report.verdict is not Verdict.DENY]).warnings)
     warnings += [unchecked_warning(image, is_update=is_update) for image in unchecked]
     admitted = [replace(report, verdict=Verdict.WARN) if report.verdict is Verdict.DENY else report for report in reports]
-    answer = evaluator.make_answer(admitted)
+    answer = evaluator.make_response(admitted)
     return admitted, replace(answer, warnings=tuple(warnings), audit={**answer.audit, LEFT_TO_PODS: "true"})
 
 

@@ -18,7 +18,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Limits, SecondName, Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.review import ReviewAnswer, pin_images
+from controller.gate.admission.review import ReviewResponse, pin_images
 from controller.gate.admission.subject import Subject, Workload, by_workload
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import Candidates
@@ -41,7 +41,7 @@ class Evaluator(Struct, frozen=True):
         source: The registries, accessed with Sigward's own credentials.
         snapshot: Returns the policies in force; None before the first are loaded.
         table: Finds the images of an object.
-        make_answer: Makes the answer from the reports.
+        make_response: Makes the answer from the reports.
         restart_warnings: Makes the warnings from the reports of unchanged images that new Pods will start.
         evaluates_owned_replica_sets: The setting `evaluateOwnedReplicaSets`.
         templates_need_credentials: The setting `templatesNeedCredentials`.
@@ -61,7 +61,7 @@ class Evaluator(Struct, frozen=True):
     source: Source
     snapshot: Callable[[], Snapshot | None]
     table: ImageTable
-    make_answer: Callable[[Sequence[Report]], ReviewAnswer]
+    make_response: Callable[[Sequence[Report]], ReviewResponse]
     restart_warnings: Callable[[Sequence[Report]], Sequence[str]]
     evaluates_owned_replica_sets: bool
     templates_need_credentials: bool

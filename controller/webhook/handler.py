@@ -28,8 +28,8 @@ from controller.gate.admission.reapplied import pinned_names_to_restore
 from controller.gate.admission.review import (
     Operation,
     Review,
-    ReviewAnswer,
     ReviewHeader,
+    ReviewResponse,
     encode,
     read_header,
     read_review,
@@ -39,7 +39,7 @@ from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
-from controller.webhook import awaited_credentials, error_answers, rollouts
+from controller.webhook import awaited_credentials, error_responses, rollouts
 from controller.webhook.audit_lines import PolicyDetails, audit_line
 from controller.webhook.background_audits import BackgroundAudits, PendingAudit, ProvisionalReports
 from controller.webhook.evaluator import POD, Evaluator
@@ -94,7 +94,7 @@ class AdmissionHandler:
         self._audit_details = PolicyDetails()
         self._load = load
         self._on_verdict = on_verdict
-        self._routes: dict[str, Callable[[_Call, Review], Awaitable[ReviewAnswer]]] = {
+        self._routes: dict[str, Callable[[_Call, Review], Awaitable[ReviewResponse]]] = {
             "/validate": self._validate,
             "/mutate": self._mutate,
             "/policies": self._review_policy,
@@ -115,9 +115,9 @@ class AdmissionHandler:
         """Answer a request."""
         path = request.path
         if path not in self._routes:
-            return error_answers.plain_text(HTTPStatus.NOT_FOUND, "no such path")
+            return error_responses.plain_text(HTTPStatus.NOT_FOUND, "no such path")
         if request.method != "POST":
-            return error_answers.plain_text(HTTPStatus.METHOD_NOT_ALLOWED, "an AdmissionReview is sent with POST")
+            return error_responses.plain_text(HTTPStatus.METHOD_NOT_ALLOWED, "an AdmissionReview is sent with POST")
         started = asyncio.get_running_loop().time()
         # The API server waits `total` seconds. The last `margin` seconds are reserved for sending the answer.
         total, margin = read_timeout(request.rel_url.raw_query_string, self._limits)
@@ -145,11 +145,11 @@ class AdmissionHandler:
             raise
         except BaseException as error:  # noqa: BLE001 - everything else denies, including panics of native code
             if call.header is None:
-                return error_answers.reject(error, self._telemetry)
-            answer = error_answers.deny(_busy_if_slow(error, call), call.header.uid, self._evaluator.help, self._telemetry)
+                return error_responses.reject(error, self._telemetry)
+            answer = error_responses.deny(_busy_if_slow(error, call), call.header.uid, self._evaluator.help, self._telemetry)
             if call.path == "/mutate":
                 # Pinning never denies. `/validate` receives the same request next, and denies it there.
-                answer = ReviewAnswer(allowed=True)
+                answer = ReviewResponse(allowed=True)
         header = call.header
         seconds = asyncio.get_running_loop().time() - call.started
         if call.pending_audit is None:
@@ -194,7 +194,7 @@ class AdmissionHandler:
                 part.release()
         return bytes(body)
 
-    async def _evaluate(self, raw: bytes, header: ReviewHeader, call: _Call) -> ReviewAnswer:
+    async def _evaluate(self, raw: bytes, header: ReviewHeader, call: _Call) -> ReviewResponse:
         """Read the rest of the review and evaluate it. Only this step counts towards `limits.requestsInFlight`."""
         self._evaluating += 1
         try:
@@ -206,24 +206,24 @@ class AdmissionHandler:
         finally:
             self._evaluating -= 1
 
-    async def _validate(self, call: _Call, review: Review) -> ReviewAnswer:
+    async def _validate(self, call: _Call, review: Review) -> ReviewResponse:
         """Evaluate the images that the request adds, and warn about unchanged images that it starts again."""
         if creates_mirror_pod(review):
-            return ReviewAnswer(allowed=True, audit={"mirror-pod": "true"})  # it starts no container
+            return ReviewResponse(allowed=True, audit={"mirror-pod": "true"})  # it starts no container
         answer = await self._validate_added(call, review)
         if answer.allowed and review.operation is Operation.UPDATE and review.kind != POD:
             restart_warnings = await self._restart_warnings(call, review)
             return replace(answer, warnings=(*restart_warnings, *answer.warnings))
         return answer
 
-    async def _validate_added(self, call: _Call, review: Review) -> ReviewAnswer:
+    async def _validate_added(self, call: _Call, review: Review) -> ReviewResponse:
         """Evaluate the images that the request adds. Images in mode Audit may be finished after the answer."""
         evaluator = self._evaluator
         # `auto` is a placeholder image that a sidecar injector replaces in each Pod. In a Pod template, it is evaluated only
         # if `evaluates_auto` returns true.
         subjects = evaluator.table.added_images(review, evaluates_auto=self._pod_may_be_exempt)
         if not subjects:
-            return ReviewAnswer(allowed=True)  # the request starts no image that does not run already
+            return ReviewResponse(allowed=True)  # the request starts no image that does not run already
         snapshot = evaluator.snapshot()
         if snapshot is None:
             raise Undecided(Code.POLICIES_UNKNOWN, "the policies are not loaded yet; try again")
@@ -232,7 +232,7 @@ class AdmissionHandler:
         if review.kind in rollouts.REPLICA_SETS and not evaluator.evaluates_owned_replica_sets:
             policies = (policy for subject in subjects for policy in evaluator.gate.candidates(subject, snapshot))
             if rollouts.leaves_verdict_to_pods(review, evaluator.table, policies):
-                return ReviewAnswer(allowed=True)
+                return ReviewResponse(allowed=True)
         provisional = self._provisional_reports(subjects, snapshot)
         if provisional:
             evaluate = functools.partial(evaluator.evaluate, snapshot=snapshot, deadline=call.deadline)
@@ -244,7 +244,7 @@ class AdmissionHandler:
         if await self._leaves_verdict_to_pods(call, review, subjects, snapshot):
             call.reports, answer = awaited_credentials.admit(review, call.reports, evaluator)
         else:
-            answer = evaluator.make_answer(call.reports)
+            answer = evaluator.make_response(call.reports)
         is_denied = any(report.verdict is Verdict.DENY for report in call.reports)
         # A last guard against a bug that would admit an image. `_answer` turns the exception into a denial.
         contradicts_reports = answer.allowed == is_denied  # admitted despite a denial, or denied without one
@@ -313,11 +313,11 @@ class AdmissionHandler:
             _LOG.exception("the unchanged images of request %s could not be evaluated", review.uid)
             return ()
 
-    async def _mutate(self, call: _Call, review: Review) -> ReviewAnswer:
+    async def _mutate(self, call: _Call, review: Review) -> ReviewResponse:
         """Pin the images of Pods. Other workloads stay as their authors wrote them. Nothing is evaluated here."""
         evaluator = self._evaluator
         if not evaluator.pins or review.kind != POD or creates_mirror_pod(review):
-            return ReviewAnswer(allowed=True)
+            return ReviewResponse(allowed=True)
         subjects = evaluator.table.added_images(review)
         # An update may apply the original manifest again, with `app:1` where the Pod has `app:1@sha256:…`. Such an image
         # gets its pinned name back, so that it does not change. The remaining images are resolved in their registries.
@@ -332,13 +332,13 @@ class AdmissionHandler:
         snapshot = evaluator.snapshot()
         if snapshot is not None:
             patch += await evaluator.pin(new_images, snapshot, call.deadline)
-        return ReviewAnswer(allowed=True, patch=patch)
+        return ReviewResponse(allowed=True, patch=patch)
 
-    async def _review_policy(self, call: _Call, review: Review) -> ReviewAnswer:
+    async def _review_policy(self, call: _Call, review: Review) -> ReviewResponse:
         cluster = self._evaluator.cluster
         return await self._policy_reviews.review(review, call.deadline, cluster.lint if cluster else None)
 
-    def _record(self, call: _Call, header: ReviewHeader, answer: ReviewAnswer, seconds: float) -> None:
+    def _record(self, call: _Call, header: ReviewHeader, answer: ReviewResponse, seconds: float) -> None:
         """Record the answer in the metrics and in the audit log."""
         if call.pending_audit is not None:
             call.reports = call.pending_audit.merged(call.reports)

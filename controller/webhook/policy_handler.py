@@ -21,7 +21,7 @@ from controller.base.errors import Code, Invalid, Undecided
 from controller.base.model.validity import format_time
 from controller.base.settings import Limits, Unmatched
 from controller.base.structs import replace
-from controller.gate.admission.review import Operation, Review, ReviewAnswer
+from controller.gate.admission.review import Operation, Review, ReviewResponse
 from controller.gate.decision.reasons import shorten
 from controller.messages import unmatched_warning
 from controller.policy.api.field_types import API_VERSION
@@ -79,7 +79,7 @@ class PolicyReviews:
         self._max_waiting_per_namespace = reviews_per_namespace - _ONE_AT_A_TIME.limit
         self._waiting_reviews = 0
 
-    async def review(self, review: Review, deadline: float, lint: Lint | None) -> ReviewAnswer:
+    async def review(self, review: Review, deadline: float, lint: Lint | None) -> ReviewResponse:
         """Check a resource, and add the warnings of `lint` if its spec is new and valid.
 
         Raises:
@@ -99,7 +99,7 @@ class PolicyReviews:
         for thread in (self._cluster_thread, self._namespaced_thread):
             thread.shutdown(wait=False, cancel_futures=True)
 
-    async def _check_in_thread(self, review: Review) -> ReviewAnswer:
+    async def _check_in_thread(self, review: Review) -> ReviewResponse:
         """Wait for the thread of the cluster or of the namespaces, and check the resource in it."""
         if review.namespace:
             budget, thread = self._namespaced_budget, self._namespaced_thread
@@ -125,21 +125,21 @@ class PolicyReviews:
             return False
         return self._namespaced_budget.queued(namespace) < self._max_waiting_per_namespace
 
-    def _check(self, review: Review) -> ReviewAnswer:
+    def _check(self, review: Review) -> ReviewResponse:
         """Allow the resource, perhaps with warnings, or deny it with every invalid field."""
         value = review.object
         if not _is_write(review) or value is None:
-            return ReviewAnswer(allowed=True)
+            return ReviewResponse(allowed=True)
         is_unchanged = review.operation is Operation.UPDATE and _has_same_spec(value, review.old_object)
         try:
             self._check_metadata(review, value)
             warnings = () if is_unchanged else self._check_spec(review, value)
         except Invalid as error:
             message = f"{review.kind[1]} {review.name or '(unnamed)'}: {error}"
-            return ReviewAnswer(allowed=False, message=message, audit={"code": error.reason.code})
+            return ReviewResponse(allowed=False, message=message, audit={"code": error.reason.code})
         if review.kind[1] == TRUST_EXCEPTION:
             warnings += self._expiry_warnings(Document(value))
-        return ReviewAnswer(allowed=True, warnings=warnings)
+        return ReviewResponse(allowed=True, warnings=warnings)
 
     def _expiry_warnings(self, document: Document) -> tuple[str, ...]:
         """Warn of an expired exception. An error would keep Flux from applying all other files of the same folder."""

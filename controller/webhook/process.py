@@ -29,11 +29,11 @@ from controller.messages.notifications import Notifier
 from controller.messages.warnings import restart_warnings
 from controller.policy.api.files import read_directory
 from controller.policy.compile.compiled import Help, Snapshot
-from controller.webhook.answer import answer
 from controller.webhook.evaluator import Evaluator
 from controller.webhook.file_watcher import Files, Watched
 from controller.webhook.handler import AdmissionHandler
 from controller.webhook.refusal_rise import RefusalRise
+from controller.webhook.response import build_response
 from controller.webhook.service import AdmissionServer, HealthServer
 from controller.webhook.tls import CertificateFiles, ExchangeableContext, ServingCertificate, server_context
 
@@ -186,7 +186,7 @@ class Replica:
             source=self._engine.source,
             snapshot=lambda: self.policies.current,
             table=self._table,
-            make_answer=partial(answer, general_help=general_help, refusal_ttl=settings.cache.refusal_ttl),
+            make_response=partial(build_response, general_help=general_help, refusal_ttl=settings.cache.refusal_ttl),
             help=str(general_help),
             limits=settings.limits,
             pins=settings.mutate,

@@ -46,7 +46,7 @@ from tests.support.signers import openpgp, sigstore
 from tests.support.signers.keys import signing_key
 from tests.support.signers.notation import EnvelopeSpec
 from tests.support.signers.notation import envelope_evidence as notarized
-from tests.support.signers.pki import NOW, StatusSpec, ocsp_answer, revocation_list, root
+from tests.support.signers.pki import NOW, StatusSpec, ocsp_response, revocation_list, root
 from tests.support.signers.pki import signer as issued
 from tests.support.signers.sigstore import PrivateSigstore
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
@@ -105,7 +105,7 @@ def verifier_calls() -> dict[str, VerifierCall]:
         "keyless, cosign signature": VerifierCall(keyless, sigstore.signature_layer(*SIGSTORE.sign_layer()), now),
         "Notary JWS, stamped": VerifierCall(release, notarized(notation.JWS, issued(), stamped), NOW),
         "Notary COSE, OCSP": VerifierCall(
-            release, notarized(notation.COSE, by_ocsp, stamped), NOW, ocsp_answer(by_ocsp, StatusSpec())
+            release, notarized(notation.COSE, by_ocsp, stamped), NOW, ocsp_response(by_ocsp, StatusSpec())
         ),
         "company, revocation list": VerifierCall(
             release, company.usual(by_list), NOW, revocation_list(by_list, StatusSpec())

@@ -58,7 +58,7 @@ from tests.support.signers.pki import (
     issue,
     moment,
     name,
-    ocsp_answer,
+    ocsp_response,
     private_key,
     root,
     signer,
@@ -171,7 +171,7 @@ def test_a_long_key_of_an_identity_is_not_used() -> None:
 
 
 def test_a_long_key_of_a_responder_is_not_used() -> None:
-    answer = ocsp_answer(signer(), StatusSpec(by=LONG, embedded=(LONG,)))
+    answer = ocsp_response(signer(), StatusSpec(by=LONG, embedded=(LONG,)))
     with limit_work(ALL) as found, pytest.raises(Refused, match=r"limits\.evidenceRsaBits"):
         ocsp.check(answer, signer().read, intermediate().read, NOW, SHORT)
     assert found.spent == 3 * READING, "and the two that are asked about"

@@ -27,7 +27,7 @@ from tests.support.signers.pki import (
     issue,
     moment,
     name,
-    ocsp_answer,
+    ocsp_response,
     private_key,
 )
 from tests.support.signers.pki import signer as issued
@@ -51,11 +51,11 @@ async def test_a_forged_answer_is_ignored_and_not_cached(
 ) -> None:
     by = issued(ocsp=(inside.url("/ocsp"),))
     image = image_signed_by(images, signer, by)
-    inside.answers["/ocsp"] = ocsp_answer(by, StatusSpec(by=UNTRUSTED, embedded=(certificate_with_costly_key(),)))
+    inside.answers["/ocsp"] = ocsp_response(by, StatusSpec(by=UNTRUSTED, embedded=(certificate_with_costly_key(),)))
     async with RunningGate(local(registry.host, revocation_hosts=(inside.host,)), Clock(NOW)) as running_gate:
         report = await running_gate.evaluate(image.reference, fetching_policies())
         assert (report.verdict, codes(report), report.undecided) == (Verdict.DENY, [Code.REVOCATION_UNKNOWN], True)
-        inside.answers["/ocsp"] = ocsp_answer(by)
+        inside.answers["/ocsp"] = ocsp_response(by)
         assert (await running_gate.evaluate(image.reference, fetching_policies())).verdict is Verdict.ALLOW
 
 
@@ -63,5 +63,5 @@ def test_an_answer_over_the_verification_limit_does_not_count_as_an_unknown_stat
     """`Soft` accepts an unknown status, but the part that was not verified may say "revoked"."""
     needs = status_request(by_ocsp(), checking_verifier(Revocation.SOFT))
     with limit_work(0), pytest.raises(Refused) as caught:
-        resumed(needs, {OCSP: ocsp_answer(by_ocsp(), StatusSpec("revoked"))})
+        resumed(needs, {OCSP: ocsp_response(by_ocsp(), StatusSpec("revoked"))})
     assert caught.value.reason.code is Code.LIMIT_EXCEEDED

@@ -38,7 +38,7 @@ from tests.support.servers import faults
 from tests.support.servers.names import Names
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.servers.tls import Authority
-from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer
+from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_response
 from tests.support.signers.pki import signer as issue_signer
 
 
@@ -91,7 +91,7 @@ async def test_a_status_that_waits_for_a_thread_is_no_outage_of_its_server(regis
     async with Responder() as responder:
         signer = issue_signer(ocsp=(responder.url("/ocsp"),))
         notarize(Signer(registry), image, notation.JWS, signer)
-        responder.answers["/ocsp"] = ocsp_answer(signer, StatusSpec("revoked"))
+        responder.answers["/ocsp"] = ocsp_response(signer, StatusSpec("revoked"))
         async with RunningGate(local(registry.host, revocation_hosts=(responder.host,)), Clock(NOW)) as gate:
             for _ in range(64):  # the checks of other namespaces
                 gate.gate._verification._signature_pool.threads.submit(others_done.wait, 60)

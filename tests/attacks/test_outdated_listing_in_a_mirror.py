@@ -13,7 +13,7 @@ from controller.base.model.media_types import NOTATION, OCI_INDEX
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.decision.report import Verdict
 from controller.registry.auth.rejections import RejectedPasswords
-from controller.registry.http.calls import Answer, Call
+from controller.registry.http.calls import Call, Response
 from controller.registry.manifests import fallback_tag
 from controller.tools.demo.images import Image
 from controller.tools.demo.request_log import Kind
@@ -348,7 +348,7 @@ async def test_no_mirror_stands_in_for_a_download_that_is_busy(
     night.signer.sign(night.image, signing_key(), style=Style.BUNDLE)
     content, fetch = newest_content(night, kind), RejectedPasswords.fetch
 
-    async def with_full_queue(sender: RejectedPasswords, call: Call) -> Answer:
+    async def with_full_queue(sender: RejectedPasswords, call: Call) -> Response:
         if not call.endpoint.mirror and content in call.url.path:
             raise Undecided(Code.BUSY, "the queue is full")
         return await fetch(sender, call)

@@ -21,7 +21,7 @@ from controller.verify.pki import subject as certificate_subject
 from tests.support.builders.evidence import IMAGE, OTHER
 from tests.support.builders.policies import LIMITS, policy_document, spec
 from tests.support.signers.notation import FORMATS, EnvelopeSpec, envelope_evidence
-from tests.support.signers.pki import DAY, NOW, StatusSpec, ocsp_answer, root, signer
+from tests.support.signers.pki import DAY, NOW, StatusSpec, ocsp_response, root, signer
 from tests.support.signers.sigstore import PrivateSigstore
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
 
@@ -78,7 +78,7 @@ def test_an_expired_signature_is_rejected_or_reported(form: str) -> None:
 @pytest.mark.parametrize("form", FORMATS)
 def test_a_revoked_certificate_is_rejected_or_reported(form: str) -> None:
     found = envelope_evidence(form, signer(ocsp=(OCSP,)), EnvelopeSpec(stamp=stamped_now))
-    answer = ocsp_answer(signer(ocsp=(OCSP,)), StatusSpec("revoked"))
+    answer = ocsp_response(signer(ocsp=(OCSP,)), StatusSpec("revoked"))
     assert code(found, authority_with(), answer) is Code.CERTIFICATE_REVOKED
     assert [warned(found, authority_with(level), answer) for level in LOUD] == [[Code.CERTIFICATE_REVOKED]] * 2
     assert [code(found, authority_with(level, Revocation.SOFT), answer) for level in LOUD] == [Code.CERTIFICATE_REVOKED] * 2

@@ -38,7 +38,7 @@ from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.authentication import Account, TokenAuthentication
 from tests.support.servers.registry import FaultyRegistry
-from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer
+from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_response
 from tests.support.signers.pki import signer as issue_signer
 
 SHOP, OTHER = Workload(namespace="shop"), Workload(namespace="other")
@@ -80,7 +80,7 @@ async def test_a_status_that_waits_for_a_connection(registry: EmbeddedRegistry) 
             responder.answers[path] = lambda _: bytes(are_sent.wait(60))
         image, revoked = builder.image("shop/web", "1"), issue_signer(ocsp=(responder.url("/ocsp"),))
         notarize(Signer(registry), image, notation.JWS, revoked)
-        responder.answers["/ocsp"] = ocsp_answer(revoked, StatusSpec("revoked"))
+        responder.answers["/ocsp"] = ocsp_response(revoked, StatusSpec("revoked"))
         limits = Limits(requests_per_registry=2, ocsp_timeout=4, **PATIENT)
         async with (
             RunningGate(local(registry.host, revocation_hosts=(responder.host,), limits=limits), Clock(NOW)) as gate,

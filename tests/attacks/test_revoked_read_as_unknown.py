@@ -34,7 +34,7 @@ from tests.support.signers.pki import (
     StatusSpec,
     ca_spec,
     issue,
-    ocsp_answer,
+    ocsp_response,
     revocation_list,
     root,
     signer,
@@ -89,16 +89,16 @@ LIST_FAULTS: Final[dict[str, tuple[dict[str, Any], bool]]] = {
 def test_a_faulty_ocsp_answer_does_not_hide_a_revocation(fault: dict[str, Any], says_good: bool) -> None:  # noqa: FBT001
     of, soft = by_ocsp(), checking_verifier(Revocation.SOFT)
     assert (
-        status_refusal(of, {OCSP: ocsp_answer(of, StatusSpec("revoked", STOLEN, **fault))}, soft).reason.code
+        status_refusal(of, {OCSP: ocsp_response(of, StatusSpec("revoked", STOLEN, **fault))}, soft).reason.code
         is Code.CERTIFICATE_REVOKED
     )
-    answer = {OCSP: ocsp_answer(of, StatusSpec(**fault))}
+    answer = {OCSP: ocsp_response(of, StatusSpec(**fault))}
     if says_good:
         assert verified_with_status(of, answer).warnings == ()
     else:
         assert unknown(of, answer).reason.code is Code.REVOCATION_UNKNOWN
         assert [reason.code for reason in verified_with_status(of, answer, soft).warnings] == [Code.REVOCATION_UNKNOWN]
-    assert verified_with_status(of, {OCSP: ocsp_answer(of)}).warnings == ()
+    assert verified_with_status(of, {OCSP: ocsp_response(of)}).warnings == ()
 
 
 @pytest.mark.parametrize(("fault", "says_good"), LIST_FAULTS.values(), ids=LIST_FAULTS.keys())
@@ -127,7 +127,7 @@ def test_a_revocation_in_a_crl_by_a_ca_without_the_crl_sign_usage_counts() -> No
 def test_a_signer_without_authority_cannot_revoke_other_certificates(by: Issued) -> None:
     """Otherwise every signer of the company could block all signers."""
     of = by_ocsp()
-    answer = {OCSP: ocsp_answer(of, StatusSpec("revoked", STOLEN, by=by, embedded=(by,)))}
+    answer = {OCSP: ocsp_response(of, StatusSpec("revoked", STOLEN, by=by, embedded=(by,)))}
     assert unknown(of, answer).reason.code is Code.REVOCATION_UNKNOWN
     of = by_list()
     assert unknown(of, {LIST: revocation_list(of, StatusSpec("revoked", by=by))}).reason.code is Code.REVOCATION_UNKNOWN
@@ -140,7 +140,7 @@ class TestResponder:
 
     def answers(self, status_spec: StatusSpec | None) -> dict[str, bytes]:
         own = {} if status_spec is None else {LIST: revocation_list(self.by, status_spec)}
-        return {OCSP: ocsp_answer(by_ocsp(), StatusSpec(by=self.by, embedded=(self.by,))), **own}
+        return {OCSP: ocsp_response(by_ocsp(), StatusSpec(by=self.by, embedded=(self.by,))), **own}
 
     def test_a_good_responder_is_accepted(self) -> None:
         fact = verified_with_status(by_ocsp(), self.answers(StatusSpec(next=NOW + 60)))

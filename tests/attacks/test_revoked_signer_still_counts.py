@@ -26,7 +26,7 @@ from tests.support.scenes.revocation import OCSP, STOLEN, by_ocsp, checking_veri
 from tests.support.scenes.stored_documents import MANIFEST, RELEASE, document_scene, stored_sbom_policy
 from tests.support.signers.keys import signing_key
 from tests.support.signers.logged import SigningParties, bundled
-from tests.support.signers.pki import NOW, StatusSpec, ocsp_answer
+from tests.support.signers.pki import NOW, StatusSpec, ocsp_response
 
 GOOD, LEAKED = signing_key("release"), signing_key("leaked")
 REVOKED: Final = {"keys": [LEAKED.fingerprint]}
@@ -128,7 +128,7 @@ def test_a_statement_about_another_image_by_a_certificate_that_its_ca_revoked(
     evidence = single_evidence(attachment(SIGSTORE_BUNDLE, bundle, artifact_type=SIGSTORE_BUNDLE))
     with pytest.raises(NeedsStatus) as needs:
         checking_verifier().verify(evidence, IMAGE, NOW)
-    answers = {"good": ocsp_answer(certificate), "revoked": ocsp_answer(certificate, StatusSpec("revoked", STOLEN))}
+    answers = {"good": ocsp_response(certificate), "revoked": ocsp_response(certificate, StatusSpec("revoked", STOLEN))}
     with pytest.raises(Refused) as refused:
         resumed(needs.value, {OCSP: answers[status]} if status in answers else {})
     assert (refused.value.reason.code, refused.value.predicate_type) == (code, predicate_type)

@@ -17,7 +17,7 @@ from tests.support.drivers.gates import Clock, RunningGate, codes, local
 from tests.support.scenes.certificate_urls import fetching_policies, image_signed_by
 from tests.support.scenes.certificate_urls import inside as inside  # noqa: PLC0414 - a fixture
 from tests.support.servers.servers import HangingListener
-from tests.support.signers.pki import NOW, Issued, Responder, StatusSpec, intermediate, ocsp_answer, revocation_list
+from tests.support.signers.pki import NOW, Issued, Responder, StatusSpec, intermediate, ocsp_response, revocation_list
 from tests.support.signers.pki import signer as issue
 
 
@@ -41,7 +41,7 @@ async def test_a_host_that_the_settings_do_not_list_is_not_contacted(
     registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, inside: Responder, place: str
 ) -> None:
     by = certificate_with_status_url(place, inside.url("/secret"))
-    inside.answers["/secret"] = ocsp_answer(by) if place == "ocsp" else revocation_list(by)
+    inside.answers["/secret"] = ocsp_response(by) if place == "ocsp" else revocation_list(by)
     image = image_signed_by(images, signer, by)
     name, _, port = inside.host.partition(":")
     for hosts in ((), ("ocsp.acme.example",), (name,), (f"{name}:{int(port) ^ 1}",), (f"x.{inside.host}",)):

@@ -9,7 +9,7 @@ import pytest
 from controller.base.settings import Limits, Unmatched
 from controller.gate.decision.report import Verdict
 from controller.tools.demo.images import ImageBuilder
-from controller.webhook.answer import answer
+from controller.webhook.response import build_response
 from tests.support.builders import policies
 from tests.support.drivers.gates import Clock, RunningGate, local, policy, snapshot
 from tests.support.drivers.webhook_in_cluster import webhook_in_cluster
@@ -36,12 +36,12 @@ async def test_the_admission_has_a_warning(faulty_registry: FaultyRegistry, fiel
     current = snapshot(revoking, *([] if fields else [exception]))
     settings = local(faulty_registry.host, limits=Limits(retries=0), unmatched_images=Unmatched.ALLOW)
     async with RunningGate(settings, Clock(time.time()), pins=True) as gate:
-        assert WARNING not in str(answer([await gate.evaluate(harmless.pinned, current)]).warnings)
+        assert WARNING not in str(build_response([await gate.evaluate(harmless.pinned, current)]).warnings)
         faulty_registry.inject(faults.status(status))
         for image in (index.pinned, index.reference) if fields else (index.pinned,):
             report = await gate.evaluate(image, current)
             assert report.verdict is not Verdict.DENY
-            assert WARNING in answer([report]).warnings[0]
+            assert WARNING in build_response([report]).warnings[0]
 
 
 @pytest.mark.parametrize("required", [False, True])

@@ -64,7 +64,7 @@ class Network:
             self._loop.run(self._listen())
 
     @contextmanager
-    def delaying_answers(self) -> Iterator[None]:
+    def delaying_responses(self) -> Iterator[None]:
         """What the targets send while the block runs, also the end of a connection, arrives after the block."""
         self._loop.run(_call(self._answers_pass.clear))
         try:

@@ -92,7 +92,7 @@ def test_a_request_that_crosses_the_end_of_an_idle_connection_is_repeated(shop: 
     pair.replicas = staying
 
     with ThreadPoolExecutor(1) as pool:
-        with network.delaying_answers():
+        with network.delaying_responses():
             leaving.process.send_signal(signal.SIGTERM)
             assert leaving.process.wait(PATIENCE) == 0
             before, opened = network.sent, network.opened

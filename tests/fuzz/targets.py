@@ -287,7 +287,7 @@ def ocsp_seeds() -> list[bytes]:
         pki.StatusSpec(by=responder, embedded=[responder]),
         _REVOKED_LATER,
     )
-    return [pki.ocsp_answer(_SIGNER, spec) for spec in specs]
+    return [pki.ocsp_response(_SIGNER, spec) for spec in specs]
 
 
 def read_crl(data: bytes) -> None:

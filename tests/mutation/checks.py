@@ -22,7 +22,7 @@ SWITCHES = "__switches__"
 """The global variable in which a changed module expects its `Switches`."""
 _VERIFIES = re.compile(r"_?(verify|check|require|ensure|validate|refuse|reject|raise|spend|end)(_\w+)?")
 _REFUSAL = re.compile(
-    r"\b(Reason|Refused|Invalid|Undecided|answer_error)\(|\bOutcome\.(FAILED|MISSING|UNDECIDED)|\.DENY\b|\bproblem="
+    r"\b(Reason|Refused|Invalid|Undecided|response_error)\(|\bOutcome\.(FAILED|MISSING|UNDECIDED)|\.DENY\b|\bproblem="
 )
 _ONLY_REFUSALS = re.compile(r"((Iterator|list|tuple)\[)?(Reason|Refused)(, \.\.\.)?\]?( \| None)?")
 _Function = ast.FunctionDef | ast.AsyncFunctionDef

@@ -129,7 +129,7 @@ class Load:
         return self._recent_sum + max(time.monotonic() - self._due, 0.0)
 
     @property
-    def answer_delay(self) -> float:
+    def response_delay(self) -> float:
         """By how many seconds an answer may be delayed: the longest lag of the last seconds."""
         return self._lagging.longest_since(time.monotonic() - _RECENT_SECONDS)
 

@@ -263,7 +263,7 @@ def _invalid(message: str, *, field: str = "", expected: str = "", found: str = 
     return Invalid(Code.INVALID_REVIEW, message, field=field, expected=expected, found=found)
 
 
-class ReviewAnswer(Struct, frozen=True):
+class ReviewResponse(Struct, frozen=True):
     """The content of an answer.
 
     Attributes:
@@ -283,7 +283,7 @@ class ReviewAnswer(Struct, frozen=True):
     has_lines: bool = False
 
 
-def encode(header: ReviewHeader, answer: ReviewAnswer) -> bytes:
+def encode(header: ReviewHeader, answer: ReviewResponse) -> bytes:
     """Return the AdmissionReview to send, with the version and the uid of the request."""
     response: dict[str, Any] = {"uid": header.uid, "allowed": answer.allowed}
     if not answer.allowed:

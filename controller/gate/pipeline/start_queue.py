@@ -175,7 +175,7 @@ class StartQueue:
         if not start.done():
             raise _busy()
         now = loop.time()
-        margin = min(self._load.answer_delay, max(caller.deadline - now, 0) / 2)
+        margin = min(self._load.response_delay, max(caller.deadline - now, 0) / 2)
         note_lost_time(now - since + margin)
         return caller._replace(deadline=caller.deadline - margin)
 

@@ -114,8 +114,8 @@ class RefreshedKmsKeys:
         """Refresh a key until canceled: at the usual interval, and sooner after a failure."""
         schedule = RefreshSchedule(self._settings.kms.refresh)
         while True:
-            has_answered = await self.refresh(name)
-            await asyncio.sleep(schedule.next_pause(has_failed=not has_answered))
+            has_responded = await self.refresh(name)
+            await asyncio.sleep(schedule.next_pause(has_failed=not has_responded))
 
     async def close(self) -> None:
         """Cancel all refreshes, and close the connections."""

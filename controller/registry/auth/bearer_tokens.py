@@ -26,7 +26,7 @@ from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.parsing import strict_json
 from controller.base.settings import Limits
 from controller.registry.http.addresses import registrable_domain
-from controller.registry.http.calls import Answer, Call, Credential, undecided, unreachable
+from controller.registry.http.calls import Call, Credential, Response, undecided, unreachable
 from controller.registry.http.endpoints import Endpoint, host_and_port, hosts_setting
 from controller.registry.tasks import shared_result
 
@@ -78,7 +78,7 @@ class BearerTokens:
         refusal_ttl: The seconds for which `replace` leaves the successor of a rejected token alone.
     """
 
-    def __init__(self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits, refusal_ttl: float) -> None:
+    def __init__(self, fetch: Callable[[Call], Awaitable[Response]], limits: Limits, refusal_ttl: float) -> None:
         self._fetch = fetch
         self._limits = limits
         self._refusal_ttl = refusal_ttl
@@ -237,7 +237,7 @@ def basic_header(credential: Credential | None) -> str:
     return "Basic " + base64.b64encode(pair.encode()).decode()
 
 
-def _read_token(answer: Answer, what: str) -> _Token:
+def _read_token(answer: Response, what: str) -> _Token:
     document: dict[str, Any] = strict_json.read_object(answer.body, what, limit=len(answer.body), fold_names=False)
     value = document.get("token") or document.get("access_token")
     if not isinstance(value, str) or not _TOKEN_PATTERN.fullmatch(value):

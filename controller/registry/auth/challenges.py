@@ -21,7 +21,7 @@ from controller.base.model.reference import Repository
 from controller.base.settings import Limits
 from controller.registry.auth.bearer_tokens import BearerTokens, TokenKey, basic_header
 from controller.registry.auth.challenge_syntax import Challenge, parse_challenges
-from controller.registry.http.calls import Answer, Call, Credential, read_url
+from controller.registry.http.calls import Call, Credential, Response, read_url
 from controller.registry.http.endpoints import Endpoint
 
 _MAX_PARAMETER_LENGTH: Final = 1024
@@ -50,13 +50,13 @@ class Authenticator:
         refusal_ttl: A repository that rejects every token without a Bearer challenge costs one token in so many seconds.
     """
 
-    def __init__(self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits, refusal_ttl: float) -> None:
+    def __init__(self, fetch: Callable[[Call], Awaitable[Response]], limits: Limits, refusal_ttl: float) -> None:
         self._limits = limits
         self._tokens = BearerTokens(fetch, limits, refusal_ttl)
         # The challenge that `prepare` answers in advance. It is dropped if its token service fails.
         self._expected_challenges: LRUCache[_RepositoryKey, Challenge] = LRUCache(limits.tokens)
         # The last challenge that led to a header. It stays while its token service fails, so that
-        # `answer_last_challenge` still knows that the repository needs a token.
+        # `respond_to_last_challenge` still knows that the repository needs a token.
         self._answered_challenges: LRUCache[_RepositoryKey, Challenge] = LRUCache(limits.tokens)
         # The challenge to try for a new repository; None for a registry with several token services.
         self._default_challenges: LRUCache[_RegistryKey, Challenge | None] = LRUCache(limits.tokens)
@@ -71,7 +71,7 @@ class Authenticator:
         """Return the `Authorization` that the registry probably requires.
 
         It is empty if no challenge is remembered, or if the remembered token service gives no token. The caller then sends
-        its request without a header. It calls `answer` if the status is 401, and otherwise `answer_last_challenge`.
+        its request without a header. It calls `answer` if the status is 401, and otherwise `respond_to_last_challenge`.
 
         Raises:
             Undecided: Sigward is busy, or the token service used up the time of the lookup.
@@ -91,7 +91,7 @@ class Authenticator:
         endpoint: Endpoint,
         repository: Repository,
         credential: Credential | None,
-        refusal: Answer,
+        refusal: Response,
         sent_header: str,
         *,
         pushes: bool = False,
@@ -136,7 +136,9 @@ class Authenticator:
             self._default_challenges[registry_key] = None
         return "" if header == sent_header else header
 
-    async def answer_last_challenge(self, endpoint: Endpoint, repository: Repository, credential: Credential | None) -> str:
+    async def respond_to_last_challenge(
+        self, endpoint: Endpoint, repository: Repository, credential: Credential | None
+    ) -> str:
         """Answer the last challenge of the repository again; return an empty header if it never had a challenge.
 
         A registry may answer 404 or an empty listing to a request without a token, although the content exists. So the
@@ -154,7 +156,7 @@ class Authenticator:
         return header
 
     def forget_last_challenge(self, endpoint: Endpoint, repository: Repository, credential: Credential | None) -> None:
-        """Stop `answer_last_challenge` for a public repository. Call this if a manifest was read without a token."""
+        """Stop `respond_to_last_challenge` for a public repository. Call this if a manifest was read without a token."""
         self._answered_challenges.pop(_RepositoryKey(endpoint.name, repository.path, credential), None)
 
     async def renew(
@@ -172,7 +174,7 @@ class Authenticator:
         header = await self._answer_expected_challenge(endpoint, repository, credential)
         return "" if header == sent_header else header
 
-    async def anonymous_header(self, endpoint: Endpoint, path: str, refusal: Answer) -> str:
+    async def anonymous_header(self, endpoint: Endpoint, path: str, refusal: Response) -> str:
         """Return an `Authorization` with an anonymous token for the repository `path`; empty without a Bearer challenge.
 
         `refusal` is the 401 of a host to which the registry redirected. That host must not get the registry's credential.
@@ -248,7 +250,7 @@ class Authenticator:
         return await self._tokens.header(endpoint, TokenKey(receiver, realm, service, scope, credential))
 
 
-def _choose_challenge(refusal: Answer, credential: Credential | None) -> Challenge | None:
+def _choose_challenge(refusal: Response, credential: Credential | None) -> Challenge | None:
     """Choose a challenge of a 401. Prefer Bearer to Basic: a stolen token does less harm than a stolen password."""
     challenges = parse_challenges(refusal.headers.getall("WWW-Authenticate", []))
     for challenge in challenges:

@@ -23,7 +23,7 @@ from controller.base.errors import SigwardError
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.base.units import MIB
-from controller.registry.http.calls import Answer, Call
+from controller.registry.http.calls import Call, Response
 
 _MAX_BYTES: Final = 8 * MIB
 """The size of all remembered responses. If they do not fit, passwords are only sent sooner."""
@@ -68,7 +68,7 @@ class RejectedPasswords:
     """
 
     def __init__(
-        self, fetch: Callable[[Call], Awaitable[Answer]], limits: Limits, refusal_ttl: float, *, extends: bool
+        self, fetch: Callable[[Call], Awaitable[Response]], limits: Limits, refusal_ttl: float, *, extends: bool
     ) -> None:
         self._fetch_from_host = fetch
         self._limits = limits
@@ -80,10 +80,10 @@ class RejectedPasswords:
 
     def forget(self) -> None:
         """Let every password be sent again at once."""
-        self._rejections: LruCache[bytes, Answer] = LruCache(self._limits.tokens, _MAX_BYTES)
+        self._rejections: LruCache[bytes, Response] = LruCache(self._limits.tokens, _MAX_BYTES)
         self._passwords: LRUCache[bytes, _Password] = LRUCache(self._limits.tokens)
 
-    async def fetch(self, call: Call) -> Answer:
+    async def fetch(self, call: Call) -> Response:
         """Like `RegistryTransport.fetch`, but return the earlier response if the same request was just rejected."""
         if not _carries_password(call):
             return await self._fetch(call)
@@ -91,7 +91,7 @@ class RejectedPasswords:
             return rejection
         return await (self._send_unless_wrong(call) if self._extends else self._send(call))
 
-    def _rejection(self, call: Call, key: bytes, within: float) -> Answer | None:
+    def _rejection(self, call: Call, key: bytes, within: float) -> Response | None:
         """Return a rejection of the last `within` seconds, unless the registry has failed since then.
 
         Without its database, Gitea rejects every password. Only the 500 for the anonymous request that follows shows that
@@ -102,13 +102,13 @@ class RejectedPasswords:
             return None
         return entry.value if entry.is_fresh(_now(), within) else None
 
-    async def _fetch(self, call: Call) -> Answer:
+    async def _fetch(self, call: Call) -> Response:
         answer = await self._fetch_from_host(call)
         if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._failed_at[call.endpoint.name] = _now()
         return answer
 
-    async def _send(self, call: Call, *more_keys: bytes) -> Answer:
+    async def _send(self, call: Call, *more_keys: bytes) -> Response:
         """Send a request, and remember its rejection, also under `more_keys`."""
         sent_at = _now()
         answer = await self._fetch(call)
@@ -121,7 +121,7 @@ class RejectedPasswords:
 
     # The remaining methods are for `extends`.
 
-    async def _send_unless_wrong(self, call: Call) -> Answer:
+    async def _send_unless_wrong(self, call: Call) -> Response:
         """Send a request, unless its repository has rejected the password earlier, and the password is wrong everywhere."""
         password, key = self._password_of(call), _repository_key(call)
         if not password.is_accepted:
@@ -183,7 +183,7 @@ def _carries_password(call: Call) -> bool:
     return call.authorization.startswith("Basic ") or "refresh_token" in call.form
 
 
-def _is_rejection(call: Call, answer: Answer) -> bool:
+def _is_rejection(call: Call, answer: Response) -> bool:
     # The target of a redirect to another host has not seen the password. With an empty challenge, Harbor has not looked at
     # it, and may be half down (`half_down.py`).
     if answer.url.origin() != call.url.origin() or answer.has_empty_challenge:
@@ -191,7 +191,7 @@ def _is_rejection(call: Call, answer: Answer) -> bool:
     return answer.status in _TOKEN_REJECTIONS if call.for_token else answer.status == HTTPStatus.UNAUTHORIZED
 
 
-def _is_acceptance(answer: Answer) -> bool:
+def _is_acceptance(answer: Response) -> bool:
     return answer.good or answer.absent
 
 
@@ -211,6 +211,6 @@ def _hash(call: Call, *parts: str) -> bytes:
     return hashlib.sha256(repr(values).encode()).digest()
 
 
-def _size(answer: Answer) -> int:
+def _size(answer: Response) -> int:
     header_bytes = sum(len(name) + len(value) for name, value in answer.headers.items())
     return len(answer.body) + len(str(answer.url)) + len(answer.phrase) + header_bytes

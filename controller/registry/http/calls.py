@@ -1,9 +1,9 @@
-"""A request to a registry (`Call`), its login (`Credential`) and its response (`Answer`), as values.
+"""A request to a registry (`Call`), its login (`Credential`) and its response (`Response`), as values.
 
-`transport.py` sends a `Call` and returns the `Answer`.
+`transport.py` sends a `Call` and returns the `Response`.
 
 Only two answers mean that the content is absent: a 404, and a 403 for a login that has been proven to work, which is how
-Artifactory reports a missing tag (`Answer.login_proven`). Any other error leaves it unknown whether the content exists.
+Artifactory reports a missing tag (`Response.login_proven`). Any other error leaves it unknown whether the content exists.
 """
 
 import json
@@ -53,8 +53,8 @@ class CloudLogin(Protocol):
         """
 
     async def repeat_if_expired(
-        self, answer: "Answer", what: str, repeat: Callable[[], Awaitable["Answer | None"]]
-    ) -> "Answer":
+        self, answer: "Response", what: str, repeat: Callable[[], Awaitable["Response | None"]]
+    ) -> "Response":
         """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer.
 
         `repeat` sends the request again, or returns None if it has no newer header. `what` names the content in errors.
@@ -123,7 +123,7 @@ class Call(Struct, frozen=True):
 class SentAs(Struct, frozen=True):
     """The login of a request and the `Authorization` header made from it; both are empty for a request without a login.
 
-    `host` has received the request with the header. If it redirects to a second host, that host is `Answer.host`, and it
+    `host` has received the request with the header. If it redirects to a second host, that host is `Response.host`, and it
     gets the request without the header.
     """
 
@@ -136,7 +136,7 @@ class SentAs(Struct, frozen=True):
         return f"SentAs({self.login!r}, host={self.host!r})"
 
 
-class Answer(Struct, frozen=True):
+class Response(Struct, frozen=True):
     """A complete HTTP answer.
 
     Attributes:
@@ -240,16 +240,16 @@ async def read_body(response: ClientResponse, limit: int) -> bytes:
     return b"".join(pieces)
 
 
-class NoAnswer(Undecided):
+class NoResponse(Undecided):
     """A host gave no answer at all. Other errors with the code `Unreachable`, such as a TLS alert, come from a server."""
 
 
-def unreachable(what: str, host: str, found: str) -> NoAnswer:
+def unreachable(what: str, host: str, found: str) -> NoResponse:
     """Return the error for a host that gave no answer."""
-    return NoAnswer(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found).noting(Clue.HOST, host)
+    return NoResponse(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found).noting(Clue.HOST, host)
 
 
-def undecided(answer: Answer, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
+def undecided(answer: Response, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
     """Return the error for an answer that is neither good nor "not found".
 
     Docker Hub and GitHub answer 401 and 403 for repositories that do not exist, so these statuses do not show whether the
@@ -272,7 +272,7 @@ def undecided(answer: Answer, what: str, *, hint: str = "", refused: bool = Fals
     return error.noting(Clue.HOST, answer.host)
 
 
-def describe_error(answer: Answer) -> str:
+def describe_error(answer: Response) -> str:
     """Return the status, with the first error of an OCI error document."""
     description = f"HTTP {answer.status}"
     with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):

@@ -12,7 +12,7 @@ from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Clue, Clues, Code, Undecided
 from controller.base.settings import Limits
 from controller.registry.http.addresses import BlockedAddressError, ResolverBusyError
-from controller.registry.http.calls import Call, NoAnswer, unreachable
+from controller.registry.http.calls import Call, NoResponse, unreachable
 from controller.registry.http.endpoints import host_and_port, hosts_setting
 
 E = TypeVar("E", bound=BaseException)
@@ -122,7 +122,7 @@ def _tls_error(call: Call, host: str, error: ClientSSLError) -> Undecided:
         found = "an answer without TLS"
         clues = ((Clue.NEEDS_PLAIN_HTTP, host),)
     message = f"{call.what}: the TLS handshake with {host} failed"
-    error_class = Undecided if _tls_answer(tls_failure) else NoAnswer
+    error_class = Undecided if _tls_answer(tls_failure) else NoResponse
     return error_class(Code.UNREACHABLE, message, source=host, expected=expected, found=found[:160]).keeping(clues)
 
 

@@ -15,7 +15,7 @@ from controller.base.concurrency.cache import LruCache
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import CacheSettings
 from controller.base.structs import replace
-from controller.registry.http.calls import Answer
+from controller.registry.http.calls import Response
 
 ReportQuota = Callable[[str, str, str, int], None]
 """Receives the registry, whether a login was sent (`true`, `false`), `limit` or `remaining`, and the number."""
@@ -46,7 +46,7 @@ class Quotas:
         )
         self._report = report
 
-    def record_quota(self, registry: str, answer: Answer) -> None:
+    def record_quota(self, registry: str, answer: Response) -> None:
         """Remember that the registry has a quota, and report the numbers in the headers of its answer."""
         for part in ("limit", "remaining"):
             if (number := quota_header(answer.headers, part)) is not None:
@@ -68,7 +68,7 @@ class Quotas:
             return bool(self._manifests.get((repository, name)))
         return True  # the tag may be absent or name a cached manifest, which only the `HEAD` can show
 
-    def complete_head_answer(self, repository: Repository, head_answer: Answer) -> Answer | None:
+    def complete_head_response(self, repository: Repository, head_answer: Response) -> Response | None:
         """Return the answer that a `GET` of the manifest would give; None if the `GET` is needed.
 
         If the `HEAD` announces the digest of a cached manifest, that manifest becomes the body of the answer.

@@ -6,13 +6,13 @@ import time
 from typing import Final
 
 from controller.base.settings import Limits
-from controller.registry.http.calls import Answer
+from controller.registry.http.calls import Response
 from controller.registry.http.quotas import quota_header
 
 _TOO_MANY_REQUESTS: Final = 429
 
 
-def pause_before_retry(attempt: int, limits: Limits, *, error_answer: Answer | None = None) -> float | None:
+def pause_before_retry(attempt: int, limits: Limits, *, error_answer: Response | None = None) -> float | None:
     """Return the seconds to wait before the next attempt; None if the request is not repeated.
 
     The pause doubles with each attempt. It is random, so that the callers of a failing registry do not return at the
@@ -32,7 +32,7 @@ def pause_before_retry(attempt: int, limits: Limits, *, error_answer: Answer | N
     return max(pause, demanded_pause)
 
 
-def _demanded_pause(answer: Answer) -> float:
+def _demanded_pause(answer: Response) -> float:
     """Return the seconds until the registry accepts the next attempt; infinite if a quota is used up without a known end."""
     headers = answer.headers
     if "Retry-After" in headers:

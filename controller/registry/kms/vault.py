@@ -23,7 +23,7 @@ from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName
 from controller.base.remedy import Remedy
 from controller.base.settings.kms import VaultSettings
 from controller.registry.auth.cloud.services import IdentityServices, check, secret, service_url
-from controller.registry.http.calls import Answer
+from controller.registry.http.calls import Response
 from controller.registry.kms.access import NO_SUCH_KEY, NOT_FOR_SIGNING, WHAT, KmsAccess, to_pem
 
 
@@ -36,7 +36,7 @@ class _VaultServer:
 
     async def ask(
         self, path: str, token: str = "", body: Mapping[str, str] | None = None, max_bytes: int | None = None
-    ) -> Answer:
+    ) -> Response:
         headers = {"X-Vault-Token": token} if token else {}
         if self.namespace:
             headers["X-Vault-Namespace"] = self.namespace

@@ -19,7 +19,7 @@ from controller.policy.api.signing import SignerSpec
 from controller.registry.auth.credentials import Credentials, DockerConfig, logins_of
 from controller.registry.auth.pull_secret_logins import PullSecret
 from controller.registry.client import RegistryClient
-from controller.registry.http.calls import Answer, Call, Upload, read_url, undecided
+from controller.registry.http.calls import Call, Response, Upload, read_url, undecided
 from controller.registry.manifests import fallback_tag
 from controller.registry.transport import RegistryTransport
 
@@ -134,7 +134,7 @@ class Pusher:
         await self._send("PUT", target.extend_query(digest=descriptor["digest"]), _BINARY_MEDIA_TYPE, content)
         return descriptor
 
-    async def _send(self, method: str, url: URL, media_type: str, body: bytes) -> Answer:
+    async def _send(self, method: str, url: URL, media_type: str, body: bytes) -> Response:
         """Send a request, answer the registry's challenges (HTTP 401), and return the successful answer."""
         transport, endpoint, repository = self._transport, self._endpoint, self._repository
         secret_logins = await logins_of(self._credentials, repository)

@@ -21,7 +21,7 @@ from controller.base.settings import Limits
 from controller.verify.certificates import Certificate
 from controller.verify.pki import distribution_points, response_signature
 from controller.verify.pki.distribution_points import Point
-from controller.verify.pki.status_errors import PARSE_ERRORS, answer_error
+from controller.verify.pki.status_errors import PARSE_ERRORS, response_error
 
 _PEM_BEGIN: Final = b"-----BEGIN X509 CRL-----"
 _MAY_BE_CRITICAL: Final = frozenset({x509.IssuingDistributionPoint.oid, x509.DeltaCRLIndicator.oid})
@@ -81,7 +81,7 @@ def read(
         scope_fault = _find_scope_fault(parsed, point, certificate, signer)
         return _describe_list(parsed, point, hash_fault or scope_fault, now, limits)
     except PARSE_ERRORS as error:
-        raise answer_error("is a list that cannot be read", str(error)) from None
+        raise response_error("is a list that cannot be read", str(error)) from None
 
 
 def _decode_pem(raw: bytes) -> bytes:
@@ -138,7 +138,7 @@ def _find_signer(parsed: x509.CertificateRevocationList, point: Point, ca_chain:
         if signer.parsed.subject == parsed.issuer:
             return signer
     expected = " or ".join(signer.subject for signer in allowed_signers) or "an issuer of the chain"
-    raise answer_error("is a list by another issuer", parsed.issuer.rfc4514_string(), expected=expected)
+    raise response_error("is a list by another issuer", parsed.issuer.rfc4514_string(), expected=expected)
 
 
 def _check_signature(parsed: x509.CertificateRevocationList, raw: bytes, signer: Certificate) -> Refused | None:
@@ -149,9 +149,9 @@ def _check_signature(parsed: x509.CertificateRevocationList, raw: bytes, signer:
     try:
         hash_algorithm = response_signature.verify(signer, algorithm, parsed.signature, signed_part)
     except InvalidSignature:
-        raise answer_error("is a list that its issuer did not sign", signer.subject) from None
+        raise response_error("is a list that its issuer did not sign", signer.subject) from None
     if response_signature.is_weak(hash_algorithm):
-        return answer_error("is a list signed with SHA-1, which may only say that a certificate is revoked")
+        return response_error("is a list signed with SHA-1, which may only say that a certificate is revoked")
     return None
 
 
@@ -168,15 +168,15 @@ def _find_scope_fault(
     """
     scope = _find_extension(parsed, x509.IssuingDistributionPoint)
     if scope and scope.only_contains_attribute_certs:
-        raise answer_error("is a list of attribute certificates")
+        raise response_error("is a list of attribute certificates")
     if not signer.may_sign_lists:
-        return answer_error("is a list by an issuer whose key may not sign lists", signer.subject)
+        return response_error("is a list by an issuer whose key may not sign lists", signer.subject)
     for extension in parsed.extensions:
         if extension.critical and extension.oid not in _MAY_BE_CRITICAL:
-            return answer_error("is a list with a critical extension that is not known", extension.oid.dotted_string)
+            return response_error("is a list with a critical extension that is not known", extension.oid.dotted_string)
     is_indirect = scope is not None and scope.indirect_crl
     if signer.parsed.subject != certificate.parsed.issuer and not is_indirect:
-        return answer_error("is a list of another issuer's certificates", signer.subject)
+        return response_error("is a list of another issuer's certificates", signer.subject)
     if scope is None:
         return None
     return _find_distribution_point_fault(scope, parsed.issuer, point, certificate)
@@ -188,13 +188,13 @@ def _find_distribution_point_fault(
     """Return why the IssuingDistributionPoint `scope` of a list excludes the certificate (section 6.3.3 (b) (2))."""
     is_for_other_kind = scope.only_contains_user_certs if certificate.is_authority else scope.only_contains_ca_certs
     if is_for_other_kind:
-        return answer_error("is a list of another scope", "for other certificates")
+        return response_error("is a list of another scope", "for other certificates")
     # An indirect list covers several issuers. It applies only if the certificate's distribution point names a CRL issuer.
     if scope.indirect_crl and not point.issuers:
-        return answer_error("is a list of another scope", "for several issuers, which the certificate does not announce")
+        return response_error("is a list of another scope", "for several issuers, which the certificate does not announce")
     scope_names = distribution_points.normalize_names(scope.full_name, scope.relative_name, issuer)
     if scope_names and point.names and scope_names.isdisjoint(point.names):
-        return answer_error(
+        return response_error(
             "is a list of another distribution point",
             distribution_points.format_names(scope_names),
             expected=distribution_points.format_names(point.names),
@@ -215,9 +215,9 @@ def _describe_list(
     next_update = stated_next_update.timestamp() if stated_next_update else issued_at + limits.status_age
     time_fault = None
     if issued_at - limits.clock_skew > now:
-        time_fault = answer_error("is a list that is not valid yet", f"from {parsed.last_update_utc}")
+        time_fault = response_error("is a list that is not valid yet", f"from {parsed.last_update_utc}")
     elif now > next_update:
-        time_fault = answer_error("is a list that has expired", f"until {stated_next_update or 'a short time later'}")
+        time_fault = response_error("is a list that has expired", f"until {stated_next_update or 'a short time later'}")
 
     names: frozenset[x509.GeneralName] = frozenset()
     stated_reasons = None

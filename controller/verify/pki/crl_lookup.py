@@ -18,7 +18,7 @@ from msgspec import Struct
 from controller.base.errors import Refused
 from controller.verify.certificates import Certificate
 from controller.verify.pki.crl import RevocationList
-from controller.verify.pki.status_errors import PARSE_ERRORS, answer_error, revoked_error
+from controller.verify.pki.status_errors import PARSE_ERRORS, response_error, revoked_error
 
 _MAX_NUMBER_BITS: Final = 160  # 20 octets (section 5.2.3)
 
@@ -83,7 +83,7 @@ def check_delta_list(
     # The full list must be at least as new as the base of the delta list, and not newer than the delta list.
     if delta_list.base_number is None or not delta_list.base_number <= full_list.number <= delta_list.number:
         numbers = f"{_format_number(delta_list.base_number)}..{_format_number(delta_list.number)}"
-        raise answer_error("is a delta list that does not continue the full one", numbers)
+        raise response_error("is a delta list that does not continue the full one", numbers)
     if delta_list.inconclusive:
         raise delta_list.inconclusive
     is_hold_lifted = entry is not None and entry.reason is x509.ReasonFlags.remove_from_crl
@@ -108,7 +108,7 @@ def _format_number(number: int | None) -> str:
 def _require_conclusive(full_list: RevocationList) -> None:
     """Raise `RevocationUnknown` unless the list would have an entry for a revoked certificate."""
     if full_list.base_number is not None:
-        raise answer_error("is a delta list where the full one should be")
+        raise response_error("is a delta list where the full one should be")
     if full_list.inconclusive:
         raise full_list.inconclusive
 
@@ -118,7 +118,7 @@ def _read_entry(certificate: Certificate, revocation_list: RevocationList) -> _R
     try:
         entry = _find_entry(certificate, revocation_list)
     except PARSE_ERRORS as error:
-        raise answer_error("is a list with an entry that cannot be read", str(error)) from None
+        raise response_error("is a list with an entry that cannot be read", str(error)) from None
     if entry is None:
         return None
     try:

@@ -27,14 +27,14 @@ from controller.base.settings import Limits
 from controller.verify.certificates import Certificate
 from controller.verify.pki import chain as certificate_chain
 from controller.verify.pki import response_signature
-from controller.verify.pki.status_errors import PARSE_ERRORS, answer_error, revoked_error
+from controller.verify.pki.status_errors import PARSE_ERRORS, response_error, revoked_error
 
 _ENUMERATED: Final = 0x0A  # a DER tag
 _MAY_BE_CRITICAL: Final = frozenset({x509.OCSPNonce.oid, x509.InvalidityDate.oid, x509.CRLReason.oid})
 """Extensions that may be critical. A nonce is allowed but not compared, because the requests have none."""
 
 
-class GoodAnswer(Struct, frozen=True):
+class GoodResponse(Struct, frozen=True):
     """The certificate is good.
 
     Attributes:
@@ -80,7 +80,7 @@ def build_request(certificate: Certificate, issuer: Certificate) -> bytes:
 
 def check(
     raw: bytes, certificate: Certificate, issuer: Certificate, now: float, limits: Limits, existed_by: float | None = None
-) -> GoodAnswer:
+) -> GoodResponse:
     """Check a response about `certificate` at `now`.
 
     `existed_by` (POSIX seconds) is a proven time at which the image's signature existed. A revocation with a later
@@ -93,20 +93,20 @@ def check(
     try:
         response = _load(raw)
         if response.response_status is not ocsp.OCSPResponseStatus.SUCCESSFUL:
-            raise answer_error("is an error", response.response_status.name)
+            raise response_error("is an error", response.response_status.name)
         singles = tuple(_select_singles(response, certificate, issuer))
         if not singles:
-            raise answer_error("is about another certificate", expected=certificate.subject)
+            raise response_error("is about another certificate", expected=certificate.subject)
         signature_check = _check_signature(response, raw, issuer, now, limits)
         # The order matters: a revocation is raised first, before any fault that only invalidates the status "good".
         for single in singles:
             _refuse_if_revoked(response, single, certificate, now, limits, existed_by)
         _check_good(response, singles, certificate, now, limits)
     except PARSE_ERRORS as error:
-        raise answer_error("cannot be read", str(error)) from None
+        raise response_error("cannot be read", str(error)) from None
     if signature_check.inconclusive:
         raise signature_check.inconclusive
-    return GoodAnswer(until=min(_next_update(single, limits) for single in singles), responder=signature_check.responder)
+    return GoodResponse(until=min(_next_update(single, limits) for single in singles), responder=signature_check.responder)
 
 
 def _load(raw: bytes) -> ocsp.OCSPResponse:
@@ -207,7 +207,7 @@ def _check_signature(
 
     if refusals:
         raise refusals[0]
-    raise answer_error("is signed neither by the issuer nor by a responder of the issuer", expected=issuer.subject)
+    raise response_error("is signed neither by the issuer nor by a responder of the issuer", expected=issuer.subject)
 
 
 def _is_stated_signer(response: ocsp.OCSPResponse, certificate: x509.Certificate) -> bool:
@@ -225,7 +225,7 @@ def _verify_signature(response: ocsp.OCSPResponse, algorithm: der.Element, signe
     """Raise `InvalidSignature` unless `signer` signed the response. Return a fault if the signature's hash is weak."""
     hash_algorithm = response_signature.verify(signer, algorithm, response.signature, response.tbs_response_bytes)
     if response_signature.is_weak(hash_algorithm):
-        return answer_error("is signed with SHA-1, which may only say that a certificate is revoked")
+        return response_error("is signed with SHA-1, which may only say that a certificate is revoked")
     return None
 
 
@@ -235,9 +235,9 @@ def _read_responder(parsed: x509.Certificate, issuer: Certificate, limits: Limit
         parsed.public_bytes(Encoding.DER), "certificate of the OCSP responder", (issuer,), limits
     )
     if not issuer.issued(responder):
-        raise answer_error("is signed by a responder of another issuer", responder.subject, expected=issuer.subject)
+        raise response_error("is signed by a responder of another issuer", responder.subject, expected=issuer.subject)
     if ExtendedKeyUsageOID.OCSP_SIGNING.dotted_string not in (responder.usages or ()):
-        raise answer_error("is signed by a certificate without the extended key usage OCSPSigning", responder.subject)
+        raise response_error("is signed by a certificate without the extended key usage OCSPSigning", responder.subject)
     return responder
 
 
@@ -247,11 +247,11 @@ def _check_responder(responder: Certificate, now: float) -> _SignatureCheck:
     Without id-pkix-ocsp-nocheck, the certificate must be checked for revocation, too (section 4.2.2.2.1).
     """
     if not responder.window.contains(now, now):
-        fault = answer_error("is signed by a certificate that is not valid now", responder.subject)
+        fault = response_error("is signed by a certificate that is not valid now", responder.subject)
         return _SignatureCheck(inconclusive=fault)
     unknown_critical = [oid for oid in responder.unknown_critical if oid != ExtensionOID.OCSP_NO_CHECK.dotted_string]
     if unknown_critical:
-        fault = answer_error("is signed by a certificate with a critical extension that is not known", unknown_critical[0])
+        fault = response_error("is signed by a certificate with a critical extension that is not known", unknown_critical[0])
         return _SignatureCheck(inconclusive=fault)
     if responder.extension(x509.OCSPNoCheck) is not None:
         return _SignatureCheck()
@@ -341,14 +341,14 @@ def _check_good(
     """Check that the response is current, has no unknown critical extension, and knows the certificate."""
     for single in singles:
         if single.certificate_status is ocsp.OCSPCertStatus.UNKNOWN:
-            raise answer_error("does not know the certificate", certificate.subject)
+            raise response_error("does not know the certificate", certificate.subject)
         valid_from = single.this_update_utc.timestamp() - limits.clock_skew
         if not valid_from <= now <= _next_update(single, limits):
             until = single.next_update_utc or f"{limits.status_age:g} s later (limits.statusAge)"
-            raise answer_error("is not valid at this time", f"from {single.this_update_utc} to {until}")
+            raise response_error("is not valid at this time", f"from {single.this_update_utc} to {until}")
     extensions = list(response.extensions)
     if _has_only_one_single(response):
         extensions.extend(response.single_extensions)
     for extension in extensions:
         if extension.critical and extension.oid not in _MAY_BE_CRITICAL:
-            raise answer_error("has a critical extension that is not known", extension.oid.dotted_string)
+            raise response_error("has a critical extension that is not known", extension.oid.dotted_string)

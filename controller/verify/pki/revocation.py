@@ -36,7 +36,7 @@ from controller.verify.keys.work import spend_work
 from controller.verify.pki import crl, crl_lookup, distribution_points, ocsp
 from controller.verify.pki.chain import Chain
 from controller.verify.pki.distribution_points import ALL_REASONS, Point
-from controller.verify.pki.status_errors import answer_error
+from controller.verify.pki.status_errors import response_error
 
 
 class ChainStatus(Struct, frozen=True):
@@ -231,7 +231,7 @@ def _check_ocsp_response(
         return good_answer.until
     # A responder without that extension has signed, so the responder's certificate needs a revocation check, too.
     if is_responder:  # `certificate` already is that of a responder; do not follow a chain of responders
-        raise answer_error("is signed by a responder that may itself be revoked", good_answer.responder.subject)
+        raise response_error("is signed by a responder that may itself be revoked", good_answer.responder.subject)
     return min(good_answer.until, _check_responder(good_answer.responder, ca_chain, inquiry))
 
 
@@ -243,14 +243,14 @@ def _check_responder(responder: Certificate, ca_chain: Chain, inquiry: Inquiry) 
     """
     if not _read_ocsp_urls(responder) and not distribution_points.for_full_lists(responder):
         why = "is signed by a responder whose certificate has neither id-pkix-ocsp-nocheck nor a revocation list"
-        raise answer_error(why, responder.subject)
+        raise response_error(why, responder.subject)
     try:
         # The responder signed its response recently, so its revocation applies however early the image was signed.
         return _check_certificate(responder, ca_chain, replace(inquiry, existed_by=None), is_responder=True)
     except Refused as error:
         if error.reason.code is not Code.CERTIFICATE_REVOKED:
             raise
-        raise answer_error("is signed by a responder that was revoked", responder.subject) from None
+        raise response_error("is signed by a responder that was revoked", responder.subject) from None
 
 
 def _check_lists(points: tuple[Point, ...], certificate: Certificate, ca_chain: Chain, inquiry: Inquiry) -> float:

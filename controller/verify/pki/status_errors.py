@@ -26,6 +26,6 @@ def revoked_error(certificate: Certificate, found: str, *, until: float = math.i
     return Refused(Code.CERTIFICATE_REVOKED, message, found=found, until=until)
 
 
-def answer_error(why: str, found: str = "", *, expected: str = "") -> Refused:
+def response_error(why: str, found: str = "", *, expected: str = "") -> Refused:
     """Return the error for an OCSP response or revocation list that does not show the status of a certificate."""
     return Refused(Code.REVOCATION_UNKNOWN, f"the answer {why}", expected=expected[:120], found=found[:120])

@@ -27,7 +27,7 @@ from tests.support.servers import faults
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keyless import SHAPES, trust_root_of, trusting
 from tests.support.signers.keys import signing_key
-from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer, root
+from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_response, root
 from tests.support.signers.pki import signer as issue
 from tests.support.signers.sigstore import PrivateSigstore
 
@@ -206,7 +206,7 @@ class TestReplaying:
     ) -> None:
         async with Responder() as responder:
             by = issue(ocsp=(responder.url("/ocsp"),))
-            responder.answers["/ocsp"] = ocsp_answer(by, status or StatusSpec())
+            responder.answers["/ocsp"] = ocsp_response(by, status or StatusSpec())
             image = images.image("shop/web", "1")
             notarize(signer, image, notation.JWS, by)
             settings = local(registry.host, revocation_hosts=(responder.host,))

@@ -18,7 +18,7 @@ from controller.verify.formats import notation
 from tests.support.drivers.gates import Clock, RunningGate, codes, local
 from tests.support.scenes.notation import cosign, notarize, target, trust
 from tests.support.signers.notation import FORMATS, EnvelopeSpec, envelope
-from tests.support.signers.pki import NOW, Issued, Responder, StatusSpec, intermediate, ocsp_answer, revocation_list, root
+from tests.support.signers.pki import NOW, Issued, Responder, StatusSpec, intermediate, ocsp_response, revocation_list, root
 from tests.support.signers.pki import signer as issue_signer
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
 
@@ -200,7 +200,7 @@ class TestRevocation:
         self, checking: RunningGate, responder: Responder, images: ImageBuilder, signer: Signer
     ) -> None:
         by = self.watched(responder)
-        responder.answers["/ocsp"] = ocsp_answer(by)
+        responder.answers["/ocsp"] = ocsp_response(by)
         assert (await self.evaluate(checking, self.image(images, signer, by))).verdict is Verdict.ALLOW
         assert responder.asked == ["/ocsp"]
 
@@ -208,7 +208,7 @@ class TestRevocation:
         self, checking: RunningGate, responder: Responder, images: ImageBuilder, signer: Signer
     ) -> None:
         by = self.watched(responder)
-        responder.answers["/ocsp"] = ocsp_answer(by, StatusSpec("revoked"))
+        responder.answers["/ocsp"] = ocsp_response(by, StatusSpec("revoked"))
         assert codes(await self.evaluate(checking, self.image(images, signer, by))) == ["CertificateRevoked"]
 
     async def test_the_crl_and_its_delta_are_used_if_the_ocsp_responder_fails(
@@ -225,7 +225,7 @@ class TestRevocation:
         self, checking: RunningGate, responder: Responder, images: ImageBuilder, signer: Signer
     ) -> None:
         by = self.watched(responder)
-        responder.answers["/ocsp"] = ocsp_answer(by)
+        responder.answers["/ocsp"] = ocsp_response(by)
         one, two = (self.image(images, signer, by, tag) for tag in ("1", "2"))
         reports = await asyncio.gather(*(self.evaluate(checking, image) for image in (one, two) * 50))
         assert {report.verdict for report in reports} == {Verdict.ALLOW}
@@ -235,12 +235,12 @@ class TestRevocation:
         self, checking: RunningGate, responder: Responder, images: ImageBuilder, signer: Signer
     ) -> None:
         by = self.watched(responder)
-        responder.answers["/ocsp"] = ocsp_answer(by)
+        responder.answers["/ocsp"] = ocsp_response(by)
         for tag in ("1", "2"):
             assert (await self.evaluate(checking, self.image(images, signer, by, tag))).verdict is Verdict.ALLOW
         assert responder.asked == ["/ocsp"]
         checking.clock.pass_(3600)  # the answer expires
-        responder.answers["/ocsp"] = ocsp_answer(by, StatusSpec("revoked", this=NOW + 60, next=NOW + 9000))
+        responder.answers["/ocsp"] = ocsp_response(by, StatusSpec("revoked", this=NOW + 60, next=NOW + 9000))
         for tag in ("1", "2"):
             assert codes(await self.evaluate(checking, self.image(images, signer, by, tag))) == ["CertificateRevoked"]
 
@@ -249,9 +249,9 @@ class TestRevocation:
     ) -> None:
         by = self.watched(responder, lists=())
         image = self.image(images, signer, by)
-        responder.answers["/ocsp"] = ocsp_answer(by, StatusSpec(by=issue_signer("thief")))
+        responder.answers["/ocsp"] = ocsp_response(by, StatusSpec(by=issue_signer("thief")))
         assert codes(await self.evaluate(checking, image)) == ["RevocationUnknown"]
-        responder.answers["/ocsp"] = ocsp_answer(by)
+        responder.answers["/ocsp"] = ocsp_response(by)
         assert (await self.evaluate(checking, image)).verdict is Verdict.ALLOW
 
     async def test_soft_revocation_only_warns_about_an_unknown_status(

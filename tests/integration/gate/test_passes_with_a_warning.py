@@ -12,7 +12,7 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
-from controller.webhook.answer import answer
+from controller.webhook.response import build_response
 from tests.support.builders import scans
 from tests.support.builders.evidence import statement
 from tests.support.drivers.gates import START, Clock, RunningGate, authority, codes, local, policy, snapshot
@@ -114,6 +114,6 @@ async def test_a_signature_that_ends_with_its_certificate_gets_a_warning(
     (report,) = await reports(registry, image, policy(authorities=[{**trusting(), "transparencyLog": "Optional"}]), T0 + 60)
     assert report.verdict is verdict
     if verdict is Verdict.WARN:
-        warnings = " ".join(answer([report]).warnings)
+        warnings = " ".join(build_response([report]).warnings)
         assert f"counts only until {written(T0 + 600)}" in warnings
         assert "a timestamped signature" in warnings

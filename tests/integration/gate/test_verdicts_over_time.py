@@ -31,7 +31,7 @@ from tests.support.signers.keyless import SHAPES, trust_root_of, trusting
 from tests.support.signers.keys import signing_key
 from tests.support.signers.logged import SigningParties, attestation_tag, signature_bundle, signature_tag
 from tests.support.signers.notation import EnvelopeSpec, envelope
-from tests.support.signers.pki import DAY, NOW, Issued, Responder, StatusSpec, ocsp_answer, root
+from tests.support.signers.pki import DAY, NOW, Issued, Responder, StatusSpec, ocsp_response, root
 from tests.support.signers.pki import signer as holder
 from tests.support.signers.sigstore import PrivateSigstore, written
 
@@ -235,7 +235,7 @@ async def test_a_certificate_on_hold_is_revoked_until_it_is_released(
             for (at, answer), expected in zip(
                 status_spec.items(), (["CertificateRevoked"], [], ["CertificateRevoked"]), strict=True
             ):
-                responder.answers["/ocsp"] = ocsp_answer(by, answer)
+                responder.answers["/ocsp"] = ocsp_response(by, answer)
                 warm.clock.now = NOW + at
                 async with RunningGate(settings, Clock(NOW + at)) as fresh:
                     assert codes(await fresh.evaluate(image.reference, policies)) == expected

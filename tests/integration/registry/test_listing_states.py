@@ -19,7 +19,7 @@ from controller.base.errors import Code, Undecided
 from controller.base.model.media_types import OCI_INDEX
 from controller.gate.shared_cache.connections import Connections
 from controller.registry.auth.rejections import RejectedPasswords
-from controller.registry.http.calls import Answer, Call
+from controller.registry.http.calls import Call, Response
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer, Style
 from tests.simulation.cluster import SharedCacheServer
@@ -172,7 +172,7 @@ async def test_rejections_and_malformed_listings() -> None:
 async def test_no_mirror_stands_in_for_a_listing_that_is_busy(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
     fetch = RejectedPasswords.fetch
 
-    async def with_full_queue(sender: RejectedPasswords, call: Call) -> Answer:
+    async def with_full_queue(sender: RejectedPasswords, call: Call) -> Response:
         if not call.endpoint.mirror and path in call.url.path and not call.url.path.endswith(".att"):
             raise Undecided(Code.BUSY, "the queue is full")
         return await fetch(sender, call)

@@ -21,7 +21,7 @@ from tests.support.drivers.webhook import Response, Webhook, reasons
 from tests.support.scenes.notation import cosign
 from tests.support.signers.keyless import trust_root_of
 from tests.support.signers.notation import FORMATS, EnvelopeSpec, envelope
-from tests.support.signers.pki import DAY, NOW, Issued, Responder, StatusSpec, intermediate, ocsp_answer, root
+from tests.support.signers.pki import DAY, NOW, Issued, Responder, StatusSpec, intermediate, ocsp_response, root
 from tests.support.signers.pki import signer as issue
 from tests.support.signers.sigstore import PrivateSigstore
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
@@ -180,7 +180,7 @@ async def test_a_revoked_certificate_is_denied(
     webhook: Webhook, images: ImageBuilder, signer: Signer, responder: Responder
 ) -> None:
     by = issue(ocsp=(responder.url("/ocsp"),))
-    responder.answers["/ocsp"] = ocsp_answer(by, StatusSpec("revoked", next=NOW + 1e8))
+    responder.answers["/ocsp"] = ocsp_response(by, StatusSpec("revoked", next=NOW + 1e8))
     image = images.image("shop/web", "1")
     notarize(signer, image, notation.JWS, by)
     answer = await validated(webhook, image)

@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from controller.base.structs import replace
-from controller.gate.admission.review import ReviewAnswer
+from controller.gate.admission.review import ReviewResponse
 from controller.gate.decision.report import ContainerImage, Report
 from controller.inspection.test import file as policy_test_file
 from controller.inspection.test import run as policy_test_run
@@ -26,7 +26,7 @@ from controller.policy.api.files import read_directory
 from controller.policy.lint import LintSeverity, lint
 from controller.registry.replay.record_file import read_record
 from controller.tools.demo.signer import Signer
-from controller.webhook import answer as refusal
+from controller.webhook import response as refusal
 from scripts.examples import EXAMPLES, ExampleBuilder, make, replaced
 from tests.support.builders.policies import LIMITS
 from tests.support.tables.advice.follower import faults_of_advice, follow, keys_by_authority, open_causes
@@ -98,7 +98,7 @@ def test_a_replaced_trust_root_is_reported(ran: Run) -> None:
     }
 
 
-def answered(ran: Run) -> Iterator[tuple[str, ReviewAnswer]]:
+def answered(ran: Run) -> Iterator[tuple[str, ReviewResponse]]:
     """Yield the refusals and warnings, with the image in a Pod's container."""
     for one in ran.results:
         if one.case.expect.verdict != "Allow":
@@ -108,7 +108,7 @@ def answered(ran: Run) -> Iterator[tuple[str, ReviewAnswer]]:
                 )
                 for report in one.reports
             ]
-            yield f"## {one.file.parent.parent.name}: {one.case.name}", refusal.answer(reports, refusal_ttl=20)
+            yield f"## {one.file.parent.parent.name}: {one.case.name}", refusal.build_response(reports, refusal_ttl=20)
 
 
 def test_every_refusal_equals_its_reviewed_text(ran: Run) -> None:

@@ -34,7 +34,7 @@ class Call:
 Behavior = Callable[[Call], Awaitable[web.StreamResponse]]
 
 
-class NoAnswer(web.StreamResponse):
+class NoResponse(web.StreamResponse):
     """A placeholder for an answer that was not sent, or was written without aiohttp. It is recorded as status 0."""
 
     def __init__(self) -> None:
@@ -63,7 +63,7 @@ def hang() -> Behavior:
 
     async def behave(call: Call) -> web.StreamResponse:
         await call.stopping.wait()
-        return NoAnswer()
+        return NoResponse()
 
     return behave
 
@@ -87,7 +87,7 @@ def reset() -> Behavior:
         if own is not None:
             own.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         transport.abort()
-        return NoAnswer()
+        return NoResponse()
 
     return behave
 
@@ -166,7 +166,7 @@ def truncated(keep: int = 1) -> Behavior:
         await response.prepare(call.request)
         await response.write(body[:keep])
         _transport(call).close()
-        return NoAnswer()
+        return NoResponse()
 
     return behave
 
@@ -181,7 +181,7 @@ def lying_length(length: int) -> Behavior:
         transport = _transport(call)
         transport.write(head.encode() + body)
         transport.close()
-        return NoAnswer()
+        return NoResponse()
 
     return behave
 
@@ -198,7 +198,7 @@ def endless(chunk: bytes = b" " * 65536, *, pause: float = 0) -> Behavior:
                 await response.write(chunk)
                 await _wait(call, pause)
         except ConnectionError:
-            return NoAnswer()
+            return NoResponse()
         return response
 
     return behave
@@ -219,7 +219,7 @@ def gzip_bomb(size: int = 256 * MIB) -> Behavior:
             for start in range(0, len(body), 65536):
                 await response.write(body[start : start + 65536])
         except ConnectionError:
-            return NoAnswer()
+            return NoResponse()
         return response
 
     return behave

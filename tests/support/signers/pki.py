@@ -215,7 +215,7 @@ class StatusSpec:
     extensions: tuple[tuple[x509.ExtensionType, bool], ...] = ()
 
 
-def ocsp_answer(certificate: Issued, status_spec: StatusSpec | None = None) -> bytes:
+def ocsp_response(certificate: Issued, status_spec: StatusSpec | None = None) -> bytes:
     """An OCSP response about `certificate`."""
     what = status_spec or StatusSpec()
     about = what.about or certificate
@@ -259,9 +259,9 @@ def _dated(answer: ocsp.OCSPResponse, by: Issued, invalid_since: float) -> bytes
     return _with_singles(answer, by, der.encode(der.SEQUENCE, single.content, dated))
 
 
-def joined_answers(certificate: Issued, *several: StatusSpec) -> bytes:
+def joined_responses(certificate: Issued, *several: StatusSpec) -> bytes:
     """An OCSP response by the issuer with several statements for `certificate`. The library writes only the first."""
-    answers = [ocsp.load_der_ocsp_response(ocsp_answer(certificate, status_spec)) for status_spec in several]
+    answers = [ocsp.load_der_ocsp_response(ocsp_response(certificate, status_spec)) for status_spec in several]
     assert certificate.issuer is not None
     return _with_singles(answers[0], certificate.issuer, *(_singles(answer)[0].raw for answer in answers))
 

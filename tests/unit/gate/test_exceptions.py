@@ -16,7 +16,7 @@ from controller.output import text
 from controller.output.tree import TerminalStyle
 from controller.policy.api.files import Document
 from controller.policy.compile.exceptions import compile_exception
-from controller.webhook import answer as refusal
+from controller.webhook import response as refusal
 from tests.support.builders.evidence import OTHER, signature
 from tests.support.builders.policies import LIMITS, at, authority_for, exception, policy_document, snapshot_of, spec, verdict
 from tests.support.signers.keys import signing_key
@@ -107,7 +107,7 @@ def test_the_warning_names_owner_ticket_reason_and_expiry() -> None:
     broken = exception(owner="alice", ticket="INC-7", expiresAt=ends)
     report = verdict([corp, broken])
     assert report.verdict is Verdict.WARN
-    warning, lifted = refusal.answer([report]).warnings
+    warning, lifted = refusal.build_response([report]).warnings
     assert 'no signature by "release" (policy corp, requirement "signed"). The exception lifts this refusal' in lifted
     message = f"admitted by exception outage of alice (INC-7) until {ends}, with the reason: registry is down"
     assert message in warning

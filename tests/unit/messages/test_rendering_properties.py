@@ -15,7 +15,7 @@ from controller.output.tree import TerminalStyle
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
-from controller.webhook.answer import answer
+from controller.webhook.response import build_response
 
 TEXTS = st.text(max_size=300) | st.text("a\n\x1b\u202e\x00 ", max_size=600)
 REASONS = st.builds(Reason, st.sampled_from(Code), TEXTS, TEXTS, TEXTS)
@@ -53,7 +53,7 @@ REPORTS = st.builds(
 @settings(max_examples=30)
 @given(st.lists(REPORTS, max_size=3))
 def test_an_answer_is_bounded_printable_and_denies_exactly_when_an_image_is_denied(reports: list[Report]) -> None:
-    response = answer(reports)
+    response = build_response(reports)
     assert response.allowed is all(report.verdict is not Verdict.DENY for report in reports)
     assert bool(response.message) is not response.allowed
     assert len(response.message) <= MAX_MESSAGE
@@ -73,7 +73,7 @@ def test_a_refusal_points_at_every_denied_image(reports: list[Report]) -> None:
         replace(report, verdict=Verdict.DENY, container_image=ContainerImage(f"image-{n}", f"/spec/containers/{n}/image"))
         for n, report in enumerate(reports)
     ]
-    message = answer(denied).message
+    message = build_response(denied).message
     assert all(f"/spec/containers/{n}/image" in message for n in range(len(denied)))
 
 

@@ -11,7 +11,7 @@ from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Limits
 from controller.registry.absence import LoginProof, SearchedRepository, image_of
-from controller.registry.http.calls import Answer, Credential, SentAs
+from controller.registry.http.calls import Credential, Response, SentAs
 
 IMAGE = b'{"schemaVersion":2}'
 DIGEST = Digest.of(IMAGE)
@@ -19,18 +19,18 @@ HOST = "registry.example.com"
 LOGIN = SentAs(Credential("alice", "wonderland"), "Basic login", HOST)
 
 
-def answer(status: int, body: bytes = b"", host: str = HOST) -> Answer:
-    return Answer(status, CIMultiDictProxy(CIMultiDict()), body, URL(f"https://{host}/v2/"), LOGIN)
+def answer(status: int, body: bytes = b"", host: str = HOST) -> Response:
+    return Response(status, CIMultiDictProxy(CIMultiDict()), body, URL(f"https://{host}/v2/"), LOGIN)
 
 
 @dataclass
 class Registry:
     """Answers a request for the image with the next of `answers`, and keeps the paths."""
 
-    answers: list[Answer | Undecided]
+    answers: list[Response | Undecided]
     asked: list[str] = field(default_factory=list)
 
-    async def get(self, path: str, sent_as: SentAs) -> Answer:
+    async def get(self, path: str, sent_as: SentAs) -> Response:
         assert sent_as == LOGIN
         self.asked.append(path)
         found = self.answers.pop(0)
@@ -47,7 +47,7 @@ class Registry:
         return LoginProof(asked, DIGEST)
 
 
-async def never(sent_as: SentAs) -> Answer:
+async def never(sent_as: SentAs) -> Response:
     raise AssertionError(f"asked again as {sent_as}")
 
 
@@ -76,8 +76,8 @@ def test_other_tags_name_no_image(tag: str) -> None:
     ],
 )
 async def test_only_a_403_of_the_registry_itself_is_explained_by_reading_the_image(
-    given: Answer,
-    proof: Answer | None,
+    given: Response,
+    proof: Response | None,
     proven: bool,  # noqa: FBT001 - a column of the table
 ) -> None:
     registry = Registry([proof] if proof else [])
@@ -100,7 +100,7 @@ async def test_the_image_is_requested_when_no_other_lookup_is_open() -> None:
     registry = Registry([answer(200, IMAGE)])
     login, late = registry.proof(), asyncio.Event()
 
-    async def ask(given: Answer, after: asyncio.Event | None = None) -> bool:
+    async def ask(given: Response, after: asyncio.Event | None = None) -> bool:
         with login.reading():
             await asyncio.sleep(0)  # every lookup waits for its response
             if after:

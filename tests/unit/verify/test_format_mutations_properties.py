@@ -37,7 +37,7 @@ from tests.support.signers import openpgp
 from tests.support.signers.authorities import b64
 from tests.support.signers.keys import signing_key
 from tests.support.signers.notation import EnvelopeSpec, envelope, url64, wrapped
-from tests.support.signers.pki import NOW, StatusSpec, ocsp_answer, revocation_list, root, signer
+from tests.support.signers.pki import NOW, StatusSpec, ocsp_response, revocation_list, root, signer
 from tests.support.signers.sigstore import CERTIFICATE, CHAIN, ENTRY, PrivateSigstore, signature_layer, trusted
 from tests.support.signers.sigstore import NOW as LATER
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
@@ -217,7 +217,7 @@ def jws_with_timestamp(raw: bytes) -> Evidence:
 def evidence_and_status(place: str) -> tuple[Evidence, bytes]:
     by = signer(ocsp=(OCSP,)) if place == "ocsp" else signer(lists=(LIST,))
     found = wrapped(notation.JWS, envelope(notation.JWS, by, STAMPED))
-    return found, ocsp_answer(by, StatusSpec("good")) if place == "ocsp" else revocation_list(by, StatusSpec("good"))
+    return found, ocsp_response(by, StatusSpec("good")) if place == "ocsp" else revocation_list(by, StatusSpec("good"))
 
 
 def outcome_of_status(verifier: EvidenceVerifier, found: Evidence, raw: bytes) -> Outcome:

@@ -26,7 +26,7 @@ from controller.verify.pki import subject as certificate_subject
 from tests.support.builders.evidence import IMAGE, LIMITS, OTHER
 from tests.support.builders.mutations import ODD_CBOR, ODD_JSON, changed, dumped, flipped, paths, spoilt
 from tests.support.signers.notation import FORMATS, EnvelopeSpec, algorithm, envelope, envelope_signature, url64, wrapped
-from tests.support.signers.pki import NOW, StatusSpec, ocsp_answer, revocation_list, root, signer
+from tests.support.signers.pki import NOW, StatusSpec, ocsp_response, revocation_list, root, signer
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
 
 OCSP: Final = "http://ocsp.acme.example/"
@@ -204,7 +204,7 @@ class TestRevocationResponses:
     def fixture(self, place: str, status: str) -> tuple[Evidence, bytes]:
         by = signer(ocsp=(OCSP,)) if place == "ocsp" else signer(lists=(LIST,))
         status_spec = StatusSpec(status)
-        answer = ocsp_answer(by, status_spec) if place == "ocsp" else revocation_list(by, status_spec)
+        answer = ocsp_response(by, status_spec) if place == "ocsp" else revocation_list(by, status_spec)
         return wrapped(notation.JWS, envelope(notation.JWS, by, stamped())), answer
 
     @pytest.mark.slow

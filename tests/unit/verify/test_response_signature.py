@@ -21,7 +21,7 @@ from tests.support.scenes.revocation import (
     unknown,
     verified_with_status,
 )
-from tests.support.signers.pki import NOW, Issued, StatusSpec, ocsp_answer, revocation_list, signer
+from tests.support.signers.pki import NOW, Issued, StatusSpec, ocsp_response, revocation_list, signer
 from tests.support.signers.timestamps import oid
 
 NULL = der.encode(der.NULL)
@@ -87,7 +87,7 @@ def _inside(holder: der.Element) -> list[der.Element]:
 
 
 def test_algorithm_identifier_of_an_ocsp_response() -> None:
-    answer = ocsp_answer(by_ocsp())
+    answer = ocsp_response(by_ocsp())
     assert verified_with_status(by_ocsp(), {OCSP: renamed(answer, oid(ECDSA_SHA256), NULL)}).warnings == ()
     for wrong in ((oid(MD5), NULL), (NULL,), (oid(PSS),)):
         assert unknown(by_ocsp(), {OCSP: renamed(answer, *wrong)}).reason.code is Code.REVOCATION_UNKNOWN
@@ -95,7 +95,7 @@ def test_algorithm_identifier_of_an_ocsp_response() -> None:
 
 def test_a_revocation_with_an_unknown_reason_code_counts() -> None:
     """The revocation list does not name the certificate, and level soft admits an unknown status."""
-    answer = ocsp_answer(by_both(), StatusSpec("revoked", STOLEN))
+    answer = ocsp_response(by_both(), StatusSpec("revoked", STOLEN))
     reason = bytes.fromhex("a0030a0101")
     assert answer.count(reason) == 1
     status, holder = _inside(der.read(answer.replace(reason, bytes.fromhex("a0030a0107")), "answer"))

@@ -58,8 +58,8 @@ from tests.support.signers.pki import (
     ca_spec,
     intermediate,
     issue,
-    joined_answers,
-    ocsp_answer,
+    joined_responses,
+    ocsp_response,
     revocation_list,
     root,
     signer,
@@ -95,7 +95,7 @@ def test_content_is_evaluated_after_all_revocation_responses(denied: str, rule: 
 
 class TestOcsp:
     def test_good_holds_until_the_next_update(self) -> None:
-        fact = verified_with_status(by_ocsp(), {OCSP: ocsp_answer(by_ocsp())})
+        fact = verified_with_status(by_ocsp(), {OCSP: ocsp_response(by_ocsp())})
         assert (fact.valid_until, fact.warnings) == (NOW + 3600, ())
 
     def test_the_request_names_the_serial_number(self) -> None:
@@ -104,23 +104,23 @@ class TestOcsp:
         assert (question.url, request.serial_number) == (OCSP, by_ocsp().parsed.serial_number)
 
     def test_revoked(self) -> None:
-        error = status_refusal(by_ocsp(), {OCSP: ocsp_answer(by_ocsp(), StatusSpec("revoked", STOLEN))})
+        error = status_refusal(by_ocsp(), {OCSP: ocsp_response(by_ocsp(), StatusSpec("revoked", STOLEN))})
         assert (error.reason.code, error.until) == (Code.CERTIFICATE_REVOKED, math.inf)
         assert "CN=ocsp" in error.reason.message
 
     def test_a_certificate_on_hold_is_checked_again(self) -> None:
-        error = status_refusal(by_ocsp(), {OCSP: ocsp_answer(by_ocsp(), StatusSpec("revoked", HOLD))})
+        error = status_refusal(by_ocsp(), {OCSP: ocsp_response(by_ocsp(), StatusSpec("revoked", HOLD))})
         assert (error.reason.code, error.until) == (Code.CERTIFICATE_REVOKED, NOW + 3600)
 
     def test_an_old_hold_does_not_hide_a_revocation_in_the_same_answer(self) -> None:
         hold, stolen = StatusSpec("revoked", HOLD, next=NOW - 1), StatusSpec("revoked", STOLEN)
-        assert unknown(by_ocsp(), {OCSP: joined_answers(by_ocsp(), hold)}).reason.code is Code.REVOCATION_UNKNOWN
-        error = status_refusal(by_ocsp(), {OCSP: joined_answers(by_ocsp(), hold, stolen)})
+        assert unknown(by_ocsp(), {OCSP: joined_responses(by_ocsp(), hold)}).reason.code is Code.REVOCATION_UNKNOWN
+        error = status_refusal(by_ocsp(), {OCSP: joined_responses(by_ocsp(), hold, stolen)})
         assert error.reason.code is Code.CERTIFICATE_REVOKED
 
     def test_invalidity_date_counts_as_in_a_list(self) -> None:
         """trust-store-trust-policy.md, "Revocation Checking with OCSP", 3.1."""
-        stolen = ocsp_answer(by_ocsp(), StatusSpec("revoked", STOLEN, invalid_since=NOW - DAY))
+        stolen = ocsp_response(by_ocsp(), StatusSpec("revoked", STOLEN, invalid_since=NOW - DAY))
         before = EnvelopeSpec(scheme=SIGNING_AUTHORITY, time=NOW - 2 * DAY)
         fact = verified_with_status(by_ocsp(), {OCSP: stolen}, wanted=before)
         assert (fact.valid_until, fact.warnings) == (NOW + 3600, ())
@@ -130,7 +130,7 @@ class TestOcsp:
         assert unproven.reason.code is Code.CERTIFICATE_REVOKED
         undated = status_refusal(
             by_ocsp(),
-            {OCSP: ocsp_answer(by_ocsp(), StatusSpec("revoked", STOLEN))},
+            {OCSP: ocsp_response(by_ocsp(), StatusSpec("revoked", STOLEN))},
             scheme=SIGNING_AUTHORITY,
             time=NOW - 2 * DAY,
         )
@@ -150,7 +150,7 @@ class TestOcsp:
         ],
     )
     def test_an_unusable_response_leaves_the_status_unknown(self, status_spec: StatusSpec) -> None:
-        error = unknown(by_ocsp(), {OCSP: ocsp_answer(by_ocsp(), status_spec)})
+        error = unknown(by_ocsp(), {OCSP: ocsp_response(by_ocsp(), status_spec)})
         assert error.reason.code is Code.REVOCATION_UNKNOWN
         assert error.source == "ocsp.acme.example"
 
@@ -166,7 +166,7 @@ class TestOcsp:
         assert unknown(by_ocsp(), {OCSP: raw}).reason.code is Code.REVOCATION_UNKNOWN
 
     def test_a_changed_octet_invalidates_the_response(self) -> None:
-        good = ocsp_answer(by_ocsp())
+        good = ocsp_response(by_ocsp())
         spoilt = good[:-1] + bytes([good[-1] ^ 1])
         assert unknown(by_ocsp(), {OCSP: spoilt}).reason.code is Code.REVOCATION_UNKNOWN
 
@@ -179,7 +179,7 @@ class TestOcsp:
         proper = signer("responder", purposes=purposes, extensions=exempt)
         assert (
             verified_with_status(
-                by_ocsp(), {OCSP: ocsp_answer(by_ocsp(), StatusSpec(by=proper, embedded=(proper,)))}
+                by_ocsp(), {OCSP: ocsp_response(by_ocsp(), StatusSpec(by=proper, embedded=(proper,)))}
             ).warnings
             == ()
         )
@@ -191,14 +191,14 @@ class TestOcsp:
             signer("responder", purposes=purposes, extensions=exempt, issuer=intermediate("Evil")),
         )
         for one in wrong:
-            answer = ocsp_answer(by_ocsp(), StatusSpec(by=one, embedded=(one,)))
+            answer = ocsp_response(by_ocsp(), StatusSpec(by=one, embedded=(one,)))
             assert unknown(by_ocsp(), {OCSP: answer}).reason.code is Code.REVOCATION_UNKNOWN
 
     def test_the_first_valid_response_of_two_responders_counts(self) -> None:
         two = signer("two", ocsp=("http://one.example/", "http://two.example/"))
-        assert verified_with_status(two, {"http://two.example/": ocsp_answer(two)}).warnings == ()
+        assert verified_with_status(two, {"http://two.example/": ocsp_response(two)}).warnings == ()
         error = status_refusal(
-            two, {"http://one.example/": b"x", "http://two.example/": ocsp_answer(two, StatusSpec("revoked"))}
+            two, {"http://one.example/": b"x", "http://two.example/": ocsp_response(two, StatusSpec("revoked"))}
         )
         assert error.reason.code is Code.CERTIFICATE_REVOKED
 
@@ -349,10 +349,10 @@ class TestBoth:
     def test_the_list_is_not_fetched_if_ocsp_gives_a_status(self) -> None:
         needs = status_request(by_both(), checking_verifier())
         assert [question.url for question in needs.requests] == [OCSP]
-        (fact,) = needs.resume({needs.requests[0]: ocsp_answer(by_both())})
+        (fact,) = needs.resume({needs.requests[0]: ocsp_response(by_both())})
         assert fact.valid_until == NOW + 3600
 
-    @pytest.mark.parametrize("answer", [UNREACHABLE, b"x", ocsp_answer(by_both(), StatusSpec("unknown"))])
+    @pytest.mark.parametrize("answer", [UNREACHABLE, b"x", ocsp_response(by_both(), StatusSpec("unknown"))])
     def test_the_list_decides_if_ocsp_gives_no_status(self, answer: bytes | Undecided) -> None:
         assert verified_with_status(by_both(), {OCSP: answer, LIST: revocation_list(by_both())}).warnings == ()
         bad = revocation_list(by_both(), StatusSpec("revoked", STOLEN))
@@ -363,7 +363,7 @@ class TestBoth:
 
     def test_revoked_by_ocsp_is_final(self) -> None:
         error = status_refusal(
-            by_both(), {OCSP: ocsp_answer(by_both(), StatusSpec("revoked")), LIST: revocation_list(by_both())}
+            by_both(), {OCSP: ocsp_response(by_both(), StatusSpec("revoked")), LIST: revocation_list(by_both())}
         )
         assert error.reason.code is Code.CERTIFICATE_REVOKED
 
@@ -374,9 +374,9 @@ class TestChain:
         end = signer("end", ocsp=(OCSP,), issuer=middle)
         needs = status_request(end, checking_verifier())
         assert [question.url for question in needs.requests] == ["http://root.example/", OCSP]
-        good = {"http://root.example/": ocsp_answer(middle), OCSP: ocsp_answer(end)}
+        good = {"http://root.example/": ocsp_response(middle), OCSP: ocsp_response(end)}
         assert verified_with_status(end, good).warnings == ()
-        error = status_refusal(end, {**good, "http://root.example/": ocsp_answer(middle, StatusSpec("revoked"))})
+        error = status_refusal(end, {**good, "http://root.example/": ocsp_response(middle, StatusSpec("revoked"))})
         assert error.reason.code is Code.CERTIFICATE_REVOKED
         assert "CN=Watched" in error.reason.message
 
@@ -409,7 +409,7 @@ class TestChain:
 
 
 class TestModes:
-    revoked = ocsp_answer(by_ocsp(), StatusSpec("revoked", STOLEN))
+    revoked = ocsp_response(by_ocsp(), StatusSpec("revoked", STOLEN))
 
     def test_level_strict_implies_strict_revocation(self) -> None:
         assert (
@@ -460,7 +460,7 @@ def test_no_status_is_requested_for_a_chain_that_only_level_audit_accepts(revoca
 
 def test_a_response_to_another_request_is_ignored() -> None:
     needs = status_request(by_ocsp(), checking_verifier())
-    other: StatusResponses = {StatusRequest("http://other.example/"): ocsp_answer(by_ocsp())}
+    other: StatusResponses = {StatusRequest("http://other.example/"): ocsp_response(by_ocsp())}
     with pytest.raises(NeedsStatus) as caught:
         needs.resume(other)
     assert caught.value.requests == needs.requests

@@ -19,7 +19,7 @@ from controller.policy.predicates.licenses.spdx_list import IDENTIFIERS, LICENSE
 
 _WORD: Final = re.compile(r"[a-z0-9]+(?:\.[0-9]+)*\+?")
 _IGNORED_WORDS: Final = frozenset(
-    {"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"}  # codespell:ignore licence
+    {"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"}  # codespell:ignore license
 )
 _VERSION: Final = re.compile(r"v?([0-9]+(?:\.[0-9]+)*)(\+?)")
 _BRACKETS: Final = re.compile(r"\(([^()]*)\)")

@@ -9,7 +9,7 @@ from typing import ClassVar
 from controller.base.settings import Limits
 from controller.registry.auth.cloud.services import IdentityServices
 from controller.registry.auth.cloud.tokens import Token, Tokens
-from controller.registry.http.calls import Answer, Call
+from controller.registry.http.calls import Call, Response
 from controller.registry.http.endpoints import Endpoint
 
 
@@ -20,7 +20,7 @@ class Context:
     environment: Mapping[str, str]
     services: IdentityServices
     tokens: Tokens
-    fetch: Callable[[Call], Awaitable[Answer]]
+    fetch: Callable[[Call], Awaitable[Response]]
     limits: Limits
 
 

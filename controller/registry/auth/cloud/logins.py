@@ -24,7 +24,7 @@ from controller.registry.auth.cloud.identity import CloudIdentity, Context
 from controller.registry.auth.cloud.services import IdentityServices, misconfigured
 from controller.registry.auth.cloud.tokens import Tokens
 from controller.registry.auth.credentials import Logins
-from controller.registry.http.calls import Answer, Call, Credential, read_url, undecided
+from controller.registry.http.calls import Call, Credential, Response, read_url, undecided
 from controller.registry.http.endpoints import Endpoint, host_and_port
 
 _CLOUDS: Final[Mapping[str, type[CloudIdentity]]] = {"aws": Aws, "google": Google, "azure": Azure}
@@ -33,7 +33,7 @@ _CLOUDS: Final[Mapping[str, type[CloudIdentity]]] = {"aws": Aws, "google": Googl
 class CloudLogins:
     """The cloud logins of a process. `fetch` sends a request to a registry."""
 
-    def __init__(self, settings: Settings, fetch: Callable[[Call], Awaitable[Answer]]) -> None:
+    def __init__(self, settings: Settings, fetch: Callable[[Call], Awaitable[Response]]) -> None:
         limits = settings.limits
         self._context = Context(os.environ, IdentityServices(settings), Tokens(limits), fetch, limits)
 
@@ -103,7 +103,9 @@ class _Login:
                 raise
         return await header(renewed)
 
-    async def repeat_if_expired(self, answer: Answer, what: str, repeat: Callable[[], Awaitable[Answer | None]]) -> Answer:
+    async def repeat_if_expired(
+        self, answer: Response, what: str, repeat: Callable[[], Awaitable[Response | None]]
+    ) -> Response:
         """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer."""
         was_redirected = answer.host != answer.sent_as.host  # then the host that answered has not seen the password
         if answer.status not in self.identity.expiry_statuses or was_redirected:

@@ -30,7 +30,7 @@ from controller.base.settings import Settings
 from controller.base.settings.registries import ProxySettings
 from controller.registry.auth.cloud.tokens import Token
 from controller.registry.http.addresses import SystemResolver
-from controller.registry.http.calls import Answer, read_body, read_url, unreachable
+from controller.registry.http.calls import Response, read_body, read_url, unreachable
 from controller.registry.http.connection_errors import shortage_error
 from controller.registry.http.endpoints import host_and_port
 
@@ -48,13 +48,13 @@ _TEMPORARY_STATUSES: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.G
 """google-auth repeats 408. Azure's metadata server answers 410 during its own update."""
 
 
-class _NoAnswer(NamedTuple):
+class _NoResponse(NamedTuple):
     """Why a request got no answer."""
 
     reason: str
 
 
-_NO_ANSWER_IN_TIME: Final = _NoAnswer("no answer in time; a NetworkPolicy or firewall must allow this address")
+_NO_ANSWER_IN_TIME: Final = _NoResponse("no answer in time; a NetworkPolicy or firewall must allow this address")
 
 
 class IdentityServices:
@@ -94,7 +94,7 @@ class IdentityServices:
         ca_bundle: str | None = None,
         what: str = WHAT,
         max_bytes: int | None = None,
-    ) -> Answer:
+    ) -> Response:
         """Send a GET, or a POST of `body`, and return the answer with any status.
 
         The request is repeated after a temporary error: a metadata server may fail in the first seconds of a Pod.
@@ -115,7 +115,7 @@ class IdentityServices:
         limits = self._limits
         proxy = None if local else self._proxies.proxy_for(url)
         # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
-        answer: Answer | _NoAnswer = _NO_ANSWER_IN_TIME
+        answer: Response | _NoResponse = _NO_ANSWER_IN_TIME
         now = asyncio.get_running_loop().time
         started = now()
         # A lookup is an operation with one deadline for all its requests, such as fetching an image's signatures. If a
@@ -128,9 +128,9 @@ class IdentityServices:
                     answer = await self._send(
                         url, headers, body, proxy, ca_bundle, what=what, max_bytes=max_bytes or limits.token_bytes
                     )
-                    if isinstance(answer, Answer) and not _is_worth_repeating(answer, local=local):
+                    if isinstance(answer, Response) and not _is_worth_repeating(answer, local=local):
                         break
-        if isinstance(answer, _NoAnswer):
+        if isinstance(answer, _NoResponse):
             host = host_and_port(url)
             raise lag_error(host, now() - started) or unreachable(what, host, answer.reason)
         if max_bytes is None and len(answer.body) > limits.token_bytes:
@@ -147,7 +147,7 @@ class IdentityServices:
         *,
         what: str,
         max_bytes: int,
-    ) -> Answer | _NoAnswer:
+    ) -> Response | _NoResponse:
         """Return the answer, or the reason why the connection failed."""
         # These requests are rare, so each has its own connection. Closing the session closes it at once. With aiohttp's
         # `force_close` it would stay open until the server has confirmed the end of TLS, even after `close`.
@@ -165,17 +165,17 @@ class IdentityServices:
             async with session.request(
                 "POST" if body else "GET", url, headers=headers, data=body, proxy=proxy, ssl=tls, allow_redirects=False
             ) as response:
-                return Answer(response.status, response.headers, await read_body(response, max_bytes), url)
+                return Response(response.status, response.headers, await read_body(response, max_bytes), url)
         except TimeoutError:  # of the connection; the deadline in `ask` arrives here as a cancellation
             return _NO_ANSWER_IN_TIME
         except ClientHttpProxyError as error:
-            return _NoAnswer(f"HTTP {error.status} from the proxy")
+            return _NoResponse(f"HTTP {error.status} from the proxy")
         except OSError as error:
             if busy := shortage_error(what, host_and_port(url), error):
                 raise busy from None
-            return _NoAnswer(str(error)[:200])
+            return _NoResponse(str(error)[:200])
         except (ClientError, ValueError) as error:  # their texts may quote a header
-            return _NoAnswer(type(error).__name__)
+            return _NoResponse(type(error).__name__)
         finally:
             await session.close()
 
@@ -191,32 +191,32 @@ class IdentityServices:
         await self._resolver.close()
 
 
-def error_names(answer: Answer) -> list[str]:
+def error_names(answer: Response) -> list[str]:
     """Return the names of the errors in an answer, such as `AccessDenied`."""
     if answer.good:
         return []
     return [name.decode() for name in _ERROR_NAME.findall(answer.body)[:2]]
 
 
-def _is_throttled(answer: Answer) -> bool:
+def _is_throttled(answer: Response) -> bool:
     """Whether the service limits the rate of requests. AWS says so with HTTP 400 and the name of an error."""
     return answer.status == HTTPStatus.TOO_MANY_REQUESTS or any("Throttl" in name for name in error_names(answer))
 
 
-def _is_temporary_failure(answer: Answer) -> bool:
+def _is_temporary_failure(answer: Response) -> bool:
     """Whether the answer is a temporary failure of the service, and not a refusal."""
     if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR or answer.status in _TEMPORARY_STATUSES:
         return True
     return not _TEMPORARY_ERRORS.isdisjoint(error_names(answer))
 
 
-def _is_worth_repeating(answer: Answer, *, local: bool) -> bool:
+def _is_worth_repeating(answer: Response, *, local: bool) -> bool:
     if local and answer.status == HTTPStatus.NOT_FOUND:
         return True  # Azure's metadata server may answer 404 for a moment; azure-identity also repeats the request
     return _is_temporary_failure(answer) or _is_throttled(answer)
 
 
-def check(answer: Answer, advice: str, what: str = WHAT) -> bytes:
+def check(answer: Response, advice: str, what: str = WHAT) -> bytes:
     """Return the body of an answer with status 200.
 
     For error messages, `advice` names the permission that the request needs, and `what` the purpose of the request.

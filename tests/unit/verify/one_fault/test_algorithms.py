@@ -162,13 +162,13 @@ def with_status(source: str, algorithm: Algorithm, status: str, spoil: Spoil = b
         purposes, no_check = (ExtendedKeyUsageOID.OCSP_SIGNING,), ((x509.OCSPNoCheck(), False),)
         plain = pki.signer("responder", issuer=usual.issuer, purposes=purposes, extensions=no_check)
         responder = with_key(plain, algorithm.key_type)
-        response = pki.ocsp_answer(usual, StatusSpec(status, by=plain, by_name=True, embedded=[responder]))
+        response = pki.ocsp_response(usual, StatusSpec(status, by=plain, by_name=True, embedded=[responder]))
         return Signing(usual, responses={OCSP: algorithm.sign_response(response, responder.key, spoil)})
     leaf = signed_with(usual, next(each for each in FOR_CERTIFICATES if each.key_type is algorithm.key_type))
     spec, key = StatusSpec(status, by=usual.issuer, by_name=True), leaf.chain[1].key
     if source == "list":
         return Signing(leaf, responses={LIST: algorithm.sign_list(pki.revocation_list(leaf, spec), key, spoil)})
-    return Signing(leaf, responses={OCSP: algorithm.sign_response(pki.ocsp_answer(leaf, spec), key, spoil)})
+    return Signing(leaf, responses={OCSP: algorithm.sign_response(pki.ocsp_response(leaf, spec), key, spoil)})
 
 
 @pytest.mark.parametrize("source", ["list", "issuer", "responder"])

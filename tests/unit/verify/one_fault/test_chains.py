@@ -124,7 +124,7 @@ STATUSES: dict[str, tuple[StatusSpec, Code | None]] = {
 @pytest.mark.parametrize(("position", "certificate"), [(0, "leaf"), (1, "ca")])
 @pytest.mark.parametrize("source", ["ocsp", "lists"])
 def test_the_status_of_each_certificate(source: str, position: int, certificate: str, use: Use) -> None:
-    url, respond = (OCSP, pki.ocsp_answer) if source == "ocsp" else (LIST, pki.revocation_list)
+    url, respond = (OCSP, pki.ocsp_response) if source == "ocsp" else (LIST, pki.revocation_list)
     leaf = chain_of(use[1], **{certificate: {source: (url,)}})
     for name, (spec, code) in STATUSES.items():
         assert result(use, leaf, responses={url: respond(leaf.chain[position], spec)}) is code, name
@@ -148,7 +148,7 @@ def test_a_responder_cannot_confirm_its_own_status() -> None:
     responder = pki.signer("responder", purposes=(ExtendedKeyUsageOID.OCSP_SIGNING,), ocsp=(url,))
     delegated = StatusSpec(by=responder, embedded=[responder])
     for spec, code in ((StatusSpec(), None), (delegated, Code.REVOCATION_UNKNOWN)):
-        responses = {OCSP: pki.ocsp_answer(by_ocsp(), delegated), url: pki.ocsp_answer(responder, spec)}
+        responses = {OCSP: pki.ocsp_response(by_ocsp(), delegated), url: pki.ocsp_response(responder, spec)}
         assert outcome(verified_with_status, by_ocsp(), responses) is code
 
 
@@ -156,5 +156,5 @@ def test_a_responder_cannot_confirm_its_own_status() -> None:
 def test_the_certificate_of_a_responder(fault: dict[str, Any]) -> None:
     extensions = ((x509.OCSPNoCheck(), False), *fault.get("extensions", ()))
     responder = pki.signer("responder", purposes=(ExtendedKeyUsageOID.OCSP_SIGNING,), **fault | {"extensions": extensions})
-    responses = {OCSP: pki.ocsp_answer(by_ocsp(), StatusSpec(by=responder, embedded=[responder]))}
+    responses = {OCSP: pki.ocsp_response(by_ocsp(), StatusSpec(by=responder, embedded=[responder]))}
     assert outcome(verified_with_status, by_ocsp(), responses) is (Code.REVOCATION_UNKNOWN if fault else None)

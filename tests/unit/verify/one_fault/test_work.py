@@ -52,7 +52,7 @@ def test_an_operation_is_refused_after_the_limit(operation: str) -> None:
 
 def test_the_limit_does_not_turn_a_revocation_into_an_unknown_status() -> None:
     needs = status_request(by_ocsp(), checking_verifier(Revocation.SOFT))
-    responses = {OCSP: pki.ocsp_answer(by_ocsp(), StatusSpec("revoked"))}
+    responses = {OCSP: pki.ocsp_response(by_ocsp(), StatusSpec("revoked"))}
     for limit, code in ((2, Code.CERTIFICATE_REVOKED), (0, Code.LIMIT_EXCEEDED)):
         with limit_work(limit):
             assert outcome(resumed, needs, responses) is code

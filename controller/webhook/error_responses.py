@@ -8,13 +8,13 @@ from aiohttp import web
 
 from controller.base.errors import Code, SigwardError
 from controller.base.telemetry import Telemetry
-from controller.gate.admission.review import MAX_MESSAGE, ReviewAnswer, clean
+from controller.gate.admission.review import MAX_MESSAGE, ReviewResponse, clean
 from controller.policy.api.installation_check import NOT_EVALUATED
 
 _LOG: Final = logging.getLogger("sigward.admission")
 
 
-def deny(error: BaseException, uid: str, help_text: str, telemetry: Telemetry) -> ReviewAnswer:
+def deny(error: BaseException, uid: str, help_text: str, telemetry: Telemetry) -> ReviewResponse:
     """Deny a request that was not evaluated. An internal error is only logged; the message refers to it by the uid."""
     if isinstance(error, SigwardError):
         code, message = error.reason.code, str(error)
@@ -26,7 +26,7 @@ def deny(error: BaseException, uid: str, help_text: str, telemetry: Telemetry) -
     telemetry.admission_errors.labels(code).inc()
     if help_text:
         message += f". Help: {help_text}"
-    return ReviewAnswer(allowed=False, message=f"{NOT_EVALUATED} {message}", audit={"code": code})
+    return ReviewResponse(allowed=False, message=f"{NOT_EVALUATED} {message}", audit={"code": code})
 
 
 def reject(error: BaseException, telemetry: Telemetry) -> web.Response:

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from controller.gate.admission.review import MAX_AUDIT_VALUE, ReviewAnswer
+from controller.gate.admission.review import MAX_AUDIT_VALUE, ReviewResponse
 from controller.gate.decision.report import Report, Verdict
 from controller.messages.denial import message
 from controller.messages.sanitize import clean, clip, clip_middle
@@ -21,7 +21,7 @@ _MAX_AUDITED_POLICIES: Final = 16
 _POLICY_LENGTH: Final = 130
 
 
-def answer(reports: Sequence[Report], general_help: Help = NO_HELP, refusal_ttl: float = 0) -> ReviewAnswer:
+def build_response(reports: Sequence[Report], general_help: Help = NO_HELP, refusal_ttl: float = 0) -> ReviewResponse:
     """Return the answer for the images of an object. `general_help` and `refusal_ttl` are from the settings.
 
     The object is allowed if no report denies an image, and therefore also if `reports` is empty.
@@ -32,7 +32,7 @@ def answer(reports: Sequence[Report], general_help: Help = NO_HELP, refusal_ttl:
     else:
         refusal, lines = "", warnings(reports)
     audit = _audit_annotations(reports)
-    return ReviewAnswer(allowed=Verdict.DENY not in verdicts, message=refusal, has_lines=True, warnings=lines, audit=audit)
+    return ReviewResponse(allowed=Verdict.DENY not in verdicts, message=refusal, has_lines=True, warnings=lines, audit=audit)
 
 
 # The Pods of a workload arrive together and get the same texts. The cache is small, because it keeps its reports in memory.

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from controller.base.model.reference import Digest, Reference
-from controller.gate.admission.review import ReviewAnswer, ReviewHeader, clean, encode, fit_warnings, pin_images
+from controller.gate.admission.review import ReviewHeader, ReviewResponse, clean, encode, fit_warnings, pin_images
 from controller.gate.admission.subject import Subject, Workload
 from tests.support.builders.reviews import pod, resolve
 
@@ -15,7 +15,7 @@ V1 = ReviewHeader("admission.k8s.io/v1", "the-uid", {})
 DIGEST = Digest("sha256", "ab" * 32)
 
 
-def answered(answer: ReviewAnswer, envelope: ReviewHeader = V1) -> dict[str, Any]:
+def answered(answer: ReviewResponse, envelope: ReviewHeader = V1) -> dict[str, Any]:
     document = json.loads(encode(envelope, answer))
     assert (document["kind"], document["apiVersion"]) == ("AdmissionReview", envelope.version)
     response: dict[str, Any] = document["response"]
@@ -25,23 +25,26 @@ def answered(answer: ReviewAnswer, envelope: ReviewHeader = V1) -> dict[str, Any
 
 @pytest.mark.parametrize("version", ["admission.k8s.io/v1", "admission.k8s.io/v1beta1"])
 def test_an_admission_has_two_fields_and_the_version_of_the_request(version: str) -> None:
-    assert answered(ReviewAnswer(allowed=True), ReviewHeader(version, "the-uid", {})) == {"uid": "the-uid", "allowed": True}
+    assert answered(ReviewResponse(allowed=True), ReviewHeader(version, "the-uid", {})) == {
+        "uid": "the-uid",
+        "allowed": True,
+    }
 
 
 def test_a_denial_carries_its_reason_on_one_line() -> None:
-    response = answered(ReviewAnswer(allowed=False, message="first\nsecond\x1b[31m\u202ethird"))
+    response = answered(ReviewResponse(allowed=False, message="first\nsecond\x1b[31m\u202ethird"))
     assert response["status"] == {"message": "first second [31m third", "reason": "Forbidden", "code": 403}
-    assert answered(ReviewAnswer(allowed=False))["status"]["message"] == "denied"
+    assert answered(ReviewResponse(allowed=False))["status"]["message"] == "denied"
 
 
 def test_a_denial_carries_no_patch() -> None:
-    response = answered(ReviewAnswer(allowed=False, message="x", patch=({"op": "remove", "path": "/spec"},)))
+    response = answered(ReviewResponse(allowed=False, message="x", patch=({"op": "remove", "path": "/spec"},)))
     assert "patch" not in response
     assert "patchType" not in response
 
 
 def test_audit_annotations_are_cut_and_on_one_line() -> None:
-    response = answered(ReviewAnswer(allowed=True, audit={"verdict": "Allow\x00", "images": "x" * 5000}))
+    response = answered(ReviewResponse(allowed=True, audit={"verdict": "Allow\x00", "images": "x" * 5000}))
     assert response["auditAnnotations"]["verdict"] == "Allow "
     assert len(response["auditAnnotations"]["images"]) == 4096
 
@@ -80,7 +83,7 @@ def test_pinning_keeps_the_text_and_adds_the_digest() -> None:
     images = ("nginx", "index.docker.io/library/nginx:1.25", "Registry.Example.com:443/shop/web")
     document = pod(*images)
     patch = pin_images([(subject, DIGEST) for subject in subjects(*images)])
-    response = answered(ReviewAnswer(allowed=True, patch=patch))
+    response = answered(ReviewResponse(allowed=True, patch=patch))
     assert response["patchType"] == "JSONPatch"
     apply(document, json.loads(base64.b64decode(response["patch"])))
     pinned = [item["image"] for item in document["spec"]["containers"]]
