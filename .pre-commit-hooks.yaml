@@ -1,4 +1,4 @@
-# Hooks for https://pre-commit.com; docs/guides/policies/ci.md shows their use. They read whole folders, because policies refer to other files.
+# Hooks for https://pre-commit.com; docs/guides/policies/ci.md shows their use. They read whole directories, because policies refer to other files.
 - id: sigward-lint
   name: sigward lint
   description: Find invalid policies and likely mistakes.

@@ -92,7 +92,7 @@ async def rows() -> AsyncIterator[Row]:
 
 
 async def replica_rows(data: bytes) -> AsyncIterator[Row]:
-    """Measure one replica before and after it gets the feed. Only the policy for the folder `with` names the feed."""
+    """Measure one replica before and after it gets the feed. Only the policy for the directory `with` names the feed."""
     avoid_own_pauses()
     async with running_cluster() as cluster, cluster.replica(limits={"feedRefresh": "1s"}) as client:
         _require_sbom(cluster, "without", {})
@@ -131,7 +131,7 @@ def _require_sbom(cluster: Cluster, folder: str, fields: dict[str, Any]) -> None
 async def _slowest_answer_until_loaded(client: Client, image: str, max_age: float) -> float:
     """Admit a known image again and again, until the replica has a feed of this age.
 
-    An answer counts with the CPU time that the replica used meanwhile, because other programs lengthen the wait.
+    A response counts with the CPU time that the replica used meanwhile, because other programs lengthen the wait.
     """
     slowest = 0.0
     async with asyncio.timeout(120):

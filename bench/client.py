@@ -47,7 +47,7 @@ class _Review(msgspec.Struct):
 
 
 class NoResponseError(Exception):
-    """The connection broke, or the response is not the answer to the request."""
+    """The connection broke, or the response is not the response to the request."""
 
 
 @cache
@@ -58,7 +58,7 @@ def _template(containers: int, *pull_secrets: str) -> str:
 
 
 class Client:
-    """Uses a fixed number of TLS connections in turn. Further requests wait for a connection."""
+    """Uses a fixed number of TLS connections in turn. Additional requests wait for a connection."""
 
     def __init__(self, server: Server, connections: int, *pull_secrets: str) -> None:
         self._pull_secrets = pull_secrets
@@ -72,8 +72,8 @@ class Client:
         """Send the review of a new Pod with these images.
 
         Raises:
-            NoResponseError: There was no usable answer.
-            TimeoutError: There was none before `until` (monotonic seconds). A late answer is still read, because a new
+            NoResponseError: There was no usable response.
+            TimeoutError: There was none before `until` (monotonic seconds). A late response is still read, because a new
                 handshake for each would keep an overloaded machine from recovering.
         """
         async with self._free, asyncio.timeout(2 * _LONGEST):
@@ -94,7 +94,7 @@ class Client:
         if time.monotonic() > until:
             raise TimeoutError
         if answer.uid != uid:
-            raise NoResponseError(f"expected the answer to request {uid}, found {answer.uid}")
+            raise NoResponseError(f"expected the response to request {uid}, found {answer.uid}")
         return answer
 
     async def _exchange(self, request: bytes) -> bytes:

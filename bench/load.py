@@ -28,7 +28,7 @@ class Order:
 
 @dataclass
 class Tally:
-    """The number of answers and of wrong answers, and their latencies in seconds."""
+    """The number of responses and of wrong responses, and their latencies in seconds."""
 
     answers: int = 0
     wrong: int = 0
@@ -48,7 +48,7 @@ class Tally:
 
 
 async def run(order: Order) -> Tally:
-    """Send the requests and count the answers."""
+    """Send the requests and count the responses."""
     context = ssl.create_default_context(cafile=order.ca)
     body = order.body.encode()
     head = f"POST {order.path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
@@ -84,7 +84,7 @@ async def _worker(
     number: int,
     connection: _Connection | None,
 ) -> None:
-    """Use a connection. With a rate, requests have fixed times, and waiting for a late answer counts as latency."""
+    """Use a connection. With a rate, requests have fixed times, and waiting for a late response counts as latency."""
     expect = order.expect.encode()
     interval = order.connections / order.rate if order.rate else 0.0
     due = start + interval * number / order.connections

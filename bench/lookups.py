@@ -72,7 +72,7 @@ async def _concurrent() -> Row:
 
 
 async def _cold(style: Style, name: str, trips: int, by: str = "tag") -> Row:
-    """Return the median for new images in a registry that answers after `_LATENCY` seconds, over an open connection."""
+    """Return the median for new images in a registry that responds after `_LATENCY` seconds, over an open connection."""
     key = SigningKey.generate()
     one = snapshot(policy(authorities=[authority("release", key)]))
     async with FaultyRegistry() as registry, RunningGate(local(registry.host)) as running_gate:

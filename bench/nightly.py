@@ -31,7 +31,7 @@ _PATIENCE: Final = 1800
 
 
 def _sign_and_scan(registry: FaultyRegistry, image: Image) -> None:
-    """Attest one scan, and list it again for each further night. Only its manifest differs."""
+    """Attest one scan, and list it again for each additional night. Only its manifest differs."""
     Signer(registry).sign(image, RELEASE, style=Style.BUNDLE)
     (scan,) = Signer(registry).attest(image, RELEASE, predicate_type=VULN, predicate={}, style=Style.BUNDLE)
     manifest = json.loads(scan.content)

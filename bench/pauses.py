@@ -100,7 +100,7 @@ async def admit(engine: Engine, settings: Settings, numbers: range) -> float:
     """Pin and admit new images. Return the longest CPU time for one, with its garbage collections."""
     key, registry, gate, longest = SigningKey.generate(), _OneImage(), engine.gate, 0.0
     source, policies = _StoreSource(registry, settings), snapshot(policy(authorities=[authority("release", key)]))
-    gate.read = _nothing_stored  # as in a cluster, where a replica remembers the answers of registries
+    gate.read = _nothing_stored  # as in a cluster, where a replica remembers the responses of registries
     for number in numbers:
         started, deadline = time.thread_time(), asyncio.get_running_loop().time() + 600
         tag, workload = str(registry.push(number, key).reference), Workload()

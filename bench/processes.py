@@ -55,7 +55,7 @@ class Run:
 
 
 async def run_measured(*arguments: object, **variables: str) -> Run:
-    """Run a command of Sigward in its own process, with further environment variables."""
+    """Run a command of Sigward in its own process, with additional environment variables."""
     command = [sys.executable, "-m", "controller", *map(str, arguments)]
     before, started = resource.getrusage(resource.RUSAGE_CHILDREN), time.perf_counter()
     process = await asyncio.create_subprocess_exec(*command, stdout=subprocess.PIPE, env={**os.environ, **variables})
@@ -102,7 +102,7 @@ async def sigward(
 
 @asynccontextmanager
 async def echo(folder: Path) -> AsyncIterator[Server]:
-    """Run the echo server. Its certificate has its own folder, because `sigward serve` reloads changed certificates."""
+    """Run the echo server. Its certificate has its own directory, because `sigward serve` reloads changed certificates."""
     folder = folder / "echo"
     folder.mkdir()
     certificate, key = self_signed(["localhost", "127.0.0.1"]).write(folder)

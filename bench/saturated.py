@@ -28,7 +28,7 @@ from bench.table import HEAD, Row
 _TIMEOUT = 10.0
 """Seconds that the API server waits, as in the chart."""
 _DISTANCE = 0.02
-"""Seconds until the registry answers."""
+"""Seconds until the registry responds."""
 _BURST = 100
 _MEASURED_ALONE = 30
 _PAUSE = 0.04
@@ -46,7 +46,7 @@ class _Replica:
     client: Client
 
     async def ask(self, image: str, namespace: str = "shop") -> bool | None:
-        """Return whether a Pod is admitted; None without an answer in time."""
+        """Return whether a Pod is admitted; None without a response in time."""
         try:
             answer = await self.client.ask("/validate", [image], namespace, until=time.monotonic() + _TIMEOUT)
         except TimeoutError:
@@ -141,12 +141,12 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             seconds = options.millicores / 1000 * (_TIMEOUT - 0.5) - (count + len(latencies)) * answer_cost
             possible = min(max(seconds, 0) / (cost - answer_cost), count)
             verdicts, late = answers.count(True), answers.count(None) + latencies.count(math.inf)
-            # `Busy` costs about 1.5 times as much as a known image. So in a large burst, the answers alone fill the share.
+            # `Busy` costs about 1.5 times as much as a known image. So in a large burst, the responses alone fill the share.
             is_enough = verdicts >= 0.6 * possible if known_seconds < 0.2 * _TIMEOUT else None
             has_time = known_seconds < 0.5 * _TIMEOUT
             value = f"{verdicts} of {possible:.0f} possible"
             yield Row(f"{what}: verdicts at the first attempt", value, ">= 0.6", is_enough)
-            yield Row(f"{what}: requests without an answer in time", str(late), "0", not late if has_time else None)
+            yield Row(f"{what}: requests without a response in time", str(late), "0", not late if has_time else None)
             yield Row(
                 f"{what}: a known image, median / slowest", f"{median(latencies):.2f} / {max(latencies):.2f} s", "", None
             )

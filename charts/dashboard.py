@@ -161,7 +161,7 @@ _TILES: Final = (
         ),
         ((0, _GOOD), (1, _WARNING), (2, _UNKNOWN), (3, _BAD)),
         "The worst finding. `kubectl sigward status` names its cause and the next step. Unknown: no operator is active, "
-        "it is still evaluating, it lacks an input or has left something out, or re-verification is off.",
+        "it is still evaluating, it is missing an input or has left something out, or re-verification is off.",
         width=12,
         words={0: "no problem found", 1: "warnings", 2: "unknown", 3: "workloads cannot restart", 4: "needs attention"},
     ),
@@ -169,7 +169,7 @@ _TILES: Final = (
         "Webhook",
         _first_case({2: _UNREACHABLE, 1: _WEAKENED, 0: _HAS_LEADER}),
         _NONE_IS_GOOD,
-        "Whether the webhook configurations are as the chart rendered them, and the operator's check gets an answer.",
+        "Whether the webhook configurations are as the chart rendered them, and the operator's check gets a response.",
         words={0: "intact", 1: "weakened", 2: "unreachable"},
     ),
     _tile("Replicas ready", _READY, _NONE_IS_BAD, "Without a ready replica, no image is checked."),
@@ -177,7 +177,7 @@ _TILES: Final = (
         "Cannot start",
         _count(_BLOCKED, _IS_COUNTED),
         _NONE_IS_GOOD,
-        "Workloads that lack Pods, because these are refused. `kubectl sigward status --failing` lists them.",
+        "Workloads that are missing Pods, because these are refused. `kubectl sigward status --failing` lists them.",
     ),
     _tile(
         "Cannot restart",
@@ -209,13 +209,13 @@ _TILES: Final = (
         "Unavailable registries",
         _count(_UNAVAILABLE, 'sigward_workloads_unknown{reason="first_round"} == 0'),
         _NONE_IS_GOOD,
-        "Registries of running images that do not answer the operator.",
+        "Registries of running images that do not respond to the operator.",
     ),
     _tile(
         "Stale feeds",
         f"{_STALE_FEEDS} or 0 * max(sigward_ready)",
         _NONE_IS_GOOD,
-        "Feeds of advisories that are older than their maxAge, or that a Pod of Sigward lacks.",
+        "Feeds of advisories that are older than their maxAge, or that a Pod of Sigward does not have.",
     ),
     _tile(
         "Replicas agree",

@@ -21,7 +21,7 @@ helm install sigward charts/sigward --namespace sigward-system --create-namespac
 ```
 
 A first installation with Helm checks no image until the webhook has proved that it works. From then on, Pods outside
-`sigward-system` and `kube-system` start only while a replica answers. Read
+`sigward-system` and `kube-system` start only while a replica responds. Read
 [Install it in a cluster](../../README.md#install-it-in-a-cluster) and
 [Installation](../../docs/guides/operations/installation.md) first.
 

@@ -64,7 +64,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def _has_memory_disk() -> bool:
-    """Whether the folders of tests fit into memory, and programs can run from there."""
+    """Whether the directories of tests fit into memory, and programs can run from there."""
     if sys.platform != "linux" or not os.access(_MEMORY_DISK, os.W_OK):
         return False
     disk = os.statvfs(_MEMORY_DISK)
@@ -110,9 +110,9 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture
 def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An empty folder, whose name is also valid in the name of a repository.
+    """An empty directory, whose name is also valid in the name of a repository.
 
-    Pytest's own fixture lists the folders of all earlier tests to number the next one.
+    Pytest's own fixture lists the directories of all earlier tests to number the next one.
     """
     return tmp_path_factory.mktemp(f"test-{next(_FOLDER_NUMBERS)}", numbered=False)
 

@@ -93,7 +93,7 @@ def main() -> None:
     if not (options.baseline or options.policy_controller or options.peer_command or options.peer_address):
         parser.error("name another side: --baseline, --policy-controller, --peer-command or --peer-address")
     if options.baseline and not (options.baseline / "controller" / "__main__.py").is_file():
-        parser.error(f"--baseline: expected a folder with Sigward's source, found {options.baseline}")
+        parser.error(f"--baseline: expected a directory with Sigward's source, found {options.baseline}")
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)  # ends the started programs too
     with tempfile.TemporaryDirectory() as temporary:

@@ -114,7 +114,7 @@ class Comparison:
         self._add("signature: the same of load generator and registry, ms", rounds, lambda load: load.tool_cpu)
 
     async def _failing(self, sides: Sequence[Running]) -> None:
-        """Measure the answers that need a message, without the peer."""
+        """Measure the responses that need a message, without the peer."""
         able, registry = [side for side in sides if side.webhook.is_sigward], self._bed.registry
         for outcome in (Outcome.REFUSED, Outcome.WARNED):
             new = partial(admit_new, registry, outcome=outcome)

@@ -123,8 +123,8 @@ def _write_configuration(bed: Testbed, workloads: Collection[Workload]) -> None:
 
 
 def sigward(bed: Testbed, name: str, python: str, source: Path) -> Webhook:
-    """Return the Sigward whose source is in a folder."""
-    program = [python, "-P", "-m", "controller"]  # -P: not the package in the current folder
+    """Return the Sigward whose source is in a directory."""
+    program = [python, "-P", "-m", "controller"]  # -P: not the package in the current directory
     reach = ["--insecure-registry", bed.host] if bed.plain_http else []
     return replace(
         from_command(bed, name, f"{shlex.join(program)} {SERVE}"),
@@ -179,7 +179,7 @@ async def running(bed: Testbed, webhook: Webhook, image: Image, workloads: Colle
 
 
 async def _await_admission(endpoint: Endpoint, first: Pod, process: subprocess.Popen[bytes] | None, log: Path) -> None:
-    problem = "no answer"
+    problem = "no response"
     with suppress(TimeoutError):
         async with asyncio.timeout(PATIENCE):
             while process is None or process.poll() is None:

@@ -31,7 +31,7 @@ class _Pod(NamedTuple):
 
 
 class _Cost(NamedTuple):
-    """CPU seconds per Pod, and the longest time until an answer."""
+    """CPU seconds per Pod, and the longest time until a response."""
 
     each: float
     longest: float

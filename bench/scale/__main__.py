@@ -43,7 +43,7 @@ def main() -> int:
     add("--settings", type=yaml.safe_load, default={}, metavar="YAML", help="the chart's value `settings`")
     given = parser.parse_args()
     if not (given.source / "controller").is_dir():
-        parser.error(f"--source: expected a folder that contains controller/, found {given.source}")
+        parser.error(f"--source: expected a directory that contains controller/, found {given.source}")
     if not isinstance(given.settings, dict):
         parser.error("--settings: expected a mapping, such as '{cache: {sharedBytes: 8000000}}'")
     size, rows = _CLUSTERS[given.cluster]

@@ -84,7 +84,7 @@ class Changes:
         await asyncio.sleep(seconds / 2)
         idle = 2 * (cpu(pid) - after)
         yield Row("idle: CPU time", f"{idle / seconds * _MINUTE:.2f} s a minute", "", None)
-        yield _at_most("one Job: further CPU time", (after - before - idle) / _JOBS * 1000, 90, "ms")
+        yield _at_most("one Job: additional CPU time", (after - before - idle) / _JOBS * 1000, 90, "ms")
 
     async def _tenant(self) -> AsyncIterator[Row]:
         (namespace, _), send = self.bed.cluster.deployments[0], self.sigward.api.send

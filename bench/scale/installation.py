@@ -46,7 +46,7 @@ _POLICY: Final = "/apis/sigward.dev/v1alpha1/clustertrustpolicies/documents"
 _PREDICTION: Final = re.compile(r"([\d,]+) of ([\d,]+) running images can start again in an outage")
 _BUSY: Final = re.compile(r"try again in a moment|too busy|short of CPU time|too many admission requests")
 """The messages for the code `Busy`. An API server gets only the message."""
-_LATE: Final = "no answer in time"
+_LATE: Final = "no response in time"
 _AT_ONCE: Final = 96
 _DOCUMENTED_AT_ONCE: Final = 24
 """Pods that are created at the same time. In an outage, each waits seconds for the replica's retries at the registry."""
@@ -59,14 +59,14 @@ class Options:
     """How Sigward runs.
 
     Attributes:
-        source: The folder with the package `controller`.
+        source: The directory with the package `controller`.
         python: The interpreter.
         real_api: Whether the API server is real.
-        delay: Seconds until the registry answers.
+        delay: Seconds until the registry responds.
         webhook_timeout: Seconds for each call of a webhook.
         patience: Seconds for a round or a command.
         settings: The chart's value `settings`.
-        shared_cache: Further keys of the setting `sharedCache`.
+        shared_cache: Additional keys of the setting `sharedCache`.
     """
 
     source: Path = Path(__file__).parents[2]
@@ -95,7 +95,7 @@ class Cost:
 
 @dataclass(frozen=True)
 class Admissions:
-    """The answers for pairs of a namespace and an image. `refused` has the messages."""
+    """The responses for pairs of a namespace and an image. `refused` has the messages."""
 
     asked: Sequence[tuple[str, Image]]
     refused: Mapping[tuple[str, Image], str]
@@ -121,7 +121,7 @@ class Testbed:
     async def installed(
         self, folder: Path, documents_mode: str = "Enforce", valkey: CacheServer | None = None
     ) -> AsyncIterator["Installation"]:
-        """Run a new API server with the cluster's objects. Files and logs go into a new folder within `folder`."""
+        """Run a new API server with the cluster's objects. Files and logs go into a new directory within `folder`."""
         folder = Path(tempfile.mkdtemp(dir=folder))
         registries = {each.host: {"insecure": True, "privateAddress": True} for each in (self.registry, self.feed_registry)}
         values = {"settings": {"registries": registries, **self.options.settings}}
@@ -217,7 +217,7 @@ class Installation:
         return numbers
 
     async def outage(self) -> Admissions:
-        """Ask a new replica for every running image while the registry answers 503, and no stored answer is fresh."""
+        """Ask a new replica for every running image while the registry responds with 503, and no stored response is fresh."""
         self._registry.is_down = True
         self.let_pass(Settings().cache.evidence_ttl + 1)
         try:

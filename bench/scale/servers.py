@@ -22,7 +22,7 @@ from tests.support.servers.apiserver import ApiServer
 
 @dataclass
 class Traffic:
-    """Requests other than for authentication, the bytes of their answers, downloaded blobs, and listed repositories."""
+    """Requests other than for authentication, the bytes of their responses, downloaded blobs, and listed repositories."""
 
     requests: int = 0
     size: int = 0
@@ -31,7 +31,7 @@ class Traffic:
 
 
 class CountingRegistry(EmbeddedRegistry):
-    """A registry that is `delay` seconds away, and answers 503 while `is_down`."""
+    """A registry that is `delay` seconds away, and responds with 503 while `is_down`."""
 
     def __init__(self, delay: float) -> None:
         super().__init__()

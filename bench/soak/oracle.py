@@ -1,4 +1,4 @@
-"""The answers that a request may get. They follow from what the soak signed and changed, without any code of Sigward."""
+"""The responses that a request may get. They follow from what the soak signed and changed, without any code of Sigward."""
 
 import math
 from collections.abc import Container, Sequence

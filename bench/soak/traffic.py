@@ -1,4 +1,4 @@
-"""Send Pods to replicas as an API server does through a Service, and compare each answer with the oracle."""
+"""Send Pods to replicas as an API server does through a Service, and compare each response with the oracle."""
 
 import asyncio
 import itertools
@@ -69,7 +69,7 @@ class Traffic:
         return (self.results.verdicts.total() - before) / (time.monotonic() - start)
 
     async def run(self, rate: float, seconds: float, warm_up: float) -> None:
-        """Create Pods at fixed times, whether or not earlier Pods have an answer. Latency counts from these times."""
+        """Create Pods at fixed times, whether or not earlier Pods have a response. Latency counts from these times."""
         start = time.monotonic()
         self._measured_from = start + warm_up
         async with asyncio.TaskGroup() as tasks:

@@ -82,7 +82,7 @@ registryCa:
   configMapName: ""
 
 sharedCache:
-  # Name of a Valkey or Redis server through which the replicas share the answers of registries (docs/guides/operations/shared-cache.md). If empty,
+  # Name of a Valkey or Redis server through which the replicas share the responses of registries (docs/guides/operations/shared-cache.md). If empty,
   # there is no shared cache. The chart does not install the server.
   host: ""
   # Port of the server.
@@ -135,11 +135,11 @@ rbac:
   explainers: []
 
 webhook:
-  # What the API server does while no replica answers: Fail denies, Ignore admits every image without a check.
+  # What the API server does while no replica responds: Fail denies, Ignore admits every image without a check.
   failurePolicy: Fail
-  # How long the API server waits for an answer, in seconds (1 to 30). Sigward answers in time, even if a registry is slow.
+  # How long the API server waits for a response, in seconds (1 to 30). Sigward responds in time, even if a registry is slow.
   timeoutSeconds: 10
-  # Port on which the replicas answer the API server. 0 means 8443, or 10250 on GKE.
+  # Port on which the replicas respond to the API server. 0 means 8443, or 10250 on GKE.
   port: 0
   # Port of the replicas for metrics and health checks.
   metricsPort: 9090
@@ -364,7 +364,7 @@ prometheusRule:
   # Labels that are added to each alert, for example for the routes of your Alertmanager. Unless you set `namespace`
   # here, it is the namespace of the release.
   alertLabels: {}
-  # Address of the folder `docs` of Sigward's repository, or of your copy. With it, each alert has a `runbook_url`.
+  # Address of the directory `docs` of Sigward's repository, or of your copy. With it, each alert has a `runbook_url`.
   manualUrl: ""
   # Names of alerts to leave out.
   disabled: []
@@ -375,7 +375,7 @@ grafana:
     enabled: false
     # Labels of the ConfigMap, by which the sidecar selects it.
     labels: {grafana_dashboard: "1"}
-    # Annotations of the ConfigMap, for example for the folder.
+    # Annotations of the ConfigMap, for example for the directory.
     annotations: {}
 
 crds:

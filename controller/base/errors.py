@@ -2,7 +2,7 @@
 
 `Invalid`    The input is wrong and must be corrected. The error names the field and the expected value.
 `Refused`    The verification failed. The result may be cached, up to the time `Refused.until`.
-`Undecided`  The result is unknown at present, for example because a registry does not answer. It is never cached, and never
+`Undecided`  The result is unknown at present, for example because a registry does not respond. It is never cached, and never
              counts as a pass.
 
 Code that calls libraries (registry, keys, documents) translates their exceptions into these. The product raises no
@@ -148,7 +148,7 @@ If `Busy` or `AddressNotAllowed` were among them, the author of a workload could
 evidence accepted. `Unauthorized` is left out because a registry that rejects credentials is available.
 """
 UNANSWERED: Final = UNAVAILABLE | {Code.BUSY}
-"""The codes that may mean an outage. A registry that does not answer fills the queues, so that lookups end as `Busy`."""
+"""The codes that may mean an outage. A registry that does not respond fills the queues, so that lookups end as `Busy`."""
 
 
 class Trait(Enum):
@@ -167,7 +167,7 @@ class Trait(Enum):
     REPLACEABLE = auto()
     """A warning that does not apply if other evidence passes without it, such as a later scan with a newer database."""
     NO_LISTING = auto()
-    """An answer is no listing of referrers at all, such as a web page."""
+    """A response is not a listing of referrers at all, such as a web page."""
     LONGER_THAN_SIGNATURE = auto()
     """Content is over the size limit for signatures, so it is something else."""
     MAY_BE_REMOVED = auto()
@@ -244,7 +244,7 @@ class Clue(Enum):
     NEEDS_TOKEN_REALM = auto()
     # Other sources
     CERTIFICATE_STATUS = auto()
-    """The server that did not answer has the revocation status of a certificate."""
+    """The server that did not respond has the revocation status of a certificate."""
     API_SERVER_FAILED = auto()
     FORBIDDEN = auto()
     """The API server has accepted the credentials, but they lack a permission."""
@@ -322,7 +322,7 @@ class Reason(Struct, frozen=True, gc=False):
         return replace(self, items=distinct[:MAX_ITEMS], item_count=len(distinct))
 
     def noting(self, clue: Clue | Remedy, value: str = "") -> "Reason":
-        """Return the reason with a further clue."""
+        """Return the reason with an additional clue."""
         return replace(self, clues=(*self.clues, (clue, value)))
 
     def has(self, clue: Clue | Remedy) -> bool:
@@ -348,7 +348,7 @@ class Reason(Struct, frozen=True, gc=False):
 
 
 API_SERVER: Final = "the API server"
-"""The `source` of an `Undecided` error if the Kubernetes API server did not answer."""
+"""The `source` of an `Undecided` error if the Kubernetes API server did not respond."""
 
 
 class SigwardError(Exception):
@@ -454,7 +454,7 @@ class Undecided(SigwardError):  # noqa: N818 - reads better without the suffix "
     Args:
         code: The reason code.
         message: A description of the failure.
-        source: The host or object that did not answer, for people.
+        source: The host or object that did not respond, for people.
         expected: The expected response.
         found: The actual response.
     """

@@ -1,4 +1,4 @@
-"""Tests of paths that raise `OSError` if the answer is unknown, such as in a folder that may not be read.
+"""Tests of paths that raise `OSError` if the response is unknown, such as in a directory that may not be read.
 
 Since Python 3.14, the methods of `Path` answer False then, so an unreadable file would look absent.
 """

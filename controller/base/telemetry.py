@@ -43,7 +43,7 @@ class Telemetry:
 
     def _add_admission(self, registry: CollectorRegistry) -> None:
         self.admissions = Counter(
-            "sigward_admissions", "Admission requests answered, by path and verdict.", ("path", "verdict"), registry=registry
+            "sigward_admissions", "Admission requests handled, by path and verdict.", ("path", "verdict"), registry=registry
         )
         self.admission_errors = Counter(
             "sigward_admission_errors",
@@ -53,7 +53,7 @@ class Telemetry:
         )
         self.duration = Histogram(
             "sigward_admission_duration_seconds",
-            "Time from the headers of a request to its answer, by path and verdict.",
+            "Time from the headers of a request to its response, by path and verdict.",
             ("path", "verdict"),
             buckets=_BUCKETS,
             registry=registry,
@@ -68,7 +68,7 @@ class Telemetry:
         self.in_flight = Gauge("sigward_admissions_in_flight", "Admission requests in progress.", registry=registry)
         self.processor_shortage = Gauge(
             "sigward_processor_shortage_ratio",
-            "Share of the last five minutes in which a replica lacked CPU time (chart value resources.requests.cpu).",
+            "Share of the last five minutes in which a replica was short of CPU time (chart value resources.requests.cpu).",
             registry=registry,
         )
         self.images = Counter("sigward_images", "Evaluated images, by verdict.", ("verdict",), registry=registry)
@@ -276,7 +276,7 @@ class Telemetry:
         )
         self.webhook_unreachable = Gauge(
             "sigward_webhook_unreachable",
-            "1 while the API server gets no answer from the webhook, with the likely cause; 0 after a passed check.",
+            "1 while the API server gets no response from the webhook, with the likely cause; 0 after a passed check.",
             ("cause",),
             registry=registry,
         )
@@ -346,7 +346,7 @@ class Telemetry:
 
     def _add_reverification(self, registry: CollectorRegistry) -> None:
         self.unavailable_registries = Gauge(
-            "sigward_unavailable_registries", "Registries of running images that do not answer.", registry=registry
+            "sigward_unavailable_registries", "Registries of running images that do not respond.", registry=registry
         )
         self.unauthorized_namespaces = Gauge(
             "sigward_unauthorized_namespaces",
@@ -383,7 +383,7 @@ class Telemetry:
         )
         self.evidence_dropped = Counter(
             "sigward_shared_evidence_dropped",
-            "Answers of registries that did not fit into the shared evidence (cache.sharedBytes).",
+            "Responses of registries that did not fit into the shared evidence (cache.sharedBytes).",
             registry=registry,
         )
 
@@ -436,7 +436,7 @@ class Telemetry:
         self._series(self.write_errors, resource, code).inc()
 
     def count_admission(self, path: str, verdict: str, seconds: float, images: Iterable[str]) -> None:
-        """Count an answer on the URL path `path`. `images` has the verdicts of the images, not their names."""
+        """Count a response on the URL path `path`. `images` has the verdicts of the images, not their names."""
         self._series(self.admissions, path, verdict).inc()
         for image_verdict in images:
             self._series(self.images, image_verdict).inc()

@@ -70,7 +70,7 @@ COMMANDS: Final[Mapping[str, str]] = {name: summary for group in COMMAND_GROUPS.
 _PACKAGE_COMMANDS: Final = frozenset({"batch", "demo", "find", "report", "status", "suggest", "test", "tree"})
 """The commands that are packages. They start in `command.py`."""
 _POSIX_COMMANDS: Final = frozenset({"demo", "operate", "serve", "serve-signing", "test"})
-"""The commands that need signals or handles of folders, which Windows lacks."""
+"""The commands that need signals or handles of directories, which Windows lacks."""
 _NO_SPACE_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """A full disk, a used-up quota, and a limit for the size of files."""
 
@@ -102,7 +102,7 @@ examples:
   sigward verify -f manifests/ --policy my-policies/            check rendered manifests in CI
   sigward explain registry.example.com/shop/web:1.4 --policy my-policies/
   sigward record registry.example.com/shop/web:1.4 -o tests/records/signed
-  sigward test my-policies/                                     test the policies in this folder; needs no network
+  sigward test my-policies/                                     test the policies in this directory; needs no network
   sigward serve --policies my-policies/ --tls-cert tls.crt --tls-key tls.key
 
 exit status: 0 passed, 1 denied or a problem was found, 2 wrong usage or input, 3 unknown (try again)
@@ -170,7 +170,7 @@ def _run(words: Sequence[str], before_run: Callable[[], None]) -> int:
     except OSError as error:
         if error.filename is None:
             raise
-        # A path that cannot be looked up: its folder may not be read, or its name is too long.
+        # A path that cannot be looked up: its directory may not be read, or its name is too long.
         failure = Invalid(Code.INVALID_FILE, f"{error.filename} cannot be used", found=error.strerror or "")
     return int(importlib.import_module("controller.cli.messages").print_error(failure, parsed))
 

@@ -137,7 +137,7 @@ class Engine:
         self._policy_registries: frozenset[str] = frozenset()  # the registries that cluster policies name; set by `use`
         self._policy_hosts: frozenset[str] = frozenset()  # their API hosts
         resolver = SystemResolver(settings.limits, self._may_have_private_address)
-        # Tracks the registry hosts that do not answer at all, so that the gate need not wait for their timeouts.
+        # Tracks the registry hosts that do not respond at all, so that the gate need not wait for their timeouts.
         silent_hosts = SilentHosts(settings, self._is_policy_registry)
         self._transport = RegistryTransport(
             settings,
@@ -185,7 +185,7 @@ class Engine:
     def _export_quota(self, registry: str, login: str, part: str, value: int) -> None:
         """Export a registry's rate limit as a metric, if it is Docker Hub or the settings or a cluster policy name it.
 
-        Pods can name any number of further registries, and every registry would add a time series. `login` (`true` or
+        Pods can name any number of additional registries, and every registry would add a time series. `login` (`true` or
         `false`) and `part` (`limit` or `remaining`) are labels of the metric.
         """
         if registry in {DEFAULT_REGISTRY, *self._policy_registries, *self._settings.registries}:
@@ -210,7 +210,7 @@ class Engine:
 
         Args:
             documents: Policies, trust roots, exceptions, and the objects that they name.
-            no_policy_error: If this is given, documents without a policy are an error, and this is its message. A folder
+            no_policy_error: If this is given, documents without a policy are an error, and this is its message. A directory
                 without policies is more likely a failed mount than intended.
 
         Raises:

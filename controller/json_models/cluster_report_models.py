@@ -55,7 +55,7 @@ class MatchingPolicy(_ReportShape, frozen=True):
 
 
 class ReportedWorkload(_ReportShape, frozen=True):
-    """A workload with the worst state of its images. `denied` is true if the present modes deny one of them."""
+    """A workload with the worst state of its images. `denied` is true if the current modes deny one of them."""
 
     namespace: str
     kind: str

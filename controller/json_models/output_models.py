@@ -134,8 +134,8 @@ class Image(Shape, frozen=True):
     `image` is the name as written, and `pointer` its JSON pointer in `object`. On the command line, `object` is null and
     `pointer` is empty. `reference` is the canonical name and `digest` the evaluated digest; both are empty if unknown.
     `stale` is true if the registry is unavailable and earlier evidence was used. `enforced` is the verdict if every mode
-    were Enforce. `next` has the steps after a denial or a warning. `mirrorsAlone` is true if the verdict rests on
-    mirrors alone, which may lack a newer scan. `rejectingMirrors` are the mirrors that have rejected the credentials.
+    were Enforce. `next` has the steps after a denial or a warning. `mirrorsAlone` is true if the verdict is based on
+    mirrors alone, which may be missing a newer scan. `rejectingMirrors` are the mirrors that have rejected the credentials.
     """
 
     image: str
@@ -341,7 +341,7 @@ class Bundle(Shape, frozen=True, tag_field="kind", tag="Bundle"):
 
 
 class Response(Shape, frozen=True):
-    """The answer of the webhook."""
+    """The response of the webhook."""
 
     allowed: bool
     message: str
@@ -429,7 +429,7 @@ class Lint(Shape, frozen=True, tag_field="kind", tag="Lint"):
 
 
 class Error(Shape, frozen=True, tag_field="kind", tag="Error"):
-    """Written by a command that failed: wrong input (2) or no answer (3). `field` names the wrong input."""
+    """Written by a command that failed: wrong input (2) or no response (3). `field` names the wrong input."""
 
     version: Version
     exit_code: ExitCode

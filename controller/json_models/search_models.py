@@ -6,7 +6,7 @@ from controller.json_models.output_models import Cluster, LeftOut, Reason, Shape
 
 
 class SearchRow(Shape, frozen=True):
-    """An image of a workload. `platform` is empty if the image is no index, and `all` if a document covers the index."""
+    """An image of a workload. `platform` is empty if the image is not an index, and `all` if a document covers the index."""
 
     namespace: str
     workload_kind: str
@@ -48,7 +48,7 @@ class SearchSummary(Shape, frozen=True):
 
 
 class SearchResult(Shape, frozen=True, tag_field="kind", tag="SearchResult"):
-    """Written by `find`. `gaps` describes workloads whose images are not known, and `notes` the limits of the answer."""
+    """Written by `find`. `gaps` describes workloads whose images are not known, and `notes` the limits of the response."""
 
     version: Version
     exit_code: Literal[0, 1, 3]

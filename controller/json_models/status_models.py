@@ -255,7 +255,7 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
 class InstallationCheck(Shape, frozen=True):
     """A test of whether the API server reaches the webhook and trusts it.
 
-    After a failure, `cause` is the likely cause, and `found` is the API server's answer.
+    After a failure, `cause` is the likely cause, and `found` is the API server's response.
     """
 
     passed: bool
@@ -310,8 +310,8 @@ class OutageCoverage(Shape, frozen=True):
     - `noRoom`: their evidence does not fit.
     - `incomplete`: their evidence was not read or written yet, or the shared cache has lost it.
     - `refused`: a policy denies them anyway, or their Pods keep the tag.
-    - `unknown`: their Pods name only a tag, which the operator cannot resolve until the registry answers.
-    - `mirrorsAlone`: the running images whose verdict rests on mirrors alone, which may lack a newer scan.
+    - `unknown`: their Pods name only a tag, which the operator cannot resolve until the registry responds.
+    - `mirrorsAlone`: the running images whose verdict is based on mirrors alone, which may be missing a newer scan.
     """
 
     running: int

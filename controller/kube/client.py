@@ -261,7 +261,7 @@ class ClusterClient:
             finally:
                 response.close()  # if the response was read to its end, the connection stays open for the next request
         except TimeoutError:
-            raise lag_error(API_SERVER, now() - started) or unreachable(str(request), "no answer in time") from None
+            raise lag_error(API_SERVER, now() - started) or unreachable(str(request), "no response in time") from None
         except (ClientError, OSError) as error:  # a TLS failure is an OSError
             what = str(request)
             raise shortage_error(what, API_SERVER, error) or unreachable(what, short_error_text(error)) from None

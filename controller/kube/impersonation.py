@@ -20,7 +20,7 @@ def impersonation_headers(user: Mapping[str, Any]) -> Headers:
     """
     extra = user.get("as-user-extra") or {}
     if not isinstance(extra, dict):
-        raise ConfigException("as-user-extra: expected a mapping of names to lists of texts")
+        raise ConfigException("as-user-extra: expected a mapping of names to lists of strings")
     headers = []
     if user.get("as"):
         headers += _field_headers(user, "as", "Impersonate-User", [user["as"]])
@@ -35,7 +35,7 @@ def impersonation_headers(user: Mapping[str, Any]) -> Headers:
 def _field_headers(user: Mapping[str, Any], field: str, header: str, values: Any) -> list[tuple[str, str]]:
     """Validate the values of a field of the user, and return a header for every value."""
     if not isinstance(values, list):
-        raise ConfigException(f"{field}: expected a list of texts")
+        raise ConfigException(f"{field}: expected a list of strings")
     if not all(isinstance(value, str) and value.isprintable() for value in values):
         raise ConfigException(f"{field}: expected text on one line")
     if values and not user.get("as"):

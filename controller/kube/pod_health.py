@@ -75,7 +75,7 @@ def not_ready(pod: Mapping[str, Any]) -> NotReady | None:
     # the node controller then sets `Ready` to False, and no kubelet updates `ContainersReady`.
     if is_true("ContainersReady") and not spec.get("readinessGates"):
         node = spec.get("nodeName")
-        return NotReady("NodeNotReady", f"node {node} is not ready, or does not answer", f"kubectl describe node {node}")
+        return NotReady("NodeNotReady", f"node {node} is not ready, or does not respond", f"kubectl describe node {node}")
     if metadata.get("deletionTimestamp"):
         return NotReady("Terminating", "it is being deleted")
     return _container_problem(status, pod_arguments)

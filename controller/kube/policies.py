@@ -64,7 +64,7 @@ class PolicyWatch:
         namespaces_changed: Called instead of `use` if only namespaces have changed, with the created and deleted names.
 
     Attributes:
-        current: The snapshot in force, with the present namespaces; None before the first.
+        current: The snapshot in force, with the current namespaces; None before the first.
         documents: The objects from which the snapshot was compiled.
     """
 
@@ -156,7 +156,7 @@ class PolicyWatch:
         return False
 
     def put(self, snapshot: Snapshot) -> None:
-        """Put a snapshot in force, with the present namespaces."""
+        """Put a snapshot in force, with the current namespaces."""
         namespaces = {name: namespace for (_, name), namespace in (self._namespaces.objects or {}).items()}
         self.current = replace(snapshot, namespaces=MappingProxyType(namespaces))
 
@@ -210,7 +210,7 @@ class PolicyWatch:
             await self._compile_snapshot()
         elif self.current is not None:
             old_names = self.current.namespaces.keys()
-            self.put(self.current)  # replaces `current` by a copy with the present namespaces
+            self.put(self.current)  # replaces `current` by a copy with the current namespaces
             created_or_deleted = old_names ^ self.current.namespaces.keys()
             self._namespaces_changed(created_or_deleted)
 

@@ -8,7 +8,7 @@ Reading a pull secret always gives a `PullSecret`, in one of three states:
 
 - Usable: it has credentials, and its `cache_key` is a hash of the content.
 - Unusable, for example because the Secret does not exist: `note` says why, and `cache_key` is empty.
-- Unknown, because the API server did not answer: `read_failure` says why, and `cache_key` names the Secret.
+- Unknown, because the API server did not respond: `read_failure` says why, and `cache_key` names the Secret.
 """
 
 import asyncio
@@ -188,7 +188,7 @@ class PullSecretSources:
         """Return an object from the cache, or from the API server if it is older than `pull_secret_age` or `not_before`.
 
         If the request fails, the cached object is used up to the age `pull_secret_stale`. If the request `is_late`, a
-        missed deadline is no outage of the API server.
+        missed deadline is not an outage of the API server.
         """
         namespace = workload.namespace
         object_name = f"{resource.kind} {namespace}/{name[:253]}"
@@ -243,7 +243,7 @@ class PullSecretSources:
     def _parse(self, secret: Mapping[str, Any], object_name: str) -> PullSecret:
         raw = docker_config(secret)
         if raw is None:
-            return _unusable_secret(f"{object_name} is no pull secret")
+            return _unusable_secret(f"{object_name} is not a pull secret")
         # The hash is a part of cache keys that replicas share, so it has no salt. Never log it: it derives from passwords.
         content_hash = hashlib.sha256(raw).hexdigest()
         try:

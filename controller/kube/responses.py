@@ -1,7 +1,7 @@
 """Responses of the API server: reading them within limits, and errors for failed requests.
 
 `ClusterClient` reads a body with `read_body`, and the lines of a watch with `read_lines`. A failure is raised as
-`Undecided`: the answer is unknown, which must not be taken for an absent object. `what` always describes the request for
+`Undecided`: the response is unknown, which must not be taken for an absent object. `what` always describes the request for
 error messages, such as `GET /api/v1/namespaces`.
 """
 
@@ -57,7 +57,8 @@ class ApiResponse(Struct, frozen=True):
         """Return the JSON object of the response.
 
         Raises:
-            Undecided: The request failed (`Unauthorized`, `RateLimited`, `ClusterError`), or the response is no JSON object.
+            Undecided: The request failed (`Unauthorized`, `RateLimited`, `ClusterError`), or the response is not JSON
+                object.
         """
         self._check_status()
         return read_object(self.body, self.what)
@@ -140,7 +141,7 @@ def retry_after(response: ClientResponse, *, is_first: bool) -> float | None:
 
     Like client-go, this follows `Retry-After` of a 429 or 5xx (`checkWait` in
     https://github.com/kubernetes/client-go/blob/master/rest/with_retry.go). A 429 without that header is repeated
-    only if it answers the first attempt (`is_first`).
+    only if it responds to the first attempt (`is_first`).
     """
     if response.status != _TOO_MANY_REQUESTS and response.status < _SERVER_ERROR:
         return None
@@ -158,7 +159,7 @@ def status_error(what: str, status: int, message: str = "") -> Undecided:
 
 def unreachable(what: str, found: str) -> Undecided:
     """Return the error for a request without a response."""
-    return Undecided(Code.UNREACHABLE, f"{what}: {API_SERVER} did not answer", source=API_SERVER, found=found)
+    return Undecided(Code.UNREACHABLE, f"{what}: {API_SERVER} did not respond", source=API_SERVER, found=found)
 
 
 def short_error_text(error: Exception) -> str:
@@ -183,7 +184,7 @@ async def read_body(response: ClientResponse, limit: int, what: str) -> bytes:
     async for piece in response.content.iter_any():
         bytes_read += len(piece)
         if bytes_read > limit:
-            raise _too_long(what, "the answer", limit)
+            raise _too_long(what, "the response", limit)
         pieces.append(piece)
     return b"".join(pieces)
 

@@ -1,6 +1,6 @@
 """Running Pods with their images and owners.
 
-Re-verification uses them to check the images of running Pods again, against the present policies.
+Re-verification uses them to check the images of running Pods again, against the current policies.
 """
 
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
@@ -97,7 +97,7 @@ async def list_objects(
         answer, size = await read_page(
             client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes, attempts=attempts
         )
-        # 410 Gone means that the token has expired. The response offers a replacement, which continues in the present state
+        # 410 Gone means that the token has expired. The response offers a replacement, which continues in the current state
         # of the cluster. If the replacement itself gets 410, `answer.json()` below raises the error.
         if answer.status == GONE and token != replacement_token:
             metadata = read_object(answer.body, answer.what).get("metadata")

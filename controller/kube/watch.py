@@ -121,7 +121,7 @@ class Watch:
         """Watch from the version of a list on, and return when a new list is needed.
 
         That is the case if the version is lost, after an invalid event, after each `limits.watchResume` of an interruption,
-        and if `needs_list` says so before a further request.
+        and if `needs_list` says so before an additional request.
         """
         self.version, listed_at = version, time.monotonic()
         for earlier_requests in itertools.count():
@@ -136,7 +136,7 @@ class Watch:
                 self._failed(error.reason)
                 self._note_interruption(error.reason)
             else:
-                # The API server ends every watch after some minutes. That is no failure, so watch again at once.
+                # The API server ends every watch after some minutes. That is not a failure, so watch again at once.
                 if time.monotonic() - started >= _SHORT_WATCH:
                     self._note_progress()
                     if needs_list():

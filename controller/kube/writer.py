@@ -24,7 +24,7 @@ _LOG: Final = logging.getLogger("sigward.operator")
 
 
 class NamespaceTerminating(Undecided):
-    """The object was not created, because its namespace is being deleted. This is no fault, and is not counted as one."""
+    """The object was not created, because its namespace is being deleted. This is not a fault, and is not counted as one."""
 
 
 class Writer:
@@ -135,8 +135,8 @@ class Writer:
     def _error(self, answer: ApiResponse, verb: str, rbac_resource: str, group: str) -> Undecided:
         """Return the error for a failed request, and log a missing permission.
 
-        A 403 does not always mean a missing permission. It is also the answer for a namespace that is being deleted, and for
-        an object that admission control refuses.
+        A 403 does not always mean a missing permission. It is also the response for a namespace that is being deleted, and
+        for an object that admission control refuses.
         """
         error = status_error(answer.what, answer.status, answer.message())
         if answer.status != FORBIDDEN:

@@ -40,13 +40,13 @@ _STEP_LENGTH: Final = 800
 _MIN_LIST_LENGTH: Final = 400
 _LABELS_LENGTH: Final = 400
 _IMAGE_LENGTHS: Final = (110, 60, 30)
-"""Characters of an image's name. The shorter lengths are tried in turn if the list of further images does not fit."""
+"""Characters of an image's name. The shorter lengths are tried in turn if the list of additional images does not fit."""
 _POINTER_LENGTH: Final = 80
 """Characters of a JSON pointer. A cut pointer is useless, and a pointer into a CronJob can have 64 characters."""
 _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
 _ORDINARY_CONTAINER: Final = re.compile(r".*/containers/\d+/image")
-_FURTHER_STEPS: Final = "Further steps do not fit here: deploy again after these to see them."
+_FURTHER_STEPS: Final = "More steps do not fit here: deploy again after these to see them."
 _NEEDS_MANIFEST: Final = " (a policy reads the object: for the same result, give the command -f FILE instead of the image)"
 
 
@@ -65,7 +65,7 @@ def message(denied: Sequence[Report], general: Help = NO_HELP, refusal_ttl: floa
     adds_evidence = any(step.action is Action.SIGN and step.target is Target.IMAGE for each in steps for step in each)
     ending = list(_closing_lines(denied, general, refusal_ttl if adds_evidence else 0))
     room = MAX_MESSAGE - _length(ending)
-    # Reserve room for the list of further images, and divide the remainder evenly between the paragraphs.
+    # Reserve room for the list of additional images, and divide the remainder evenly between the paragraphs.
     paragraph_room = (room - (_MIN_LIST_LENGTH if rest else 0)) // len(described)
     opening = "Sigward refused " if is_request else ""
     lines: list[str] = []
@@ -189,7 +189,7 @@ def _notes(report: Report, causes: Sequence[Cause]) -> Iterator[str]:
 
 
 def _causes(causes: Sequence[Cause], room: int) -> Iterator[str]:
-    """Yield the first cause, and as many further causes as fit. The rest is only counted."""
+    """Yield the first cause, and as many additional causes as fit. The rest is only counted."""
     room -= _length([f"- and {len(causes)} more"])
     for number, cause in enumerate(causes):
         place = f" ({clean(cause.policy_and_requirement, _PLACE_LENGTH)})" if cause.policies else ""

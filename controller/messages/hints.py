@@ -85,11 +85,11 @@ def _about_trust(report: Report, cause: Cause) -> Iterator[str]:
     if is_accepted_elsewhere(report, cause):  # trusting its signer here, too, would remove a second approval
         return
     if remedy := trust_remedy(root):
-        yield f"{remedy}; everything that it signs then counts for this authority"
+        yield f"{remedy}; everything that it signs is then accepted for this authority"
     has_certificates = any(signer.kind is SignerKind.CERTIFICATE for signer in result.demand.signers)
     has_bundle = any(check.format == Format.BUNDLE for check in result.checks)
     if root.code is Code.CERTIFICATE_UNTRUSTED and has_certificates and has_bundle:
-        yield "a bundle of cosign may lack your intermediate CA; if you add it to stores.ca, it is trusted like a root"
+        yield "a bundle of cosign may be missing your intermediate CA; if you add it to stores.ca, it is trusted like a root"
 
 
 def _about_policy(cause: Cause) -> Iterator[str]:
@@ -102,7 +102,7 @@ def _about_policy(cause: Cause) -> Iterator[str]:
         for each, holder in holders.items():
             if each not in result.demand.stored_as and (each == way or each is StoredAs.SIGNED_MANIFEST):
                 ways = ", ".join(sorted({*result.demand.stored_as, each}))
-                yield f"with storedAs: [{ways}], the document counts if a trusted signer has signed {holder}"
+                yield f"with storedAs: [{ways}], the document is accepted if a trusted signer has signed {holder}"
     may_be_index = not coverage.is_single and coverage.platforms in {None, Platforms.INDEX}
     if cause.kind is Kind.MISSING and may_be_index and not describes_one_platform(result.demand):
         yield "if only the platforms of an index have this evidence, it counts with platforms: IndexOrEach"

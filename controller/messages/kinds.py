@@ -475,13 +475,13 @@ class Kind(Enum):
 
     # The image could not be checked
     NO_ANSWER = Definition(
-        "it could not be checked, because {host} did not answer",
+        "it could not be checked, because {host} did not respond",
         Fix.CORRECTION,
         addition="{details}",
         when_unknown=((Clue.HOST, Code.UNREACHABLE),),
     )
     HOST_ERROR = Definition(
-        "it could not be checked, because {host} answered with an error",
+        "it could not be checked, because {host} responded with an error",
         Fix.CORRECTION,
         addition="{details}",
         when_unknown=((Clue.HOST, Code.REGISTRY_ERROR),),

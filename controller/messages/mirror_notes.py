@@ -9,7 +9,7 @@ from controller.base.wording import counted
 from controller.gate.decision.report import Report
 from controller.json_models.status_models import OutageCoverage
 
-_RISK: Final = "A cache may lack a newer scan that fails the policy."
+_RISK: Final = "A cache may be missing a newer scan that fails the policy."
 
 
 def of_image(facts: MirrorFacts | None) -> list[str]:
@@ -17,7 +17,7 @@ def of_image(facts: MirrorFacts | None) -> list[str]:
     if facts is None:
         return []
     alone = [
-        f"the verdict rests on the mirrors alone, because {registry} did not list the evidence. {_RISK} "
+        f"the verdict is based on the mirrors alone, because {registry} did not list the evidence. {_RISK} "
         f"Give Sigward network access and credentials for {registry}"
         for registry in sorted(facts.unheard)
     ]
@@ -36,12 +36,12 @@ def of_images(reports: Iterable[Report]) -> list[str]:
 
 
 def of_cluster(coverage: OutageCoverage) -> str:
-    """Return the note on the running images; empty if no verdict rests on mirrors alone."""
+    """Return the note on the running images; empty if no verdict is based on mirrors alone."""
     if not coverage.mirrors_alone:
         return ""
     not_stored = " While a registry rejects the credentials, this evidence is not stored." if coverage.incomplete else ""
     return (
-        f"for {coverage.mirrors_alone} of {coverage.running} running images, the verdict rests on the mirrors alone, "
+        f"for {coverage.mirrors_alone} of {coverage.running} running images, the verdict is based on the mirrors alone, "
         f"because the registry did not list the evidence. {_RISK}{not_stored} "
         "Give Sigward network access and credentials for the registry"
     )

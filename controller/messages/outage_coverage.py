@@ -24,6 +24,6 @@ def causes(coverage: OutageCoverage) -> str:
         "no space for the evidence": coverage.no_room,
         "evidence not stored yet, or lost": coverage.incomplete,
         "denied anyway, or not pinned": coverage.refused,
-        "unknown until the registry answers": coverage.unknown,
+        "unknown until the registry responds": coverage.unknown,
     }
     return "; ".join(f"{cause} ({count})" for cause, count in counts.items() if count)

@@ -142,7 +142,7 @@ _COMMAND_BY_CODE: Final[Mapping[Code, str]] = {
     Code.UNMATCHED: "correct match.images or the other match fields of the policy, or write a policy for this image",
     Code.UNAUTHORIZED: "log in to this registry with an account that may pull the image: docker login",
     Code.RATE_LIMITED: "try again later, or log in with an account that has a higher rate limit",
-    Code.DEADLINE: "raise --timeout, or check that the registry answers",
+    Code.DEADLINE: "raise --timeout, or check that the registry responds",
     Code.FEED_STALE: "check this AdvisoryFeed, the job that builds it, and that you can pull its image",
     Code.FEED_UNAVAILABLE: "create or correct this feed; with --policy, add its AdvisoryFeed to the policy files",
 }
@@ -177,7 +177,7 @@ FOR_REPORT: Final[Mapping[str, str]] = {
 _CLUSTER_BY_CODE: Final = {
     Code.UNAUTHORIZED: "log in to the cluster: kubectl auth whoami",
     Code.NOT_FOUND: "check --context and --namespace, and whether Sigward is installed: kubectl sigward status",
-    Code.UNREACHABLE: "check whether the cluster answers (--kubeconfig, $KUBECONFIG): kubectl get --raw /readyz",
+    Code.UNREACHABLE: "check whether the cluster responds (--kubeconfig, $KUBECONFIG): kubectl get --raw /readyz",
 }
 
 
@@ -230,7 +230,7 @@ def _need(reason: Reason) -> str:
 
 
 def cluster_remedy(reason: Reason) -> str:
-    """Return what to do if the Kubernetes API server did not answer a command, or rejected it."""
+    """Return what to do if the Kubernetes API server did not respond to a command, or rejected it."""
     if reason.has(Clue.FORBIDDEN):
         return "ask an administrator of the cluster for the missing permission ('Access' in the manual)"
     return _CLUSTER_BY_CODE.get(reason.code, BY_CODE[Code.CLUSTER_ERROR])

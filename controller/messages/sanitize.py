@@ -1,7 +1,7 @@
 """Cleans untrusted text for terminals, logs and HTTP headers.
 
-Names of images and containers and the answers of registries may contain special characters. A control character can move the
-cursor, a newline can forge a line, and a bidirectional override can reverse the text. Kubernetes drops a warning that
+Names of images and containers and the responses of registries may contain special characters. A control character can move
+the cursor, a newline can forge a line, and a bidirectional override can reverse the text. Kubernetes drops a warning that
 contains any of them.
 """
 

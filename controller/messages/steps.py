@@ -181,7 +181,7 @@ def _replacement(cause: Cause, *, is_signed: bool) -> str:
     if cause.fix is Fix.RIGHT_SIGNER and is_about_origin:
         return step.format(authorities=quoted((each.authority for each in cause.result.demand.signers), "or"))
     if _lacks_evidence(cause, Target.IMAGE) and stays_failing(cause):
-        return "build an image with a new digest, because the failing attestation keeps counting for this one"
+        return "build an image with a new digest, because the failing attestation still applies to this one"
     return ""
 
 

@@ -1,4 +1,4 @@
-"""The warnings of an answer. Each is one line that names Sigward, the image, what was found, and what will happen.
+"""The warnings of a response. Each is one line that names Sigward, the image, what was found, and what will happen.
 
     Sigward: shop/web:2: it has no SBOM by "ci" (policy corp, requirement "sbom"). This is only a warning.
     Sigward: next for shop/web:2: have "ci" attest an SBOM
@@ -68,7 +68,7 @@ def _cause_lines(report: Report) -> Iterator[str]:
     for cause in in_full(report, warning_causes(report)):
         yield _cause_line(report, cause, _consequence(cause))
     for cause in in_full(report, causes_without_exceptions(report, lambda part: part.exception)):
-        yield _cause_line(report, cause, "The exception lifts this refusal.")
+        yield _cause_line(report, cause, "The exception waives this refusal.")
 
 
 def _step_lines(report: Report) -> Iterator[str]:

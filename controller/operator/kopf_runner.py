@@ -1,7 +1,7 @@
 """The policies, trust roots and exceptions in the cluster with their `status`, watched by kopf (ADR 0011).
 
 The operator's leader watches these objects twice. `PolicyWatch` supplies the specs from which statuses are calculated.
-`Observer`, in this file, keeps a copy with the present statuses, so that `StatusWriter` writes only changed statuses.
+`Observer`, in this file, keeps a copy with the current statuses, so that `StatusWriter` writes only changed statuses.
 
 A kopf that has stopped receiving events looks like a quiet cluster. So the two watches are compared:
 
@@ -234,7 +234,7 @@ class Observer:
             await vault.close()  # kopf leaves its connections open if it is canceled
 
     async def _read_login(self) -> _Login:
-        """Return the address and the present credentials of our cluster client, for kopf."""
+        """Return the address and the current credentials of our cluster client, for kopf."""
         identity = await self._client.identity()
         headers = await identity.authorization()
         scheme, _space, token = headers.get("Authorization", "").partition(" ")

@@ -152,7 +152,7 @@ class Leader:
             self._notifier = Notifier(settings.notifications, limits, telemetry, proxy=settings.proxy)
 
     def _set_up_shared_evidence(self) -> None:
-        """Store the answers of registries in Secrets, so that all replicas can verify images during a registry outage.
+        """Store the responses of registries in Secrets, so that all replicas can verify images during a registry outage.
 
         The engine's *gate* evaluates images. `outage_gate` is that gate if the settings enable these Secrets, else None.
         """
@@ -202,7 +202,7 @@ class Leader:
         )
 
     def _set_up_statuses(self) -> None:
-        """Create the status writer, and its sources: the SigningRequests, and the present statuses in the cluster."""
+        """Create the status writer, and its sources: the SigningRequests, and the current statuses in the cluster."""
         limits = self._settings.limits
         self._signing_requests = NamedRequests(self._client, self._policies, self._status_changed.set, self._clock)
         self._observer = Observer(self._client, self._status_changed.set, limits)

@@ -140,8 +140,8 @@ class LeaderElection:
 
     async def _try_acquire(self, *, is_late: bool = False) -> _Result:
         """Acquire or renew the Lease. A renewal takes at most the remaining time to write, unless it `is_late`."""
-        # Count from before the request. Other operators may see the renewal before we get the answer, and our time to write
-        # must end before they consider the Lease expired.
+        # Count from before the request. Other operators may see the renewal before we get the response, and our time to
+        # write must end before they consider the Lease expired.
         started = asyncio.get_running_loop().time()
         timeout = self._seconds_left() if self._leading and not is_late else self._limits.lease_renew_deadline
         try:
@@ -202,7 +202,7 @@ class LeaderElection:
         return now >= self._unchanged_since + duration
 
     def _new_spec(self, spec: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the spec of a Lease that this process holds; `spec` is the present spec."""
+        """Return the spec of a Lease that this process holds; `spec` is the current spec."""
         is_renewal = spec.get("holderIdentity") == self._identity
         transitions = int(spec.get("leaseTransitions") or 0)
         if spec and not is_renewal:  # taken over from another holder

@@ -56,7 +56,7 @@ def _summary(document: Suggestion) -> str:
 
 
 def _state_tables(document: Suggestion) -> list[Table]:
-    """Return the tables about the present state: signed images, maturity, signers and suggested policies."""
+    """Return the tables about the current state: signed images, maturity, signers and suggested policies."""
     steps = [(step.name, step.missing, step.next) for step in document.steps if step.missing]
     signers = []
     for signer in document.signers:

@@ -1,6 +1,6 @@
 """Decide whether a registry's 403 for an image's evidence means that there is no evidence.
 
-Two kinds of registries answer 403 for a tag:
+Two kinds of registries respond with 403 for a tag:
 
 - Artifactory: the tag does not exist, and the login may not read every repository behind a virtual repository
   (https://github.com/google/go-containerregistry/pull/1691, https://github.com/sigstore/cosign/issues/2973);
@@ -83,8 +83,8 @@ class LoginProof:
     3. The first waiting read with a given token sends the proof. The other reads with that token await the same proof.
 
     Attributes:
-        uses_404: Whether the registry answered 404 for an evidence tag. Such a registry answers 403 only for forbidden
-            content. So a 403 of its referrers API means "forbidden", and not "there is no such API".
+        uses_404: Whether the registry responded with 404 for an evidence tag. Such a registry responds with 403 only for
+            forbidden content. So a 403 of its referrers API means "forbidden", and not "there is no such API".
     """
 
     def __init__(self, searched: SearchedRepository, digest: Digest) -> None:
@@ -98,8 +98,8 @@ class LoginProof:
 
     @contextmanager
     def reading(self) -> Iterator[None]:
-        """Register a read of the evidence, from before its first request until its answer."""
-        self._proof_requests.clear()  # an earlier proof does not explain the answers to a new read
+        """Register a read of the evidence, from before its first request until its response."""
+        self._proof_requests.clear()  # an earlier proof does not explain the responses to a new read
         self._open_read()
         try:
             yield
@@ -111,7 +111,7 @@ class LoginProof:
         return answer.status == _FORBIDDEN and self._is_from_registry(answer)
 
     async def explain(self, answer: Response, repeat_as: Callable[[SentAs], Awaitable[Response]]) -> Response:
-        """Return the answer for an evidence tag, with `login_proven` set if its 403 means "absent".
+        """Return the response for an evidence tag, with `login_proven` set if its 403 means "absent".
 
         Call this inside `reading`. `repeat_as` repeats the request with the renewed login, which may read the tag.
 
@@ -131,15 +131,15 @@ class LoginProof:
             if working_login == answer.sent_as:
                 return replace(answer, login_proven=True)
             # Only a renewed token reads the image, so the 403 may have been due to the old one. Ask for the tag again.
-            self._proof_requests.clear()  # the repeated request needs a proof that follows its answer
+            self._proof_requests.clear()  # the repeated request needs a proof that follows its response
             answer = await repeat_as(working_login)
         return answer
 
     async def wait_for_reads(self) -> None:
-        """Wait until every other read has its answer, or is itself waiting here or for the proof.
+        """Wait until every other read has its response, or is itself waiting here or for the proof.
 
-        Call this inside `reading`, before looking at `uses_404`, which the answers to the other reads may set. The caller's
-        own read does not count as open meanwhile, or it would wait for itself.
+        Call this inside `reading`, before looking at `uses_404`, which the responses to the other reads may set. The
+        caller's own read does not count as open meanwhile, or it would wait for itself.
         """
         self._close_read()
         try:
@@ -150,14 +150,14 @@ class LoginProof:
     def _is_from_registry(self, answer: Response) -> bool:
         """Return whether the request went to the registry itself, and the registry itself answered.
 
-        A mirror may redirect to the registry. Such a request carries the mirror's login, so its answer proves nothing.
+        A mirror may redirect to the registry. Such a request carries the mirror's login, so its response proves nothing.
         """
         return answer.host == answer.sent_as.host == self._searched.host
 
     async def _find_working_login(self, sent_as: SentAs) -> SentAs | None:
         """Return the login that reads the image: `sent_as`, or `sent_as` with a renewed token. None if both fail.
 
-        This waits until every read has its answer or waits here, too. These reads then share a single request. A waiting
+        This waits until every read has its response or waits here, too. These reads then share a single request. A waiting
         read does not count as open: otherwise two waiting reads would wait forever.
         """
         self._close_read()
@@ -186,9 +186,9 @@ class LoginProof:
             try:
                 answer = await self._request_manifest(sent_as)
             except Refused as error:
-                if is_block(error):  # the registry blocks the image, which is a final answer for the caller
+                if is_block(error):  # the registry blocks the image, which is a final response for the caller
                     raise
-                return None  # the answer is too long, for instance: it proves nothing
+                return None  # the response is too long, for instance: it proves nothing
             if answer.good:
                 return answer.sent_as if self._is_manifest(answer) else None
             if answer.status in {_UNAUTHORIZED, _NOT_FOUND}:
@@ -208,7 +208,7 @@ class LoginProof:
         if self._searched.holds_image:
             return await self._searched.get(f"manifests/{self._digest}", sent_as)
         listing = await self._searched.get("tags/list?n=1", sent_as)
-        # Without a tag, the result is the answer for the listing. A listing is not a manifest, so it proves nothing.
+        # Without a tag, the result is the response for the listing. A listing is not a manifest, so it proves nothing.
         if not listing.good:
             return listing
         tag = first_tag(listing, self._searched.repository, self._searched.limits)
@@ -217,7 +217,7 @@ class LoginProof:
         return await self._searched.get(f"manifests/{tag}", listing.sent_as)
 
     def _is_manifest(self, answer: Response) -> bool:
-        """Return whether the answer is the requested manifest, and not a web page with a login form."""
+        """Return whether the response is the requested manifest, and not a web page with a login form."""
         if self._searched.holds_image:
             return Digest.of(answer.body, self._digest.algorithm) == self._digest
         try:

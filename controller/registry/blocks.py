@@ -1,7 +1,7 @@
-"""Recognize the answers by which a registry blocks content on purpose. Such an answer is final, and is no outage.
+"""Recognize the responses by which a registry blocks content on purpose. Such a response is final, and is not an outage.
 
-Example: Harbor answers 412 for an image that violates the vulnerability rule of its project. Only answers that a public
-source documents are recognized (`_RULES`). After every other error, the result stays unknown.
+Example: Harbor responds with 412 for an image that violates the vulnerability rule of its project. Only answers that a
+public source documents are recognized (`_RULES`). After every other error, the result stays unknown.
 """
 
 import re
@@ -14,7 +14,7 @@ from controller.registry.http.calls import Response, describe_error
 
 
 class _BlockRule(Struct, frozen=True):
-    """An answer is a block if it has a status in `statuses`, and its status text or body matches the regular expression."""
+    """A response is a block if it has a status in `statuses`, and its status text or body matches the regular expression."""
 
     statuses: set[int]
     pattern: str
@@ -39,8 +39,8 @@ _RULES: Final = (
 
 
 def check_not_blocked(answer: Response, what: str) -> None:
-    """Raise `Refused` (`BlockedByRegistry`) if the answer blocks the content that `what` names."""
-    # Answers of the referrers API (`…/referrers/DIGEST`) are skipped. A 405 there means that the registry lacks that API,
+    """Raise `Refused` (`BlockedByRegistry`) if the response blocks the content that `what` names."""
+    # Responses of the referrers API (`…/referrers/DIGEST`) are skipped. A 405 there means that the registry lacks that API,
     # and must not be mistaken for Azure's 405 for a locked image.
     if answer.good or answer.url.parent.name == "referrers":
         return

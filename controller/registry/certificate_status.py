@@ -1,8 +1,8 @@
-"""Fetch the revocation status of certificates: OCSP answers and certificate revocation lists, over plain HTTP.
+"""Fetch the revocation status of certificates: OCSP responses and certificate revocation lists, over plain HTTP.
 
 The URLs are in the certificates, which an attacker may have written. So only hosts in the settings are called,
-no redirect is followed, and every answer is limited in size and time. The answers are signed; the signatures are not checked
-here.
+no redirect is followed, and every response is limited in size and time. The responses are signed; the signatures are not
+checked here.
 """
 
 import asyncio
@@ -36,13 +36,13 @@ _WHAT: Final = "the status of a certificate"
 
 
 class StatusSource(Protocol):
-    """Fetches the status of certificates, from the network or from a recording of earlier answers."""
+    """Fetches the status of certificates, from the network or from a recording of earlier responses."""
 
     async def fetch(self, request: StatusRequest) -> bytes:
-        """Return the answer to a request.
+        """Return the response to a request.
 
         Raises:
-            Undecided: There is no answer.
+            Undecided: There is no response.
         """
 
     async def close(self) -> None:
@@ -105,7 +105,7 @@ class StatusClient:
             if may_be_impatience(error, waited, limits) and (busy := lag_error(host, waited)):
                 raise busy from None
             if isinstance(error, TimeoutError):
-                failure = Undecided(Code.UNREACHABLE, f"{_WHAT}: no answer within {seconds:g} s from {host}", source=host)
+                failure = Undecided(Code.UNREACHABLE, f"{_WHAT}: no response within {seconds:g} s from {host}", source=host)
             else:
                 failure = Undecided(Code.UNREACHABLE, f"{_WHAT}: {host} failed", source=host, found=str(error)[:120])
             raise failure.noting(Clue.CERTIFICATE_STATUS) from None
@@ -125,7 +125,7 @@ class StatusClient:
         return await self._aws_signer.fetch(request)
 
     async def _exchange(self, request: StatusRequest, url: URL, host: str) -> bytes:
-        """POST an OCSP request, or GET a revocation list if the request has no body. Return the body of the answer."""
+        """POST an OCSP request, or GET a revocation list if the request has no body. Return the body of the response."""
         is_ocsp = bool(request.body)
         headers = {"Accept-Encoding": "identity"}
         if is_ocsp:  # RFC 6960 appendix A.1
@@ -143,14 +143,16 @@ class StatusClient:
         ) as response:
             if response.status != _OK or response.headers.get("Content-Encoding", "identity") != "identity":
                 found = f"HTTP {response.status}"
-                raise Undecided(Code.REVOCATION_UNKNOWN, f"{_WHAT}: {host} answered with an error", source=host, found=found)
+                raise Undecided(
+                    Code.REVOCATION_UNKNOWN, f"{_WHAT}: {host} responded with an error", source=host, found=found
+                )
             if is_ocsp:
                 limit_name, limit = "limits.ocspBytes", self._limits.ocsp_bytes
             else:
                 limit_name, limit = "limits.crlBytes", self._limits.crl_bytes
             body = await read_body(response, limit)
             if len(body) > limit:
-                message = f"{_WHAT}: the answer of {host} is over {limit_name}"
+                message = f"{_WHAT}: the response of {host} is over {limit_name}"
                 raise Undecided(Code.REVOCATION_UNKNOWN, message, source=host, expected=f"at most {limit} bytes")
             return body
 

@@ -190,8 +190,8 @@ class Search:
             check_not_index(manifest, what)
         except SigwardError as error:
             is_too_long = error.reason.code is Code.LIMIT_EXCEEDED
-            # `Refused` is a final answer: the tag has no usable evidence. An empty listing tells the cache that the earlier
-            # layers are deleted. That would be wrong for a manifest that is too long, which may still contain them.
+            # `Refused` is a final response: the tag has no usable evidence. An empty listing tells the cache that the
+            # earlier layers are deleted. That would be wrong for a manifest that is too long, which may still contain them.
             if isinstance(error, Refused) and not is_too_long:
                 self._on_listing(Listed(repository, self._digest, suffix, {}))
             if is_attestation_tag and is_block(error):
@@ -246,7 +246,7 @@ class Search:
                 entries.append(_referrer_entry(repository, referrer, listed))
         limit_name, limit = "limits.referrersPerImage", self._limits.referrers_per_image
         wants_attestations = EvidenceKind.ATTESTATIONS in self._evidence_kinds
-        # Further rounds must be able to read what this round leaves to them.
+        # Additional rounds must be able to read what this round leaves to them.
         postpones_attestations &= len(entries) <= limit * (self._limits.evidence_rounds - 1)
         findings = await self._read_newest(
             entries,

@@ -20,7 +20,7 @@ def gap_for_manifest(entry: UnreadEntry, error: SigwardError) -> Gap:
 def gap_for_referrers(source: str, error: SigwardError) -> Gap:
     """Return the gap for a listing of referrers that could not be read.
 
-    A single bad referrer can get the whole listing refused, and so hide the remaining referrers. But an answer that is no
+    A single bad referrer can get the whole listing refused, and so hide the remaining referrers. But a response that is no
     listing at all, such as a web page, hides nothing.
     """
     is_no_listing = error.reason.trait is Trait.NO_LISTING

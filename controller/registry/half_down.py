@@ -1,7 +1,7 @@
-"""Recognize the answers of a registry that is partly down, where their status says something else (ADR 0088).
+"""Recognize the responses of a registry that is partly down, where their status says something else (ADR 0088).
 
-Example: while its database restarts, Harbor answers 401. Taken for a rejection, that would deny every known image and erase
-the evidence that is kept for outages. But an outage can admit an image, so each sign here is one that no image name or
+Example: while its database restarts, Harbor responds with 401. Taken for a rejection, that would deny every known image and
+erase the evidence that is kept for outages. But an outage can admit an image, so each sign here is one that no image name or
 credential can produce.
 """
 
@@ -22,13 +22,13 @@ _DATABASE_FAILURE: Final = re.compile(
 Harbor's rejections quote the image's name, so a pattern must match at the start, and contain a space, which no name has."""
 _UNKNOWN_SERVICE_KEY: Final = re.compile(rb'\s*\{\s*"error"\s*:\s*"Unknown service key"\s*\}\s*')
 _READ_ONLY: Final = "System is currently read-only."
-"""Quay's answer for a disabled namespace has the same status and code, so only the message is a sign."""
+"""Quay's response for a disabled namespace has the same status and code, so only the message is a sign."""
 
 
 def check_not_half_down(answer: Response, what: str) -> None:
-    """Raise `Undecided` (`RegistryError`) if the answer is an outage in spite of its status.
+    """Raise `Undecided` (`RegistryError`) if the response is an outage in spite of its status.
 
-    Call this only after the answer's challenge was answered, so that Quay has had the chance to issue a new token.
+    Call this only after the response's challenge was answered, so that Quay has had the chance to issue a new token.
     """
     if answer.good or answer.host != answer.sent_as.host:
         return
@@ -39,7 +39,7 @@ def check_not_half_down(answer: Response, what: str) -> None:
 
 def _problem(answer: Response) -> str:
     if answer.has_empty_challenge:
-        # Harbor answers so to every error in looking up the project, also to "project NAME not found".
+        # Harbor responds so to every error in looking up the project, also to "project NAME not found".
         code, message = _first_error(answer)
         sign = _DATABASE_FAILURE.match(message)
         if code == "UNAUTHORIZED" and sign and not _could_be_echo(sign[0], answer.sent_as.login):
@@ -51,7 +51,7 @@ def _problem(answer: Response) -> str:
         # From the referrers API, a 405 otherwise means that the registry lacks that API, and so lists nothing.
         code, message = _first_error(answer)
         if code == "DENIED" and message.startswith(_READ_ONLY) and not _could_be_echo(_READ_ONLY, answer.sent_as.login):
-            return "is in read-only mode, in which its proxy cache does not answer"
+            return "is in read-only mode, in to which its proxy cache does not respond"
     return ""
 
 

@@ -131,7 +131,7 @@ async def fetch_older_signatures(
 
 
 def is_holder_signature_entry(entry: ListingEntryId | None) -> bool:
-    """Whether an entry is listed for a holder as a possible signature, and is no manifest with documents."""
+    """Whether an entry is listed for a holder as a possible signature, and is not a manifest with documents."""
     return entry is not None and is_holder_listing(entry.listing)
 
 

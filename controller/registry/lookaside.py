@@ -23,7 +23,7 @@ from controller.registry.manifests import over_limit
 _NOT_FOUND: Final = 404
 _UNAUTHORIZED: Final = 401
 _SUPPORT_HEADER: Final = "X-Registry-Supports-Signatures"
-# An entry of the extension's answer is an OpenPGP signature if it has this `schemaVersion` and this `type`.
+# An entry of the extension's response is an OpenPGP signature if it has this `schemaVersion` and this `type`.
 _OPENPGP_SCHEMA_VERSION: Final = 2
 _OPENPGP_TYPE: Final = "atomic"
 _COUNT_LIMIT_NAME: Final = "limits.openpgpSignaturesPerImage"
@@ -112,7 +112,7 @@ class SignatureExtension(Struct, frozen=True):
 
 
 def _parse_extension_answer(body: bytes, what: str, limits: Limits) -> tuple[StoredSignature, ...]:
-    """Read the answer of the extension. Entries with a different version or type are skipped, as containers/image does.
+    """Read the response of the extension. Entries with a different version or type are skipped, as containers/image does.
 
     Raises:
         Refused: `Malformed`, `Ambiguous`, `LimitExceeded`.

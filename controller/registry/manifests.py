@@ -59,7 +59,7 @@ def read_manifest(raw: bytes, limits: Limits, *, content_type: str = "", expecte
     Args:
         raw: The received bytes.
         limits: `manifest_bytes`, `manifest_values` and `manifest_layers` bound the document.
-        content_type: The Content-Type of the answer. It is used only if the document has no `mediaType`.
+        content_type: The Content-Type of the response. It is used only if the document has no `mediaType`.
         expected: The requested digest.
 
     Raises:

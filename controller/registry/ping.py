@@ -51,7 +51,7 @@ class RegistryPings:
         return ping
 
     async def _is_down(self, registry: str) -> bool:
-        """Whether the last host gives no answer or a 5xx: the registry, or its last complete mirror. A 401 is healthy."""
+        """Whether the last host gives no response or a 5xx: the registry, or its last complete mirror. A 401 is healthy."""
         call = ping_call(self._transport.endpoints.of(registry)[-1], self._transport.limits)
         try:
             with begin_shared_lookup(self._transport.limits.lookup_timeout):

@@ -1,7 +1,7 @@
 """Join the listings of referrers (ADR 0087). No I/O.
 
-A referrer is read if any listing that answers calls it evidence. A listing of the registry that fails counts with its last
-answer. So a listing can add a referrer or a kind of evidence, and never take one away.
+A referrer is read if any listing that responds calls it evidence. A listing of the registry that fails counts with its last
+response. So a listing can add a referrer or a kind of evidence, and never take one away.
 """
 
 from collections.abc import Sequence
@@ -57,7 +57,7 @@ def merge(lists: Sequence[ReferrerList], *, has_mirrors: bool) -> tuple[Descript
 
 
 def failed_listings(lists: Sequence[ReferrerList]) -> set[bool]:
-    """Return the listings of the registry that are not among those that have answered, each as its `is_tag`."""
+    """Return the listings of the registry that are not among those that have responded, each as its `is_tag`."""
     return {False, True} - {each.is_tag for each in lists if each.host == THE_REGISTRY}
 
 

@@ -5,8 +5,8 @@
 
 In all methods, `what` names the requested content in error messages.
 
-*Evidence* is an image's signatures and attestations. Some registries answer 403, and not 404, if evidence is absent. After
-such a 403, `proof` requests the image itself with the same login. If that succeeds, the evidence counts as absent.
+*Evidence* is an image's signatures and attestations. Some registries respond with 403, and not 404, if evidence is absent.
+After such a 403, `proof` requests the image itself with the same login. If that succeeds, the evidence counts as absent.
 """
 
 from collections.abc import Awaitable
@@ -41,7 +41,7 @@ _MANIFEST_LIMIT_NAME: Final = "limits.manifestBytes"
 
 
 class RepositoryRequests(Struct, frozen=True):
-    """Reads manifests and blobs. A rejected login raises `Undecided`; only `request` returns a 401 or 403 as an answer.
+    """Reads manifests and blobs. A rejected login raises `Undecided`; only `request` returns a 401 or 403 as a response.
 
     Attributes:
         transport: Sends the requests.
@@ -105,7 +105,7 @@ class RepositoryRequests(Struct, frozen=True):
     async def resolve_tag(self, tag: str) -> Manifest | Digest | None:
         """Return the digest that a HEAD announces for a tag, or else the manifest; None if the tag is absent."""
         what, url = f"manifest {tag} of {self.repository}", self.url_of(f"manifests/{tag}")
-        # The answer to a HEAD has no body, and so needs no limit.
+        # The response to a HEAD has no body, and so needs no limit.
         call = Call(self.endpoint, url, what, limit=0, limit_name="", accept=media_types.ACCEPT_MANIFEST, head=True)
         answer = await self._send(call)
         # A "final" answer is an error that a GET would only repeat. Any other unusable answer leads to the GET at the end.
@@ -179,7 +179,7 @@ class RepositoryRequests(Struct, frozen=True):
     async def _head(self, call: Call) -> Response:
         """Ask whether known content exists (distribution specification, "Checking if content exists in the registry").
 
-        Unless the answer `_confirms` it, a GET must follow: only its body tells a block from a rejected login. And some
+        Unless the response `_confirms` it, a GET must follow: only its body tells a block from a rejected login. And some
         hosts refuse every HEAD of a blob, so only the GET decides that a token or password has expired.
 
         Raises:
@@ -202,9 +202,9 @@ class RepositoryRequests(Struct, frozen=True):
         sent_as: SentAs | None = None,
         proof: LoginProof | None = None,
     ) -> Response:
-        """Send a request and return the answer, also if its status is an error.
+        """Send a request and return the response, also if its status is an error.
 
-        `path` is a path below the repository, or a complete URL. By default, the answer may be as long as a manifest.
+        `path` is a path below the repository, or a complete URL. By default, the response may be as long as a manifest.
         The request carries the token of `sent_as`, by default the current token of the login. `see_other` says whether a
         redirect with status 303 is followed. `limit_name` names the limit in the error for a longer answer.
         """
@@ -242,7 +242,7 @@ class RepositoryRequests(Struct, frozen=True):
 
         Raises:
             Refused: The host blocks the content.
-            Undecided: The host gives no answer or no token, or is half down.
+            Undecided: The host gives no response or no token, or is half down.
         """
         endpoint, repository, login = self.endpoint, self.repository, self.login
         url, authenticator = call.url, self.transport.authenticator
@@ -256,9 +256,9 @@ class RepositoryRequests(Struct, frozen=True):
         call = replace(call, authorization=header)
         answer = await self.transport.rejections.fetch(call)
 
-        # 2. Some registries answer a request without a token with 404 or an empty listing, and not with 401. So repeat such
-        # a request with a token if the repository has sent a challenge before. The exception is a manifest that came back
-        # without a token: the repository is public, and its old challenge is forgotten.
+        # 2. Some registries respond to a request without a token with 404 or an empty listing, and not with 401. So repeat
+        # such a request with a token if the repository has sent a challenge before. The exception is a manifest that came
+        # back without a token: the repository is public, and its old challenge is forgotten.
         if not header and not sent_as and answer.status != _UNAUTHORIZED:
             if answer.good and _is_manifest_url(url):
                 authenticator.forget_last_challenge(endpoint, repository, login)

@@ -1,4 +1,4 @@
-"""Fetch the entries that `discover` left unread, in further rounds with the same limits.
+"""Fetch the entries that `discover` left unread, in additional rounds with the same limits.
 
 A caller repeats `next_round`, `fetch_round` and `remaining_gaps` until no entry is left; `discover_all` shows how.
 """

@@ -1,9 +1,9 @@
-"""Establishes that a registry's hosts do not answer at all, and notices when they answer again (ADR 0057).
+"""Establishes that a registry's hosts do not respond at all, and notices when they answer again (ADR 0057).
 
-A *probe* is `GET /v2/` without a login. Every HTTP status is an answer, also 401, 429 and 503. Probes have their own
+A *probe* is `GET /v2/` without a login. Every HTTP status is a response, also 401, 429 and 503. Probes have their own
 connections and queues, so that a tenant (a namespace) cannot make a host look silent by filling the queues with requests.
 
-A host is *silent* after two probes in a row without any answer. The pipeline (`outage.py`) calls `start_probing`
+A host is *silent* after two probes in a row without any response. The pipeline (`outage.py`) calls `start_probing`
 for a slow registry, and asks `is_silent` later. If the registry is silent, an image whose earlier evidence passed is
 admitted without waiting for a timeout.
 
@@ -32,7 +32,7 @@ from controller.registry.transport import RegistryTransport
 _PROBE_INTERVAL: Final = 1.0
 """Seconds between the starts of two probes. They overlap, so that a hanging probe does not hide the host's return."""
 _FAILURES_UNTIL_SILENT: Final = 2
-"""After this many probes without an answer, a host is silent."""
+"""After this many probes without a response, a host is silent."""
 _IDLE_SECONDS: Final = 600.0
 """Seconds after which the probes end if no request has needed the host."""
 _LOOKUPS_PER_HOST: Final = 32
@@ -50,7 +50,7 @@ class _Outcome(Enum):
 
     NO_ANSWER = auto()
     REACTION = auto()
-    """An answer, or an error that is no silence, such as a TLS alert or the refusal of a proxy."""
+    """A response, or an error that is not a silence, such as a TLS alert or the refusal of a proxy."""
     UNKNOWN = auto()
     """The replica itself was too slow."""
 
@@ -60,8 +60,9 @@ class _ProbedHost:
 
     Attributes:
         is_configured: Whether the settings or a cluster policy name its registry.
-        failures: The probes in a row that had no answer.
-        has_responded: Whether it has answered a request since its first probe. Then it is not silent, and its probes end.
+        failures: The probes in a row that had no response.
+        has_responded: Whether it has responded to a request since its first probe. Then it is not silent, and its probes
+            end.
         needed_at: When a request last needed it (monotonic seconds).
     """
 
@@ -153,7 +154,7 @@ class SilentHosts:
         """End the silence of a host. The transports of probes and of normal requests call this for every response."""
         if host := self._hosts.get(name):
             if host.is_silent:
-                _LOG.info("host %s answers again", name)
+                _LOG.info("host %s responds again", name)
             host.has_responded = True
 
     def _endpoints(self, registry: str) -> tuple[Endpoint, ...]:
@@ -161,7 +162,7 @@ class SilentHosts:
         return (*endpoints.of(registry), *endpoints.lookasides(registry))
 
     async def _probe_until_answer(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
-        """Start a probe every second, until the host answers or is not needed for `_IDLE_SECONDS`. Then forget the host."""
+        """Start a probe every second, until the host responds or is not needed for `_IDLE_SECONDS`. Then forget the host."""
         probes: set[asyncio.Task[None]] = set()
         try:
             while not host.has_responded and time.monotonic() - host.needed_at < _IDLE_SECONDS:
@@ -176,7 +177,7 @@ class SilentHosts:
             await asyncio.gather(*probes, return_exceptions=True)
 
     async def _probe(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
-        """Send a probe. The transport reports an answer to `note_response`."""
+        """Send a probe. The transport reports a response to `note_response`."""
         outcome = await _ping(self._transport, endpoint, Requesters())
         if outcome is _Outcome.UNKNOWN:
             outcome = await self._ping_patiently(endpoint)
@@ -185,7 +186,7 @@ class SilentHosts:
             return
         host.failures += 1
         if host.is_silent and host.failures == _FAILURES_UNTIL_SILENT:  # log only when the silence begins
-            _LOG.info("host %s does not answer; earlier evidence is used without waiting for it", name)
+            _LOG.info("host %s does not respond; earlier evidence is used without waiting for it", name)
 
     async def _ping_patiently(self, endpoint: Endpoint) -> _Outcome:
         requesters = Requesters()

@@ -1,7 +1,8 @@
 """Tell zot's 404 during a failure of its storage from a deletion (ADR 0088).
 
-zot takes every error of its storage for a missing repository. It then answers 404 `NAME_UNKNOWN` for manifests, and lists no
-referrers. Only its catalog fails openly, with 500. A deleted image or signature is `MANIFEST_UNKNOWN`, and counts at once.
+zot takes every error of its storage for a missing repository. It then responds with 404 `NAME_UNKNOWN` for manifests, and
+lists no referrers. Only its catalog fails openly, with 500. A deleted image or signature is `MANIFEST_UNKNOWN`, and counts
+at once.
 
 The catalog is requested only for a known image, whose earlier evidence the 404 would erase. So an invented name costs no
 request, and cannot become an outage.
@@ -31,7 +32,7 @@ _CATALOG_FAILURES: Final = frozenset({500, 502, 503, 504})
 async def may_hide_known_image(answer: Response, name: Digest | str, had_content: HadContent) -> bool:
     """Whether the 404 for the manifest `name` may be a failure of the storage, and is about a known image."""
     if not answer.body:
-        # The answer to a HEAD has no error code. Asking for it costs a pull, so only a change is worth that.
+        # The response to a HEAD has no error code. Asking for it costs a pull, so only a change is worth that.
         return await had_content(name)
     if not is_unknown_repository(answer):
         return False

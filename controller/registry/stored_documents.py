@@ -218,7 +218,7 @@ class DocumentSearch:
         return self._index
 
     async def _read_older_signatures(self, referrers: Sequence[UnreadEntry]) -> dict[str, Discovery]:
-        """Read further referrers of the index. The result for a signature has the documents that it covers."""
+        """Read additional referrers of the index. The result for a signature has the documents that it covers."""
         limits = self._limits
         try:
             index = await self._read_index()

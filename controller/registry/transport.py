@@ -207,7 +207,7 @@ class RegistryTransport:
         return result
 
     async def _follow_redirects(self, call: Call, lookup: Lookup) -> Response | _BrokenConnection:
-        """Send a request, and return the first result that is no redirect to follow."""
+        """Send a request, and return the first result that is not a redirect to follow."""
         url, authorization = call.url, call.authorization
         redirects = 0
         while redirects <= self.limits.redirects:
@@ -229,7 +229,7 @@ class RegistryTransport:
         raise over_limit(f"{call.what}: the number of redirects", "limits.redirects", self.limits.redirects, "more")
 
     async def _exchange(self, call: Call, url: URL, authorization: str, lookup: Lookup) -> Response | _BrokenConnection:
-        """Wait in the queue for the host, send a single request, and read its answer."""
+        """Wait in the queue for the host, send a single request, and read its response."""
         host = host_and_port(url)
         now = asyncio.get_running_loop().time
         sent: float | None = None  # when it left the queue
@@ -304,8 +304,8 @@ class RegistryTransport:
         A request needs a slot of its host, and a slot of the total for all hosts. Every namespace has a share of both. It
         may borrow idle slots of a host; if another namespace needs them, the request is interrupted by `RecalledError`.
 
-        `holder` puts the requests with long answers into a separate queue. The two queues of a namespace take turns, so that
-        a signature does not wait behind a hundred SBOMs.
+        `holder` puts the requests with long responses into a separate queue. The two queues of a namespace take turns, so
+        that a signature does not wait behind a hundred SBOMs.
         """
         host_requests = self._requests_by_host.get(host)
         if host_requests is None:
@@ -314,7 +314,7 @@ class RegistryTransport:
                 total, f"requests to {host}", self._namespace_share(total)
             )
         try:
-            async with host_requests.unit(lookup.requesters, holder="long answers" if is_long else ""):
+            async with host_requests.unit(lookup.requesters, holder="long responses" if is_long else ""):
                 with await self._all_requests.reserve(1, requesters=lookup.requesters):
                     yield
         finally:
@@ -381,7 +381,7 @@ class RegistryTransport:
 
 
 def _redirect_target(call: Call, url: URL, answer: Response) -> URL | None:
-    """Return the address to which the answer redirects; None if the answer is final.
+    """Return the address to which the response redirects; None if the response is final.
 
     Raises:
         Undecided: `RegistryError` for an invalid address, and for plain HTTP unless the settings call the registry insecure.

@@ -1,4 +1,4 @@
-"""The line of the audit log for an answer (docs/reference/output.md)."""
+"""The line of the audit log for a response (docs/reference/output.md)."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -71,7 +71,7 @@ def audit_line(
     if review.dry_run:
         line["dryRun"] = True
         # To check that the API server reaches the webhook, the operator submits an invalid TrustPolicy named `PROBE_NAME`.
-        # The note tells readers of the log that its refusal is no fault.
+        # The note tells readers of the log that its refusal is not a fault.
         if answer.message and (kind, review.name) == ("TrustPolicy", PROBE_NAME):
             line["message"] = f"{PROBE_NOTE} ({answer.message})"
     if creates_mirror_pod(review):

@@ -86,7 +86,7 @@ async def are_the_only_obstacle(
 
 
 def admit(review: Review, reports: Sequence[Report], evaluator: Evaluator) -> tuple[Sequence[Report], ReviewResponse]:
-    """Return the reports with `Warn` in place of `Deny`, and the answer. The results of the policies stay undecided."""
+    """Return the reports with `Warn` in place of `Deny`, and the response. The results of the policies stay undecided."""
     is_update = review.operation is Operation.UPDATE
     unchecked = dict.fromkeys(report.container_image.image for report in reports if report.verdict is Verdict.DENY)
     # The other warnings come first, so that many unchecked images cannot crowd out the one about a revoked image.

@@ -1,10 +1,10 @@
 """Evaluates an image in the background if all policies that match it are in mode Audit (ADR 0022).
 
-No evidence can deny such an image, so the answer to the API server need not wait for a slow registry.
+No evidence can deny such an image, so the response to the API server need not wait for a slow registry.
 
 `handler.py` first gets a *provisional* report for such an image, which says that it was not evaluated. The real evaluation
-starts as a task. If it ends within `limits.auditWait`, its reports are used for the answer. Otherwise the answer uses the
-provisional reports, and `handler.py` writes the request's line in the audit log when the task ends.
+starts as a task. If it ends within `limits.auditWait`, its reports are used for the response. Otherwise the response uses
+the provisional reports, and `handler.py` writes the request's line in the audit log when the task ends.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ ProvisionalReports = Mapping[int, Report]
 
 
 class PendingAudit(Struct, frozen=True):
-    """An evaluation that continues after the answer. `positions` are the indexes of its images in the request."""
+    """An evaluation that continues after the response. `positions` are the indexes of its images in the request."""
 
     task: asyncio.Task[Sequence[Report]]
     positions: Sequence[int]
@@ -66,7 +66,7 @@ class BackgroundAudits:
     def provisional(
         self, subjects: Sequence[Subject], candidates: Sequence[Candidates], snapshot: Snapshot
     ) -> ProvisionalReports:
-        """Return a provisional report for every image that no answer of its registry can deny.
+        """Return a provisional report for every image that no response of its registry can deny.
 
         The report is made as if the image's digest could not be resolved. The setting `unmatchedImages` and invalid policies
         need no registry, so they have their usual effect in it.
@@ -87,7 +87,7 @@ class BackgroundAudits:
             if may_deny_or_warn:
                 continue
             # It may be unknown whether a policy matches, because the labels of a new namespace are not read yet. If that
-            # decides whether the image is refused as unmatched, the answer must wait for the real evaluation.
+            # decides whether the image is refused as unmatched, the response must wait for the real evaluation.
             if matched_policies.uncertain and self._unmatched is not Unmatched.ALLOW:
                 continue
             image = ContainerImage(subject.image, subject.pointer, subject.container, in_pod=workload.kind == "Pod")
@@ -106,7 +106,7 @@ class BackgroundAudits:
         """Evaluate all images, but wait only `limits.auditWait` for the images with a provisional report.
 
         `provisional` must not be empty. `review_bytes` is the size of the AdmissionReview, and `deadline` is the event loop
-        time at which the answer is due. Return the reports for the answer, and the audit if it is still running.
+        time at which the response is due. Return the reports for the response, and the audit if it is still running.
         """
         now = asyncio.get_running_loop().time
         wait_until = min(now() + self._limits.audit_wait, deadline)

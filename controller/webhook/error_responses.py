@@ -1,4 +1,4 @@
-"""The answers to requests that the webhook could not read or evaluate."""
+"""The responses to requests that the webhook could not read or evaluate."""
 
 import logging
 from http import HTTPStatus

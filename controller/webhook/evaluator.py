@@ -30,7 +30,7 @@ from controller.webhook.pinning import Pinning
 
 POD: Final = ("", "Pod")  # the API group and the kind
 _NO_ACCESS: Final = frozenset({Code.UNAUTHORIZED, Code.NOT_FOUND})
-"""The answers that other credentials could change. Some registries answer 404 for a repository that they hide."""
+"""The responses that other credentials could change. Some registries respond with 404 for a repository that they hide."""
 
 
 class Evaluator(Struct, frozen=True):
@@ -41,7 +41,7 @@ class Evaluator(Struct, frozen=True):
         source: The registries, accessed with Sigward's own credentials.
         snapshot: Returns the policies in force; None before the first are loaded.
         table: Finds the images of an object.
-        make_response: Makes the answer from the reports.
+        make_response: Makes the response from the reports.
         restart_warnings: Makes the warnings from the reports of unchanged images that new Pods will start.
         evaluates_owned_replica_sets: The setting `evaluateOwnedReplicaSets`.
         templates_need_credentials: The setting `templatesNeedCredentials`.

@@ -51,7 +51,7 @@ class _FileState(Struct, frozen=True):
 
 
 class Files:
-    """The content of files and folders. A file is only read again if its status changed or is recent."""
+    """The content of files and directories. A file is only read again if its status changed or is recent."""
 
     def __init__(self, paths: Iterable[Path]) -> None:
         self._paths = tuple(paths)
@@ -80,7 +80,7 @@ class Files:
 
 
 def _list_files(path: Path) -> Iterable[str]:
-    """Return the file, or the files of the folder without subfolders and hidden files, as for policies."""
+    """Return the file, or the files of the directory without subdirectories and hidden files, as for policies."""
     try:
         with os.scandir(path) as entries:
             return [entry.path for entry in entries if not entry.name.startswith(".") and entry.is_file()]
@@ -100,7 +100,7 @@ class Watched(Generic[T]):
 
     Attributes:
         current: The value; None before the first is loaded.
-        error: Why the present files cannot be loaded.
+        error: Why the current files cannot be loaded.
     """
 
     def __init__(

@@ -1,7 +1,7 @@
 """The webhook: answers the AdmissionReviews of the API server.
 
-Every request is answered with a verdict under its uid, whatever fails in between. If the uid is unreadable, the answer is
-HTTP 400. The answer is never HTTP 500, and an error never admits. Only this module catches all exceptions.
+Every request is responded with a verdict under its uid, whatever fails in between. If the uid is unreadable, the response is
+HTTP 400. The response is never HTTP 500, and an error never admits. Only this module catches all exceptions.
 
 `/mutate` *pins* images: it adds the digest to `app:1`. `/validate` admits or denies images. `/policies` checks policies.
 A `Subject` is an image in a request, and a `Snapshot` is the current set of compiled policies.
@@ -59,7 +59,7 @@ class _Call(Struct):
         started: When the request arrived. All times are event loop times.
         deadline: When the evaluation should end with a verdict.
         cancel_at: A little after `deadline`. An evaluation that is still running is canceled, and the request is denied.
-        pending_audit: The evaluation of images in mode Audit, if it continues after the answer.
+        pending_audit: The evaluation of images in mode Audit, if it continues after the response.
     """
 
     path: str
@@ -119,7 +119,7 @@ class AdmissionHandler:
         if request.method != "POST":
             return error_responses.plain_text(HTTPStatus.METHOD_NOT_ALLOWED, "an AdmissionReview is sent with POST")
         started = asyncio.get_running_loop().time()
-        # The API server waits `total` seconds. The last `margin` seconds are reserved for sending the answer.
+        # The API server waits `total` seconds. The last `margin` seconds are reserved for sending the response.
         total, margin = read_timeout(request.rel_url.raw_query_string, self._limits)
         grace = margin / 2
         self._load.begin_request()
@@ -135,7 +135,7 @@ class AdmissionHandler:
             self.in_flight -= 1
 
     async def _answer(self, request: web.BaseRequest, call: _Call) -> web.Response:
-        """Read, evaluate and record a request. Every error becomes an answer here."""
+        """Read, evaluate and record a request. Every error becomes a response here."""
         try:
             async with asyncio.timeout_at(call.cancel_at):
                 raw = await self._read_body(request, call.path)
@@ -217,7 +217,7 @@ class AdmissionHandler:
         return answer
 
     async def _validate_added(self, call: _Call, review: Review) -> ReviewResponse:
-        """Evaluate the images that the request adds. Images in mode Audit may be finished after the answer."""
+        """Evaluate the images that the request adds. Images in mode Audit may be finished after the response."""
         evaluator = self._evaluator
         # `auto` is a placeholder image that a sidecar injector replaces in each Pod. In a Pod template, it is evaluated only
         # if `evaluates_auto` returns true.
@@ -249,7 +249,7 @@ class AdmissionHandler:
         # A last guard against a bug that would admit an image. `_answer` turns the exception into a denial.
         contradicts_reports = answer.allowed == is_denied  # admitted despite a denial, or denied without one
         if len(call.reports) != len(subjects) or contradicts_reports:
-            raise AssertionError("the answer does not follow from one report per image")
+            raise AssertionError("the result does not follow from one report per image")
         return answer
 
     async def _leaves_verdict_to_pods(
@@ -282,7 +282,7 @@ class AdmissionHandler:
     def _provisional_reports(self, subjects: Sequence[Subject], snapshot: Snapshot) -> ProvisionalReports:
         """Return provisional reports for the images that only policies in mode Audit match, by position in `subjects`.
 
-        No evidence can deny such an image, so the answer need not wait for its registry. A *provisional* report says "not
+        No evidence can deny such an image, so the response need not wait for its registry. A *provisional* report says "not
         evaluated", and stands in for the real report.
         """
         candidates = [self._evaluator.gate.candidates(subject, snapshot) for subject in subjects]
@@ -339,7 +339,7 @@ class AdmissionHandler:
         return await self._policy_reviews.review(review, call.deadline, cluster.lint if cluster else None)
 
     def _record(self, call: _Call, header: ReviewHeader, answer: ReviewResponse, seconds: float) -> None:
-        """Record the answer in the metrics and in the audit log."""
+        """Record the response in the metrics and in the audit log."""
         if call.pending_audit is not None:
             call.reports = call.pending_audit.merged(call.reports)
         image_verdicts = [report.verdict for report in call.reports]

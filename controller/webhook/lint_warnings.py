@@ -53,8 +53,8 @@ class LintWarnings:
     """Lints valid objects before they are stored.
 
     Cluster-scoped objects have a separate worker, so that tenants cannot delay them. All namespaces share a second worker.
-    While an object of a namespace is being linted, further objects of that namespace get no warnings. Their findings appear
-    only in their status.
+    While an object of a namespace is being linted, additional objects of that namespace get no warnings. Their findings
+    appear only in their status.
     """
 
     def __init__(self, client: ClusterClient, policies: PolicyWatch, settings: Settings) -> None:
@@ -142,8 +142,8 @@ class LintWarnings:
 def _with_stored_texts(fetched: Document, stored: Sequence[Document]) -> Document:
     """Merge a Secret or ConfigMap that was just read with the copy that the watch has stored.
 
-    `fetched` has only the entries that the linted object names. Stored objects may name further entries: a ConfigMap may
-    hold both a policy's key and a trusted root. Without the merge, the further entries would seem to be missing.
+    `fetched` has only the entries that the linted object names. Stored objects may name additional entries: a ConfigMap may
+    hold both a policy's key and a trusted root. Without the merge, the additional entries would seem to be missing.
     """
     stored_value: Mapping[str, Any] = {}
     for document in stored:

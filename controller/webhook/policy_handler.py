@@ -36,7 +36,7 @@ from controller.policy.compile.snapshot import usage_problem
 _KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION, ADVISORY_FEED)
 
 Lint = Callable[[Document, float, float], Awaitable[tuple[str, ...]]]
-"""Returns further warnings about a valid resource. It receives the time (POSIX seconds) and the deadline (loop time)."""
+"""Returns additional warnings about a valid resource. It receives the time (POSIX seconds) and the deadline (loop time)."""
 
 _ONE_AT_A_TIME: Final = Share(limit=1, setting="")
 
@@ -49,7 +49,7 @@ class PolicyReviews:
 
     Each thread has a *budget*, a semaphore with `policy_reviews_in_flight` units. A review holds a unit while it is queued
     in the thread or runs there. Cluster-scoped reviews may use all units of their budget; additional ones get `Busy`.
-    A namespace may hold only one unit, so a limited number of its further reviews may wait for it (`_may_wait`).
+    A namespace may hold only one unit, so a limited number of its additional reviews may wait for it (`_may_wait`).
 
     Args:
         limits: The limits for policies and for reviews.
@@ -120,7 +120,7 @@ class PolicyReviews:
             return await asyncio.get_running_loop().run_in_executor(thread, self._check, review)
 
     def _may_wait(self, namespace: str) -> bool:
-        """Whether a further review may wait for a unit. The number is limited, because a review stays in memory."""
+        """Whether an additional review may wait for a unit. The number is limited, because a review stays in memory."""
         if not namespace or self._waiting_reviews >= self._limits.policy_reviews_in_flight:
             return False
         return self._namespaced_budget.queued(namespace) < self._max_waiting_per_namespace
@@ -142,7 +142,7 @@ class PolicyReviews:
         return ReviewResponse(allowed=True, warnings=warnings)
 
     def _expiry_warnings(self, document: Document) -> tuple[str, ...]:
-        """Warn of an expired exception. An error would keep Flux from applying all other files of the same folder."""
+        """Warn of an expired exception. An error would keep Flux from applying all other files of the same directory."""
         now = self._clock()
         with suppress(Invalid):  # an unchanged spec may be invalid
             if (until := compile_exception(document, self._limits, now).until) <= now:
@@ -243,7 +243,7 @@ class PolicyReviews:
         return f"spec.namespaceModes: there is no namespace {shorten(unknown)}" if unknown else ""
 
     def _check_exception_count(self, exception: TrustException) -> None:
-        """Refuse a further unexpired exception beyond the limit. If it were stored, it could displace one in force."""
+        """Refuse an additional unexpired exception beyond the limit. If it were stored, it could displace one in force."""
         snapshot, now, allowed = self._snapshot(), self._clock(), self._limits.exceptions
         if snapshot is None or exception.until <= now:
             return
@@ -254,7 +254,7 @@ class PolicyReviews:
             raise Invalid(Code.LIMIT_EXCEEDED, "no additional TrustException is allowed in the cluster", expected=expected)
 
     def _check_feed_count(self, document: Document) -> None:
-        """Refuse a further feed beyond the limit. If it were stored, it could displace a feed that is in use."""
+        """Refuse an additional feed beyond the limit. If it were stored, it could displace a feed that is in use."""
         snapshot, allowed = self._snapshot(), self._limits.advisory_feeds
         if snapshot is not None and document.name not in snapshot.feeds and len(snapshot.feeds) >= allowed:
             expected = f"at most {allowed} (limits.advisoryFeeds)"

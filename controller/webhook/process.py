@@ -52,7 +52,7 @@ class ServeOptions(Struct, frozen=True):
     """The options of `sigward serve`.
 
     Attributes:
-        policies: The folder with the policies. If None, the policies come from the cluster.
+        policies: The directory with the policies. If None, the policies come from the cluster.
         certificate: The files of the serving certificate. If None, it comes from a Secret in the cluster.
         host: The address for admission requests.
         port: Its port. Port 0 selects a free port.
@@ -279,7 +279,7 @@ class Replica:
                 self._cluster.write_events(review, reports, str(line.get("message", "")))
             if not line["allowed"] and review.namespace:
                 self._count_refusal(review.namespace)
-        except Exception:  # noqa: BLE001 - the answer must not change
+        except Exception:  # noqa: BLE001 - the response must not change
             _LOG.exception("a verdict could not be reported")
 
     def _count_refusal(self, namespace: str) -> None:

@@ -1,4 +1,4 @@
-"""The webhook's answer: the message and the warnings that `kubectl apply` shows.
+"""The webhook's response: the message and the warnings that `kubectl apply` shows.
 
 `messages` words both. This module adds the annotations for the API server's audit log.
 """
@@ -22,7 +22,7 @@ _POLICY_LENGTH: Final = 130
 
 
 def build_response(reports: Sequence[Report], general_help: Help = NO_HELP, refusal_ttl: float = 0) -> ReviewResponse:
-    """Return the answer for the images of an object. `general_help` and `refusal_ttl` are from the settings.
+    """Return the response for the images of an object. `general_help` and `refusal_ttl` are from the settings.
 
     The object is allowed if no report denies an image, and therefore also if `reports` is empty.
     """
@@ -45,7 +45,7 @@ def _texts(reports: tuple[Report, ...], general_help: Help, refusal_ttl: float) 
 def _audit_annotations(reports: Sequence[Report]) -> dict[str, str]:
     """Return annotations for the audit log: JSON lists of all images with digest, verdict and policies.
 
-    A list that is too long for an annotation continues in further annotations (`images`, `images-2`, …).
+    A list that is too long for an annotation continues in additional annotations (`images`, `images-2`, …).
     """
     chunks: list[list[str]] = []
     characters_left = 0  # characters left in the last chunk; each record takes one more, for its comma

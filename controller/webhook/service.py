@@ -29,13 +29,13 @@ _KEEP_ALIVE: Final = 150.0
 _FIRST_REQUEST: Final = 30.0
 """Seconds within which the first request must arrive on a connection."""
 _LINGER: Final = 1.0
-"""Seconds during which the rest of a rejected body is read and dropped, so that the answer is not lost."""
+"""Seconds during which the rest of a rejected body is read and dropped, so that the response is not lost."""
 _AGE_SPREAD: Final = 0.2
 """The maximum age of a connection varies by this part, so that connections that opened together do not close together."""
 _ASK_AGAIN: Final = b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 0\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
 """Written to an idle connection before it is closed, because a request may be on its way (ADR 0073).
 
-The API server fails a request whose connection closes, but repeats it after this answer.
+The API server fails a request whose connection closes, but repeats it after this response.
 """
 
 
@@ -55,7 +55,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         self._context = context
         self._limits = limits
         # The keys are connections: aiohttp has one `RequestHandler` per connection. The values are event loop times.
-        self._close_at: dict[RequestHandler, float] = {}  # the first answer after this time closes the connection
+        self._close_at: dict[RequestHandler, float] = {}  # the first response after this time closes the connection
         self._first_request_deadlines: dict[RequestHandler, float] = {}  # only connections without any request so far
         self._idle: set[RequestHandler] = set()  # connections that wait for a request
         self._listener: Listener | None = None
@@ -125,7 +125,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         """Stop without failing a request. The process must already report that it is not ready.
 
         API servers keep sending requests for a while after this process has begun to stop. So for `limits.lame_duck` seconds
-        all requests are still answered, and every answer closes its connection. Then no new connection is accepted, and
+        all requests are still answered, and every response closes its connection. Then no new connection is accepted, and
         requests in progress have `limits.drain` seconds.
 
         Args:
@@ -141,7 +141,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
             if handler.transport and not handler.transport.is_closing():
                 handler.transport.write(_ASK_AGAIN)
             handler.force_close()
-        self.pre_shutdown()  # close the other connections after their answer
+        self.pre_shutdown()  # close the other connections after their response
         await self.shutdown(self._limits.drain)
         await self._handler.close()
 

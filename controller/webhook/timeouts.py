@@ -1,4 +1,4 @@
-"""Reads from a request how long the API server waits for the answer, and says how much of that time is reserved."""
+"""Reads from a request how long the API server waits for the response, and says how much of that time is reserved."""
 
 import functools
 import math
@@ -17,7 +17,7 @@ _LARGEST_MARGIN_SHARE: Final = 0.9
 
 
 def read_timeout(query: str, limits: Limits) -> tuple[float, float]:
-    """Return how long the caller waits, and how much of it is reserved for sending the answer, in seconds.
+    """Return how long the caller waits, and how much of it is reserved for sending the response, in seconds.
 
     The time is the `timeout` of the query, up to `limits.requestTimeoutLongest`. Without one, it is the setting
     `limits.requestTimeout`. The reserve is `limits.deadlineMargin`, but at most half of the time.
@@ -30,7 +30,7 @@ def read_timeout(query: str, limits: Limits) -> tuple[float, float]:
 def margin_for_lag(total: float, unread: float) -> float:
     """Return how many of `total` seconds a lagging replica cannot use, if the request may have been `unread` so long.
 
-    The API server's time has been running meanwhile, and the answer will wait behind other answers.
+    The API server's time has been running meanwhile, and the response will wait behind other answers.
     """
     return min(unread * (1 + _ANSWER_FACTOR), total * _LARGEST_MARGIN_SHARE)
 

@@ -27,7 +27,7 @@ spec:
               predicate.buildDefinition.?resolvedDependencies.orValue([])
               .exists(d, d.uri.startsWith('pkg:docker/registry.example.com/base/'))
             message: the provenance names no allowed base image
-          # BuildKit also lists its frontend and its SBOM scanner. `pkg:oci` is an image from a local folder.
+          # BuildKit also lists its frontend and its SBOM scanner. `pkg:oci` is an image from a local directory.
           - expression: >-
               predicate.buildDefinition.?resolvedDependencies.orValue([]).all(d, !d.uri.startsWith('pkg:')
               || d.uri.startsWith('pkg:docker/registry.example.com/base/')

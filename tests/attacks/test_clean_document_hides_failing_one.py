@@ -234,7 +234,7 @@ async def test_no_further_round_is_read_if_it_cannot_cause_a_warning(requirement
         assert night.blobs == SMALL.attestations_per_image
 
 
-@pytest.mark.parametrize("fault", [faults.status(503), faults.status(404), faults.hang()], ids=["503", "404", "no answer"])
+@pytest.mark.parametrize("fault", [faults.status(503), faults.status(404), faults.hang()], ids=["503", "404", "no response"])
 async def test_a_further_round_that_fails_changes_no_verdict(fault: faults.Behavior) -> None:
     async with nightly() as night:
         bury(night, WITH_EXPRESS, Style.TAG)

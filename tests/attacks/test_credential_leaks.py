@@ -142,7 +142,7 @@ async def test_a_redirect_from_https_to_http_is_not_followed(tmp_path: Path) -> 
 
 
 class _TlsRegistry(EmbeddedRegistry):
-    """Gives the same answer to every request, over HTTPS."""
+    """Gives the same response to every request, over HTTPS."""
 
     def __init__(self, authority: Authority, status: int, headers: dict[str, str]) -> None:
         super().__init__(tls=authority.issue("127.0.0.1").context())

@@ -83,7 +83,7 @@ def test_a_go_module_in_a_folder_is_a_separate_module() -> None:
     assert is_denied(second, CYCLONEDX, "pkg:golang/github.com/a/b@<2.1.0#v2")
     assert report_for(second, CYCLONEDX, "pkg:golang/github.com/a/b").verdict is Verdict.ALLOW
     program = with_part({"type": "application", "name": "github.com/a/b", "purl": "pkg:golang/github.com/a/b@v1.0.0#cmd/b"})
-    assert is_denied(program, CYCLONEDX, "pkg:golang/github.com/a/b@<1.1.0"), "a folder in the module itself"
+    assert is_denied(program, CYCLONEDX, "pkg:golang/github.com/a/b@<1.1.0"), "a directory in the module itself"
 
 
 @pytest.mark.parametrize("reference", ["string-width@4.2.3", "pkg:npm/string-width@4.2.3", ""])

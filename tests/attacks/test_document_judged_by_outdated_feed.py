@@ -225,7 +225,7 @@ async def test_a_cached_pass_ends_with_the_maximum_age(site: Site, on_stale: dic
     site.gate.clock.pass_(5)
     assert await site.result() == (verdict, ["FeedStale"])
     assert await site.result(feed(MALWARE, age=DAY, maxAge="1h", **on_stale)) == AFFECTED
-    failure = feed_documents({"daily": Reason(Code.UNREACHABLE, "no answer")})
+    failure = feed_documents({"daily": Reason(Code.UNREACHABLE, "no response")})
     assert await site.result([feed_resource(**on_stale), *failure]) == (verdict, ["FeedStale"])
     assert await site.result([feed_resource(**on_stale)]) == (verdict, ["FeedStale"])
 

@@ -1,4 +1,4 @@
-"""Attack 22: evidence contains keys of its author that are so slow to verify with that concurrent requests get no answer.
+"""Attack 22: evidence contains keys of its author that are so slow to verify with that concurrent requests get no response.
 
 A small bundle with worthless timestamps stopped the event loop for half a minute: its certificates were compared with one
 another, with an RSA key of 16384 bits. The tests count the verifications (`keys.effort`) and never measure time.

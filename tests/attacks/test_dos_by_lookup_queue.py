@@ -1,4 +1,4 @@
-"""Attack 34: thousands of images at a registry that never answers. Their queue uses all the time of the event loop.
+"""Attack 34: thousands of images at a registry that never responds. Their queue uses all the time of the event loop.
 
 Every lookup that arrived, timed out or ended caused a check of all waiting lookups: four Pods of 512 images stopped the
 event loop for a quarter of a minute. The tests count the checks of waiting lookups.

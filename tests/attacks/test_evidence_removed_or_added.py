@@ -31,7 +31,7 @@ from tests.support.builders.evidence_sets import (
 from tests.support.builders.policies import policy_document, reason_codes, snapshot_of, spec, verdict
 from tests.support.signers.keys import signing_key
 
-AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no answer"), is_final=False)
+AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no response"), is_final=False)
 TOO_MANY = Gap("tag sha256-ab.att", Reason(Code.LIMIT_EXCEEDED, "too many"), is_final=True)
 ROT = Gap("referrer sha256:12", Reason(Code.MALFORMED, "not JSON"), is_final=True)
 LEFT = 0.7

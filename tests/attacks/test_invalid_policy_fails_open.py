@@ -73,7 +73,7 @@ def test_an_invalid_match_field_matches_every_image_in_reach() -> None:
 
 
 def test_on_unavailable_does_not_apply_to_an_invalid_policy() -> None:
-    away = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no answer"), is_final=False)
+    away = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no response"), is_final=False)
     report = verdict(policy_document(spec(onUnavailable="Warn", signatureRepositories=["signatures"])), gaps=[away])
     assert report.verdict is Verdict.DENY
 

@@ -1,4 +1,4 @@
-"""An import admits more than its original: by a weaker mode, a further key, or a name that replaces another policy."""
+"""An import admits more than its original: by a weaker mode, an additional key, or a name that replaces another policy."""
 
 import base64
 import copy

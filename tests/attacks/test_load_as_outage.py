@@ -52,7 +52,7 @@ async def test_a_timeout_while_the_replica_stands_still_is_busy(
     async with Webhook(tmp_path, {"corp": LENIENT}, settings) as webhook:
         asking = asyncio.create_task(webhook.validate(review(pod(str(image.pinned))), timeout=request_time))
         await until(lambda: held.hits or asking.done())
-        time.sleep(1.5)  # noqa: ASYNC251 - the replica gets no processor time
+        time.sleep(1.5)  # noqa: ASYNC251 - the replica gets no CPU time
         answer = await asking
 
     assert not answer.allowed
@@ -62,7 +62,7 @@ async def test_a_timeout_while_the_replica_stands_still_is_busy(
 
 @pytest.mark.parametrize(
     ("revocation", "awaited"),
-    [("Soft", "/ocsp"), ("Soft", "/list"), ("Strict", "/list")],  # before the list, OCSP has given no usable answer
+    [("Soft", "/ocsp"), ("Soft", "/list"), ("Strict", "/list")],  # before the list, OCSP has given no usable response
 )
 async def test_a_status_that_a_slow_replica_has_not_read_is_not_tolerated_as_unknown(
     registry: EmbeddedRegistry, revocation: str, awaited: str
@@ -79,7 +79,7 @@ async def test_a_status_that_a_slow_replica_has_not_read_is_not_tolerated_as_unk
             load.begin_request()
             asking = asyncio.create_task(gate.evaluate(image.reference, policies))
             await until(lambda: awaited in responder.asked or asking.done())
-            time.sleep(1.2)  # noqa: ASYNC251 - the replica gets no processor time
+            time.sleep(1.2)  # noqa: ASYNC251 - the replica gets no CPU time
             report = await asking
             load.stop()
 
@@ -131,7 +131,7 @@ def measuring_load() -> Iterator[None]:
 
 class NamesOfSlowReplica(Names):
     async def resolve(self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET) -> list[ResolveResult]:
-        time.sleep(0.6)  # noqa: ASYNC251 - the replica gets no processor time
+        time.sleep(0.6)  # noqa: ASYNC251 - the replica gets no CPU time
         await asyncio.sleep(0.01)
         return await super().resolve(host, port, family)
 
@@ -163,7 +163,7 @@ async def test_a_name_that_does_not_exist_is_an_outage_for_a_slow_replica_too() 
 async def test_a_refusal_by_the_last_address_does_not_hide_the_timeout_of_the_first() -> None:
     async def stand_still() -> None:
         await asyncio.sleep(0.05)
-        time.sleep(1.5)  # noqa: ASYNC251 - the replica gets no processor time
+        time.sleep(1.5)  # noqa: ASYNC251 - the replica gets no CPU time
 
     # The first address has a full backlog, and so does not complete a connection.
     with socket.create_server(("127.0.0.1", 0), backlog=0) as full, socket.create_connection(full.getsockname()):
@@ -215,7 +215,7 @@ async def test_a_probe_that_waits_for_a_resolver_thread_is_no_silence(monkeypatc
     def hang(host: str, *_: object) -> list[ResolveResult]:
         resolving.append(host)
         is_over.wait(60)
-        raise OSError("no answer")
+        raise OSError("no response")
 
     monkeypatch.setattr("controller.registry.http.addresses._call_getaddrinfo", hang)
     monkeypatch.setattr("controller.registry.silence._PROBE_INTERVAL", 0.1)

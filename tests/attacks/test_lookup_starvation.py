@@ -1,4 +1,4 @@
-"""Attack 34: a registry never answers, or a namespace names hundreds of images there, and unrelated lookups wait.
+"""Attack 34: a registry never responds, or a namespace names hundreds of images there, and unrelated lookups wait.
 
 Registries and namespaces have shares of the lookups, payload bytes and resolver threads. Lookups beyond the share are
 unknown, and the reason names the share that is used up. Unrelated images are admitted in time.

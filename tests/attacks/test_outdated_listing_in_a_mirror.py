@@ -51,7 +51,7 @@ class Mirrored(Nightly):
     cache: ProxyCache
 
     def freeze(self) -> None:
-        """Somebody pulls the present referrers through the cache."""
+        """Somebody pulls the current referrers through the cache."""
         self.cache.pull_referrers(self.image.path, self.image.digest)
 
     def expire(self) -> None:
@@ -128,7 +128,7 @@ async def test_the_mirror_stands_in_for_a_registry_that_never_answers(night: Mir
     night.fail_listings(status)
     assert await night.result("All") == ADMITTED
     assert await night.result("All") == ADMITTED
-    assert not night.registry.requests, "the answer is cached like any other"
+    assert not night.registry.requests, "the response is cached like any other"
 
 
 @FAILURES

@@ -70,7 +70,7 @@ async def test_a_lookup_over_the_limit_is_denied(faulty_registry: FaultyRegistry
         denied(await timed_out(running_gate.evaluate(other.reference, LENIENT, within=60), 60), Code.BUSY)
         report = await filling
         assert (report.verdict, codes(report)[0]) == (Verdict.WARN, "Deadline"), (
-            "a registry that does not answer is unavailable"
+            "a registry that does not respond is unavailable"
         )
 
 

@@ -56,7 +56,7 @@ async def meanwhile(work: Coroutine[Any, Any, object]) -> AsyncIterator[None]:
 
 
 async def test_a_token_that_waits_in_the_queue() -> None:
-    """The namespace's requests to one repository hang. The token service and `shop/web` would answer at once."""
+    """The namespace's requests to one repository hang. The token service and `shop/web` would respond at once."""
     async with FaultyRegistry(authentication=TokenAuthentication(Account("", ""))) as registry:
         builder, policies = ImageBuilder(registry), snapshot(LENIENT)
         hanging = [builder.image("shop/slow", str(number), content=bytes([number])).pinned for number in range(30)]

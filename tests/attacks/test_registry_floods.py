@@ -342,7 +342,7 @@ async def test_memory_stays_limited_for_every_response() -> None:
 @pytest.mark.parametrize("body", [b"[" * MIB, b'{"a": "' + b"x" * MIB], ids=["deep", "cut off"])
 @pytest.mark.parametrize("by_digest", [False, True])
 async def test_a_refused_answer_is_freed_without_a_garbage_collection(kind: Kind, body: bytes, *, by_digest: bool) -> None:
-    """A collection starts after a number of objects, whatever their size. So it may come after hundreds of answers."""
+    """A collection starts after a number of objects, whatever their size. So it may come after hundreds of responses."""
     policies = snapshot(policy(authorities=[authority("release", signing_key())]))
     async with FaultyRegistry() as registry, RunningGate(local(registry.host)) as gate:
         images = [ImageBuilder(registry).image(f"shop/app{number}", "1") for number in range(8)]

@@ -283,7 +283,7 @@ async def test_an_unknown_image_never_becomes_an_outage(tmp_path: Path) -> None:
     async with known_image(ZOT, tmp_path) as scene:
         new = ImageBuilder(scene.registry).image(scene.image.path, "2", content=b"new")
         scene.registry.fail(ZOT_STORAGE)
-        for image in (new.reference, new.pinned) * 2:  # the first answer must not make it known
+        for image in (new.reference, new.pinned) * 2:  # the first response must not make it known
             assert await scene.verdict(image) == (False, ["NotFound"])
             scene.clock.pass_(HOUR)
         assert not scene.catalog_requests

@@ -1,4 +1,4 @@
-"""Pods that come and go, or a registry that never answers, keep the leader from the re-verification of running images."""
+"""Pods that come and go, or a registry that never responds, keep the leader from the re-verification of running images."""
 
 import asyncio
 import contextlib
@@ -37,7 +37,7 @@ async def api() -> AsyncIterator[ApiServer]:
 
 @pytest.fixture
 async def silent() -> AsyncIterator[str]:
-    """A registry that accepts connections and never answers, until the test ends."""
+    """A registry that accepts connections and never responds, until the test ends."""
     over = asyncio.Event()
 
     async def hold(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

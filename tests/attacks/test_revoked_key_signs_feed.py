@@ -44,4 +44,4 @@ async def test_the_revocations_for_its_image_apply_to_a_feed(
     ran = await sigward("verify", image.reference, "--policy", file, "--insecure-registry", registry.host, "-o", "json")
     assert ran.document["images"][0]["verdict"] == ("Deny" if applies else "Allow")
     assert ("FeedStale" in ran.out, "is revoked" in ran.out) == (applies, applies)
-    assert "revoked by policy" not in " ".join(ran.out.split()), "the feed is no policy"
+    assert "revoked by policy" not in " ".join(ran.out.split()), "the feed is not a policy"

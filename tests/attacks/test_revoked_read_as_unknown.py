@@ -1,7 +1,7 @@
-"""A faulty answer "revoked" counted as no answer: with `revocation: Soft` the revoked signer's signature passed.
+"""A faulty answer "revoked" counted as no response: with `revocation: Soft` the revoked signer's signature passed.
 
 All faults are tried in answers about a revoked and about a good certificate. No fault hides a
-revocation. The tables list the faults with which an answer may still mean "good".
+revocation. The tables list the faults with which a response may still mean "good".
 """
 
 from typing import Any, Final
@@ -151,7 +151,7 @@ class TestResponder:
         assert unknown(by_ocsp(), self.answers(status_spec)).reason.code in {Code.REVOCATION_UNKNOWN, Code.UNREACHABLE}
 
     def test_a_responder_revoked_after_the_signature_is_not_accepted(self) -> None:
-        """The timestamp of the image signature proves nothing about the answer, which was signed today."""
+        """The timestamp of the image signature proves nothing about the response, which was signed today."""
         stolen = self.answers(StatusSpec("revoked", STOLEN, invalid_since=NOW - DAY))
         with pytest.raises(Undecided, match="responder that was revoked"):
             verified_with_status(by_ocsp(), stolen, wanted=EnvelopeSpec(scheme=SIGNING_AUTHORITY, time=NOW - 2 * DAY))

@@ -1,4 +1,4 @@
-"""Slowloris: a client announces reviews and does not send them. Complete requests must still get an answer."""
+"""Slowloris: a client announces reviews and does not send them. Complete requests must still get a response."""
 
 import asyncio
 from collections.abc import AsyncIterator

@@ -108,7 +108,7 @@ async def test_other_spellings_of_an_internal_address_are_not_contacted(host: st
         async with transport(own=own, resolver=_NAMES) as connections:
             client = RegistryClient(connections)
             with pytest.raises(
-                Exception, match=r"Sigward does not call|the HTTP request to|did not answer|not a host name"
+                Exception, match=r"Sigward does not call|the HTTP request to|did not respond|not a host name"
             ) as caught:
                 await client.resolve(Reference.parse(f"{host}:{inside.host.rpartition(':')[2]}/shop/web:1.4"))
         assert isinstance(caught.value, Undecided | Invalid)
@@ -196,7 +196,7 @@ async def test_a_public_registry_cannot_redirect_to_an_internal_registry_that_a_
 
 
 async def test_urls_inside_manifests_are_never_fetched() -> None:
-    """A descriptor may name further addresses of its blob (image specification, "urls")."""
+    """A descriptor may name additional addresses of its blob (image specification, "urls")."""
     async with FaultyRegistry() as registry, Recorder(body=b"content") as inside:
         layer = {"mediaType": media_types.SIMPLE_SIGNING, "digest": str(Digest.of(b"content")), "size": 7}
         image = ImageBuilder(registry).image("shop/web", "1.4")

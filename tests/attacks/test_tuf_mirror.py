@@ -173,7 +173,7 @@ async def test_known_versions_are_kept_across_restarts(repository: TufRepository
 async def test_a_read_only_cache_folder_changes_nothing(repository: TufRepository, tmp_path: Path) -> None:
     """CVE-2024-51491: a failed write to the cache neither passes nor fails a verification."""
     root = roots.parse(FIRST, "private", LIMITS)
-    (tmp_path / "seen").write_bytes(b"a file, where a folder should be")
+    (tmp_path / "seen").write_bytes(b"a file, where a directory should be")
     repository.publish(SECOND)
     kept = RootKeeper([root], [repository.mirror()], RootSettings(folder=tmp_path / "seen", timeout=60), LIMITS)
     (refreshed,) = await kept.refresh()

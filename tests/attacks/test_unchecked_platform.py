@@ -1,4 +1,4 @@
-"""An exception lifts the failure of a platform, and so hides a second platform with an unavailable manifest.
+"""An exception waives the failure of a platform, and so hides a second platform with an unavailable manifest.
 
 Only an exception that names the requirement lifts the result of an unchecked platform. A report that depends on it is not
 cached.

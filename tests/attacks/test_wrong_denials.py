@@ -41,7 +41,7 @@ async def _evaluate(image: Image, *require: dict[str, Any], also: tuple[str, ...
 async def test_a_redirect_of_the_referrers_api_to_a_web_page_counts_as_no_referrers(
     registry: FaultyRegistry, image: Image
 ) -> None:
-    """GitHub's registry answers 303. The page may be missing or rate-limited, and contains nothing about the image."""
+    """GitHub's registry responds with 303. The page may be missing or rate-limited, and contains nothing about the image."""
     async with FaultyRegistry() as pages:
         pages.inject(faults.too_many_requests("0"))
         page = f"http://{pages.host}/-/v2/packages/container/package/shop%2Fweb%2Freferrers%2Fsha256"

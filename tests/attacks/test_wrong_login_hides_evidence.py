@@ -40,7 +40,7 @@ def corp(*require: dict[str, Any]) -> dict[str, Any]:
 
 
 def for_the_tenants_login(behavior: Behavior) -> Behavior:
-    """The registry answers the tenant's login with `behavior`, and the remaining requests normally."""
+    """The registry responds to the tenant's login with `behavior`, and the remaining requests normally."""
 
     async def behave(call: Call) -> web.StreamResponse:
         tenant = call.request.headers.get("Authorization") == HEADER
@@ -112,7 +112,7 @@ async def test_a_wrong_pull_secret_admits_no_unsigned_image_of_a_public_registry
 async def test_a_login_that_gets_404_hides_no_failing_statement(
     api: ApiServer, tmp_path: Path, closed: FaultyRegistry, settings: Settings
 ) -> None:
-    """GitHub answers a login without rights with 404. The SBOM would be missing, and `onMissing` admits that."""
+    """GitHub responds to a login without rights with 404. The SBOM would be missing, and `onMissing` admits that."""
     closed.inject(for_the_tenants_login(faults.status(404)), before_authentication=True)
     put(api, corp(BILL), pull_secret("wrong", closed.host, TENANT))
     image, _ = images(closed)
@@ -153,7 +153,7 @@ async def test_a_login_that_reads_the_image_but_not_its_evidence_hides_none(
 async def test_many_wrong_logins_do_not_make_the_registry_unavailable(
     api: ApiServer, tmp_path: Path, closed: FaultyRegistry, settings: Settings
 ) -> None:
-    """A rejection takes 50 seconds, so the request reaches its deadline. The registry answered, so it is available."""
+    """A rejection takes 50 seconds, so the request reaches its deadline. The registry responded, so it is available."""
     names = [f"wrong{number}" for number in range(8)]
     for name in names:
         put(api, pull_secret(name, closed.host, Account(name, "wrong")))

@@ -35,7 +35,7 @@ def differences(section: str, released: Items, present: Items, *, written: bool 
         released: Items of the released version.
         present: Items of this version.
         written: Whether Sigward writes these items and users read them. A later version then still writes each required
-            member, and no further type.
+            member, and no additional type.
     """
     for name, item in released.items():
         if name not in present:

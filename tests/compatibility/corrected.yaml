@@ -1,7 +1,7 @@
 # Deliberate differences from the released versions. Each entry has a `reason`, and one of these:
 #   differences  the lines that a failing test of the interface prints. A line that no release has fails the test, too.
 #   test         the ID of the test that shows a corrected verdict or behavior. The test must exist.
-- reason: A status of a responder needs further questions, and with 4 of them a good answer was not reached.
+- reason: A status of a responder needs additional questions, and with 4 of them a good response was not reached.
   differences: |
     settings: limits.revocationRounds: default: released 4, present 6
 - reason: The column showed 0 while images were undecided. The new field is absent then, and equal to the old one otherwise.
@@ -75,9 +75,9 @@
   test: tests/integration/webhook/test_roots_at_start.py::test_a_replica_is_ready_only_with_its_root
 - reason: An optional entry of imagePaths took a list or another type on its path for an absent template.
   test: tests/integration/webhook/test_image_paths.py::test_another_type_on_the_way_is_an_error
-- reason: verify -f passed a folder whose Kustomization deploys other images.
+- reason: verify -f passed a directory whose Kustomization deploys other images.
   test: tests/integration/cli/test_kustomizations.py::test_a_folder_whose_kustomization_may_deploy_other_images_does_not_pass
-- reason: A Kustomization made a folder of policies unreadable.
+- reason: A Kustomization made a directory of policies unreadable.
   test: tests/integration/cli/test_kustomizations.py::test_a_folder_of_policies_skips_its_kustomization
 - reason: The template of a running workload is evaluated, so a moved tag is reported.
   test: tests/integration/operator/test_what_would_start.py::test_a_workload_cannot_restart_after_its_tag_has_moved
@@ -105,11 +105,11 @@
   test: tests/integration/gate/test_platform_documents.py::TestDocumentsForTheIndex::test_documents_without_a_platform_are_a_group_of_their_own
 - reason: A document that is attested for one platform and names another is contradictory.
   test: tests/integration/gate/test_platform_documents.py::TestCoverage::test_the_document_of_another_platform_contradicts
-- reason: An SBOM that lists only images is no inventory, so the SBOMs of the platforms decide.
+- reason: An SBOM that lists only images is not an inventory, so the SBOMs of the platforms decide.
   test: tests/integration/gate/test_platform_documents.py::TestListsOfImages::test_the_sboms_of_the_platforms_decide
 - reason: An unread attestation of an index may be the only document about a platform, so no document passes beside it.
   test: tests/integration/gate/test_platform_documents.py::TestDocumentsForTheIndex::test_no_pass_while_a_document_is_unavailable
-- reason: An artifact in an index is no platform, because no runtime starts it.
+- reason: An artifact in an index is not a platform, because no runtime starts it.
   test: tests/integration/gate/test_platform_documents.py::TestEntries::test_only_true_artifacts_need_no_document
 - reason: No runtime selects the platform unknown/unknown, whatever the annotations of its entry.
   test: tests/unit/verify/test_buildkit.py::test_no_runtime_selects_an_unknown_platform_whatever_its_annotations
@@ -145,11 +145,11 @@
   test: tests/attacks/test_denied_content_in_another_spelling.py::test_go_version_without_a_tag
 - reason: A repacked source of a Debian package counts only if the rule has it, also if the rule has a revision.
   test: tests/attacks/test_denied_content_in_another_spelling.py::test_repacked_source_counts_only_if_the_rule_has_it
-- reason: A web address as purl is no package URL, so name and version are compared.
+- reason: A web address as purl is not a package URL, so name and version are compared.
   test: tests/attacks/test_denied_content_in_another_spelling.py::test_a_web_address_is_no_package_url
 - reason: CycloneDX's predicate type may end in a version.
   test: tests/integration/gate/test_cases.py::test_case
-- reason: A report of a scan for licenses or secrets is no vulnerability scan.
+- reason: A report of a scan for licenses or secrets is not a vulnerability scan.
   test: tests/interop/test_scanner_documents.py::test_trivy_for_licenses
 - reason: An OpenVEX statement about a library in a program applies in that program.
   test: tests/interop/test_scanner_documents.py::test_trivy_names_the_program_of_a_library
@@ -179,7 +179,7 @@
   test: tests/attacks/test_laxer_import.py::test_only_the_first_key_of_a_log_is_trusted
 - reason: An import trusts only the first certificate of a trust root of Connaisseur.
   test: tests/attacks/test_laxer_import.py::test_connaisseur_trusts_only_the_first_certificate
-- reason: An intermediate without its root is no trust anchor of an imported TrustRoot.
+- reason: An intermediate without its root is not a trust anchor of an imported TrustRoot.
   test: tests/attacks/test_laxer_import.py::test_an_intermediate_is_no_anchor_of_policy_controller
 - reason: An import translates signed names, keys in a KMS, GitHub's root and Ratify's default policy, and does not refuse their images.
   test: tests/integration/tools/test_import.py::test_verdicts_of_the_imported_policies
@@ -228,7 +228,7 @@
   test: tests/interop/release/test_executables.py::test_one_trusted_entry_of_the_certificate_table_is_enough
 - reason: The bundles of cosign 2 and bare DSSE envelopes were refused for files.
   test: tests/interop/release/test_signature_forms.py::test_the_bundles_and_envelopes_of_cosign_2
-- reason: A file's signature with P-256 and SHA-384 or SHA-512 was refused. A text that is no signature has the code WrongFormat.
+- reason: A file's signature with P-256 and SHA-384 or SHA-512 was refused. A text that is not a signature has the code WrongFormat.
   test: tests/interop/release/test_signature_forms.py::test_a_plain_signature_may_use_each_strong_hash
 - reason: Files were refused although a signed list of Debian or openssl had their hash.
   test: tests/unit/tools/test_checksum_lists.py::test_a_spelling_covers_only_its_content
@@ -250,7 +250,7 @@
 - reason: The operator needs more than 160 MiB for 3,000 Pods.
   differences: |
     values: operator.resources: default: released {"requests": {"cpu": "50m", "memory": "160Mi"}}, present {"requests": {"cpu": "50m", "memory": "256Mi"}}
-- reason: Status 0 said that an image would be admitted, although an unread policy in a subfolder matched it.
+- reason: Status 0 said that an image would be admitted, although an unread policy in a subdirectory matched it.
   test: tests/integration/cli/test_left_out.py::test_a_policy_in_a_subfolder
 - reason: Workloads were verified although their node ran another image, or their next Pod would be refused.
   test: tests/integration/cli/test_commands_agree.py::test_the_commands_agree_with_the_generator_and_each_other
@@ -321,7 +321,7 @@
   test: tests/integration/operator/test_feed_keeping.py::test_a_new_feed_does_not_bring_back_the_policies_of_an_abandoned_compilation
 - reason: The listing of a pull-through cache hid the newer referrers of the registry.
   test: tests/attacks/test_outdated_listing_in_a_mirror.py::test_a_newer_scan_in_the_registry_denies
-- reason: A slow mirror denied an image although the registry answered.
+- reason: A slow mirror denied an image although the registry responded.
   test: tests/simulation/test_mirrors.py::test_a_mirror_that_hangs_leaves_time_for_the_registry
 - reason: A half-down Harbor, Quay or zot counted as a rejection or a deletion.
   test: tests/attacks/test_rejection_counts_as_outage.py::test_the_real_signs_are_outages_also_without_an_operator
@@ -345,7 +345,7 @@
   test: tests/integration/operator/test_feed_keeping.py::test_a_compilation_that_fails_once_is_counted_and_repeated
 - reason: find read a column of fixed versions as affected versions.
   test: tests/integration/cli/find/test_values.py::test_fixed_versions_are_not_affected
-- reason: find exited with 0 for the first page of an answer of OSV's API.
+- reason: find exited with 0 for the first page of a response of OSV's API.
   test: tests/integration/cli/find/test_osv.py::test_a_page_of_an_answer_proves_no_absence
 - reason: A tag that could not be resolved was said to name another image than the running Pods have.
   test: tests/integration/cli/test_running.py::test_only_a_resolved_tag_is_said_to_name_another_image

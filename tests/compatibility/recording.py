@@ -1,7 +1,7 @@
 """Record this version as a release: `python -m tests.compatibility.recording`, at the commit of the release.
 
-It writes the folder of the last entry of `releases.py`: the interface as data, and the stored data. It serves a TUF
-repository on port 1, where nothing listens during tests, because the address belongs to the name of the stored folder.
+It writes the directory of the last entry of `releases.py`: the interface as data, and the stored data. It serves a TUF
+repository on port 1, where nothing listens during tests, because the address belongs to the name of the stored directory.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""The HTTP answers and the written objects of a running installation.
+"""The HTTP responses and the written objects of a running installation.
 
 The webhook and the operator run as processes, by the command line, beside an API server on this machine.
 """
@@ -54,7 +54,7 @@ _PATIENCE: Final = 60.0
 
 
 def installation(release: Path = RELEASED) -> Items:
-    """Every HTTP route with its status codes and its answers, and every object that Sigward writes to the cluster."""
+    """Every HTTP route with its status codes and its responses, and every object that Sigward writes to the cluster."""
     with tempfile.TemporaryDirectory() as folder:
         found = asyncio.run(_installation(Path(folder), release))
         audit = Path(folder, "serve.out").read_text(encoding="utf-8").splitlines()
@@ -92,7 +92,7 @@ def _cluster(release: Path) -> Iterator[tuple[str, dict[str, Any]]]:
     yield "namespaces", {"metadata": {"name": "shop"}}
     yield "pods", running_pod("web-1-a", _REVOKED)
     yield "clustertrustpolicies", _policy()
-    # The repository of this root does not answer. The processes use the trusted root that the released version stored.
+    # The repository of this root does not respond. The processes use the trusted root that the released version stored.
     yield "trustroots", yaml.safe_load((release / "trust-root.yaml").read_text(encoding="utf-8"))
     now = dt.datetime.now(dt.UTC)
     spec = {

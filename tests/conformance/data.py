@@ -1,6 +1,6 @@
 """Test data of third-party projects.
 
-If the environment variable `SIGWARD_CONFORMANCE` names a folder, tests fail where its data is missing. Without the
+If the environment variable `SIGWARD_CONFORMANCE` names a directory, tests fail where its data is missing. Without the
 variable, they use the data that `make conformance-data` has fetched, and are skipped without it.
 """
 
@@ -16,7 +16,7 @@ _NAMED: Final = os.environ.get("SIGWARD_CONFORMANCE", "")
 
 
 def folder(project: str) -> Path:
-    """Return the folder with the data of `project`. It may not exist."""
+    """Return the directory with the data of `project`. It may not exist."""
     return Path(_NAMED or FETCHED) / project
 
 

@@ -15,7 +15,7 @@ _SECONDS: Final = 600
 
 
 class Source(msgspec.Struct, forbid_unknown_fields=True):
-    """Files and folders of a commit. `paths` lists their names by the folder that contains them."""
+    """Files and directories of a commit. `paths` lists their names by the directory that contains them."""
 
     repository: str
     commit: str

@@ -47,7 +47,7 @@ _CONTROLLERS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """An API server with administrator access. `own` has further access to a server that was started here."""
+    """An API server with administrator access. `own` has additional access to a server that was started here."""
 
     kubeconfig: Path
     folder: Path
@@ -130,7 +130,7 @@ class Own:
     program: Program
 
     def requests(self, user: str) -> list[dict[str, Any]]:
-        """The requests of `user` in the audit log. A request may appear there after its answer."""
+        """The requests of `user` in the audit log. A request may appear there after its response."""
         return [json.loads(line) for line in complete_lines(self.audit) if f'"username":"{user}"' in line]
 
     def restart(self) -> None:

@@ -26,7 +26,7 @@ class Fresh(Installation):
     crds: bool = False
 
     def install(self, **options: Any) -> None:
-        """`helm install` with further options of Helm."""
+        """`helm install` with additional options of Helm."""
         in_namespace = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [self.namespace]}
         self.values = {
             "nameOverride": self.name,

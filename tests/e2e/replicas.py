@@ -49,7 +49,7 @@ class Replica:
     def ready(self) -> str:
         """The reason why the replica is not ready, or an empty string."""
         status, text = fetch(f"{self.health}/readyz")
-        return "" if status == 200 else text.strip() or "no answer"
+        return "" if status == 200 else text.strip() or "no response"
 
     def metric(self, name: str) -> float:
         """The value of a metric without labels."""
@@ -75,7 +75,7 @@ class Replica:
 def fetch(
     asked: str | urllib.request.Request, seconds: float = 15, context: ssl.SSLContext | None = None
 ) -> tuple[int, str]:
-    """Return status and text of a page. Without an answer the status is 0."""
+    """Return status and text of a page. Without a response the status is 0."""
     try:
         with urllib.request.urlopen(asked, timeout=seconds, context=context) as answer:  # noqa: S310 - our own process
             return answer.status, answer.read().decode()
@@ -95,7 +95,7 @@ class Installation:
         address: Address of the Service.
         kubeconfig: Kubeconfig of the ServiceAccount.
         chart: The chart for installation and upgrades.
-        code: The folder with the package `controller` for new processes.
+        code: The directory with the package `controller` for new processes.
     """
 
     cluster: Cluster
@@ -179,13 +179,13 @@ class Installation:
             yield replica
 
     def validate(self, review: Any) -> Any:
-        """Send an AdmissionReview directly to the Service and return the answer."""
+        """Send an AdmissionReview directly to the Service and return the response."""
         status, text = self.send("/validate", json.dumps(review).encode())
         assert status == 200, text
         return json.loads(text)
 
     def send(self, path: str, raw: bytes) -> tuple[int, str]:
-        """Send bytes directly to the Service. Return status and text of the answer."""
+        """Send bytes directly to the Service. Return status and text of the response."""
         context = ssl.create_default_context(cadata=self._bundle())
         context.check_hostname = False  # the certificate names the Service, as the API server calls it
         url, headers = f"https://{self.address}{path}?timeout=10s", {"Content-Type": "application/json"}
@@ -200,7 +200,7 @@ class Installation:
         return {"PATH": os.environ["PATH"], "HOME": str(self.folder), **found}
 
     def _arguments(self, name: str) -> list[str]:
-        """The arguments of the Deployment's container, with its volumes in a local folder."""
+        """The arguments of the Deployment's container, with its volumes in a local directory."""
         return self._arguments_of(self.name, name)
 
     def _arguments_of(self, deployment: str, name: str) -> list[str]:

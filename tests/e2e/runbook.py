@@ -76,7 +76,7 @@ class _Arrivals:
 
 def _wait_for_new_pods(arrivals: Iterable[_Arrivals]) -> None:
     wanted = [(each.load, each.load.answers + 2) for each in arrivals]  # the first may have been under way
-    until(lambda: all(load.answers >= answers for load, answers in wanted), "the answer for a Pod of each image")
+    until(lambda: all(load.answers >= answers for load, answers in wanted), "the response for a Pod of each image")
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Attacks on a replica in a cluster (rows 27, 30, 34, 39 and 40); further attack tests are in the file of their feature."""
+"""Attacks on a replica in a cluster (rows 27, 30, 34, 39 and 40); additional attack tests are in the file of their feature."""
 
 import json
 from collections.abc import Iterator
@@ -115,7 +115,7 @@ def test_a_slow_registry_is_named_before_the_api_servers_timeout(shop: Shop, rep
     shop.enforce()
     shop.registry.inject(faults.hang(), Kind.REFERRERS, Kind.MANIFEST, path="/shop/slow/")
     message = shop.refuse("slow", f"{image.reference}@{image.digest}")
-    assert f"no answer in time from {shop.registry.host}" in message
+    assert f"no response in time from {shop.registry.host}" in message
     assert codes(replica, shop) == {"Deadline"}
     shop.registry.heal()
     until(lambda: shop.create("slow", f"{image.reference}@{image.digest}", "--dry-run=server").returncode == 0, "remembered")

@@ -60,7 +60,7 @@ def test_every_pod_meets_the_restricted_pod_security_standard(cluster: Cluster, 
 
 @pytest.fixture
 def shop(cluster: Cluster, namespace: str) -> Iterator[str]:
-    """A namespace with workloads, covered by a webhook that never answers."""
+    """A namespace with workloads, covered by a webhook that never responds."""
     for kind in KINDS:
         cluster.apply(labeled(kind, namespace))
     selector = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [namespace]}

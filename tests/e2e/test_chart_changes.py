@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("own")]
 
 @pytest.fixture(scope="module", autouse=True)
 def _only_release(installation: Installation, replica: Replica) -> Iterator[None]:
-    """Remove the webhooks of the suite's own release. They would answer the installation check."""
+    """Remove the webhooks of the suite's own release. They would respond to the installation check."""
     installation.pause()
     yield
     installation.configure()

@@ -34,7 +34,7 @@ FAILED = (HelmError, AssertionError)
 
 @pytest.fixture(scope="module", autouse=True)
 def _only_release(installation: Installation, replica: Replica) -> Iterator[None]:
-    """Remove the webhooks of the suite's own release. They would answer the check of a test's release."""
+    """Remove the webhooks of the suite's own release. They would respond to the check of a test's release."""
     installation.pause()
     yield
     installation.configure()
@@ -157,10 +157,10 @@ def test_helm_starts_open_and_never_opens_again(release: Installation, shop: Sho
             shop.settles(shop.signed(), admitted=True)
             assert status(release)["letPast"] == []
 
-            # No kubelet starts the new Pods, so only the earlier replica answers.
+            # No kubelet starts the new Pods, so only the earlier replica responds.
             with pytest.raises(FAILED):
                 upgrade(release, podLabels={"version": "2"})
-            assert "replicas of the earlier version still answer" in log.read_text()
+            assert "replicas of the earlier version still respond" in log.read_text()
         with pytest.raises(FAILED):
             upgrade(release)
         assert "Enforcement stays as it is" in log.read_text()
@@ -266,7 +266,7 @@ def test_a_binding_with_another_name_is_reported_while_it_opens(release: Fresh, 
         cluster.kubectl(*bind, "all", "--clusterrole=cluster-admin", f"--serviceaccount={name}:{name}-start-open")
         cluster.catch_up()
         until(lambda: operator.metric(gap) != 1, "the end of the drift", operator.log)
-        until(lambda: "WebhookUnreachable" in str(cluster.get("ctp", "corp")["status"]), "no replica answers", operator.log)
+        until(lambda: "WebhookUnreachable" in str(cluster.get("ctp", "corp")["status"]), "no replica responds", operator.log)
         with release.replica():
             until(lambda: ready() == ["True"], "a ready policy", operator.log)
     assert_closed(shop)

@@ -21,7 +21,7 @@ LIMITS = Limits(connect_timeout=PATIENCE, cluster_timeout=PATIENCE)
 
 @pytest.fixture
 def account(cluster: Cluster, own: Own, namespace: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The folder that a kubelet mounts for the ServiceAccount `web`."""
+    """The directory that a kubelet mounts for the ServiceAccount `web`."""
     cluster.kubectl("-n", namespace, "create", "serviceaccount", "web")
     (tmp_path / "token").write_text(cluster.kubectl("-n", namespace, "create", "token", "web").stdout)
     (tmp_path / "namespace").write_text(namespace)

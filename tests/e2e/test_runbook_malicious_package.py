@@ -45,7 +45,7 @@ def test_a_package_turns_out_to_be_malicious(tmp_path: Path, loop: Loop) -> None
         day.step(3)
         printing = f"sigward verify {infected.reference} -n shop --print-exception --reason r --owner o --duration 1h"
         day.check(
-            f"{printing} > exception.yaml", '…the exception lifts policy corp, requirement "no-malware": …MAL-2026-1235…'
+            f"{printing} > exception.yaml", '…the exception waives policy corp, requirement "no-malware": …MAL-2026-1235…'
         )
         day.must("kubectl apply -f exception.yaml")
         day.expect(starting=[infected])

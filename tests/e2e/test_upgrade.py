@@ -88,7 +88,7 @@ def specs(cluster: Cluster) -> dict[str, Any]:
 
 
 def wait_until_ready(cluster: Cluster, operator: Replica) -> None:
-    """Wait until all objects have the condition `Ready` for their present `spec`."""
+    """Wait until all objects have the condition `Ready` for their current `spec`."""
 
     def is_ready(found: Any) -> bool:
         conditions = found.get("status", {}).get("conditions", [])
@@ -127,7 +127,7 @@ def upgrade(release: Fresh) -> None:
 
 
 def stop(process: Replica) -> None:
-    """Stop a replica or an operator as the kubelet does. A replica answers its open requests first."""
+    """Stop a replica or an operator as the kubelet does. A replica responds to its open requests first."""
     process.process.send_signal(signal.SIGTERM)
     assert process.process.wait(PATIENCE) == 0
 
@@ -147,7 +147,7 @@ class Traffic:
             yield
 
     def check(self) -> None:
-        """Wait for 10 further answers per kind of Pod. All answers so far must be correct."""
+        """Wait for 10 additional answers per kind of Pod. All responses so far must be correct."""
         loads = (self.signed, self.unsigned, self.excepted)
         enough = [load.answers + 10 for load in loads]
         until(lambda: all(load.answers >= least for load, least in zip(loads, enough, strict=True)), "more answers")
@@ -162,7 +162,7 @@ class Traffic:
 
 
 class Processes:
-    """A replica behind the Service, and an operator. A replacement runs the present `code` of the release."""
+    """A replica behind the Service, and an operator. A replacement runs the current `code` of the release."""
 
     def __init__(self, release: Fresh, stack: ExitStack, loop: Loop) -> None:
         self._release, self._stack, self._pair = release, stack, Pair(release, stack)
@@ -231,9 +231,9 @@ def renew_the_ca(release: Fresh, operator: Replica) -> None:
 
 
 def go_forward(release: Fresh, shop: Shop, processes: Processes, traffic: Traffic, later: Image) -> None:
-    """The operator changes first, so that the earlier replica reads the status that the present operator writes.
+    """The operator changes first, so that the earlier replica reads the status that the current operator writes.
 
-    The image `later` starts after the upgrade, so only the present operator stores its evidence.
+    The image `later` starts after the upgrade, so only the current operator stores its evidence.
     """
     cluster = release.cluster
     before = (specs(cluster), release.bundles(), serving_certificate(release))
@@ -284,7 +284,7 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
             processes.replace_replica()
             traffic.check()
 
-        if released in STORING:  # this replica has not seen the images, and reads the evidence of the present operator
+        if released in STORING:  # this replica has not seen the images, and reads the evidence of the current operator
             registry.inject(faults.status(503))
             assert "unavailable" in shop.admit("in-an-outage", str(running.reference))
             assert "unavailable" in shop.admit("later-in-an-outage", str(later.reference))

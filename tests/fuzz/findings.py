@@ -10,7 +10,7 @@ from typing import Final
 from controller.base.errors import STOP_EXCEPTIONS, Invalid, Refused
 
 SECONDS_PER_INPUT: Final = 2.0
-"""Processor time, so that a busy machine causes no finding."""
+"""CPU time, so that a busy machine causes no finding."""
 
 
 class TooSlow(BaseException):
@@ -18,7 +18,7 @@ class TooSlow(BaseException):
 
 
 class Findings:
-    """A folder with an input and a traceback for each kind of failure. The search goes on after a failure."""
+    """A directory with an input and a traceback for each kind of failure. The search goes on after a failure."""
 
     def __init__(self, folder: Path, seconds: float = SECONDS_PER_INPUT) -> None:
         self._folder = folder

@@ -52,7 +52,7 @@ def write(name: str, *documents: Any) -> None:
 
 
 def serve(folder: Path, port: int, settings: dict[str, Any]) -> list[str]:
-    """Return the arguments of a replica that reads the folder `policies`."""
+    """Return the arguments of a replica that reads the directory `policies`."""
     write("settings.yaml", settings)
     certificate, key = self_signed(["127.0.0.1"]).write(folder)
     tls = ["--tls-cert", certificate.name, "--tls-key", key.name, "--host", "127.0.0.1", "--port", str(port)]

@@ -25,7 +25,7 @@ _COUNTER: Final = count()
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The webhook's answer, with the reason code and text of the failed requirements from the audit line."""
+    """The webhook's response, with the reason code and text of the failed requirements from the audit line."""
 
     allowed: bool
     codes: Mapping[str, str]

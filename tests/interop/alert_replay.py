@@ -1,7 +1,7 @@
 """Lets promtool evaluate an alert of the chart on the metrics of running processes, without waiting for its `for`.
 
 The replay holds a healthy scrape for 100 minutes, and then repeats the time since that scrape once per minute: gauges keep
-their present values, and counters grow by as much as they have grown since.
+their current values, and counters grow by as much as they have grown since.
 """
 
 import asyncio

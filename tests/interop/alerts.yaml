@@ -261,7 +261,7 @@ tests:
       - {eval_time: 12m, alertname: SigwardReplicasDisagree}
       - {eval_time: 25m, alertname: SigwardReplicasDisagree}
 
-  - name: the API server does not answer
+  - name: the API server does not respond
     interval: 30s
     input_series: [{series: 'sigward_policy_age_seconds{instance="a", pod="a"}', values: '0+30x60'}]
     alert_rule_test:
@@ -313,7 +313,7 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardOutageStoreFull", alertstate="firing"})', eval_time: 40m, exp_samples: [{labels: '{}', value: 1}]}
 
-  - name: the verifiers disagree, and unchecked evidence alone is no alert
+  - name: the verifiers disagree, and unchecked evidence alone is not an alert
     interval: 30s
     input_series:
       - {series: 'sigward_second_opinions{instance="o", result="Unchecked"}', values: '3x60'}
@@ -398,7 +398,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               runbook: docs/guides/operations/alerts.md#sigwardwebhookunreachable
-              summary: The API server gets no answer from Sigward's webhook.
+              summary: The API server gets no response from Sigward's webhook.
               description: >-
                 With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
                 Likely cause: the port is blocked.

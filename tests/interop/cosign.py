@@ -55,7 +55,7 @@ class Cosign:
     Args:
         major: 2 or 3.
         folder: Keys, predicates and cosign's home go there.
-        variables: Further environment.
+        variables: Additional environment.
     """
 
     def __init__(self, major: int, folder: Path, **variables: str) -> None:

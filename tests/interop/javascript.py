@@ -78,7 +78,7 @@ class JavaScriptVerifier:
         return cls(node, script, home)
 
     def verify_all(self, questions: Sequence[Question]) -> list[Answer]:
-        """Verify all bundles. The answers have the order of the questions."""
+        """Verify all bundles. The responses have the order of the questions."""
         lines = "".join(json.dumps(question.document()) + "\n" for question in questions)
         done = subprocess.run(
             [self.node, str(self.script)],

@@ -17,7 +17,7 @@ _SECONDS: Final = 120.0
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The answer of a registry."""
+    """The response of a registry."""
 
     status: int
     headers: Mapping[str, str]

@@ -26,7 +26,7 @@ TEMPLATES = Path(__file__).parents[2] / "docs/guides/policies/ci"
 
 
 class Publisher:
-    """A folder with downloaded sources and a key, and a repository for the feed."""
+    """A directory with downloaded sources and a key, and a repository for the feed."""
 
     def __init__(self, folder: Path, host: str) -> None:
         self.folder, self.host = folder, host

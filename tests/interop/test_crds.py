@@ -99,7 +99,7 @@ class Answer:
 
 
 class Server:
-    """The program `crdcheck` and a folder with the definitions."""
+    """The program `crdcheck` and a directory with the definitions."""
 
     def __init__(self, program: Path, folder: Path) -> None:
         self._program, self._folder = program, folder

@@ -33,7 +33,7 @@ async def test_verdicts_of_the_original_policies(case: MigrationCase, tmp_path: 
     async with ExtensionRegistry() as registry:
         world = Signers(registry.host, tmp_path)
         policy, *roots = world.write(case.documents)
-        # A request to any other host would end at the registry, which is no proxy.
+        # A request to any other host would end at the registry, which is not a proxy.
         environment = tools.environment(
             tmp_path, HTTP_PROXY=f"http://{registry.host}", HTTPS_PROXY=f"http://{registry.host}"
         )

@@ -39,7 +39,7 @@ PACKAGE: Final = "Package: widget\nStatus: install ok installed\nArchitecture: a
 
 @dataclass(frozen=True)
 class Shop:
-    """An image by its digest, and a folder for the tools."""
+    """An image by its digest, and a directory for the tools."""
 
     image: str
     folder: Path
@@ -164,7 +164,7 @@ NODE_PACKAGES: Final = {
     "resolve/test/b": ("worm", "1.0.0", "MIT"),
     "worm": ("worm", "1.0.0", "MIT"),
 }
-"""Name, version and license, by the folder in `node_modules`."""
+"""Name, version and license, by the directory in `node_modules`."""
 RULES: Final[tuple[tuple[dict[str, Any], str], ...]] = (
     ({"licenses": {"deny": ["AGPL-*"]}}, "LicenseDenied"),
     ({"licenses": {"deny": ["EPL-*"]}}, ""),

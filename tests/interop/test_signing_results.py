@@ -100,7 +100,7 @@ async def test_policy_controller_admits_the_image_once_it_is_signed(tmp_path: Pa
     async with FaultyRegistry() as registry:
         release = Release(registry, tmp_path)
         command = [str(tester), f"-policy={tmp_path / 'policy.json'}", f"-image={release.image.pinned}"]
-        # A request to any other host would end at the registry, which is no proxy.
+        # A request to any other host would end at the registry, which is not a proxy.
         variables = environment(tmp_path, HTTP_PROXY=f"http://{registry.host}", HTTPS_PROXY=f"http://{registry.host}")
         run = partial(subprocess.run, command, env=variables, capture_output=True, timeout=300, check=False)
         await release.request()

@@ -11,7 +11,7 @@ from tests.support.signers.timestamps import TimestampAuthority
 
 @dataclass
 class TimeService:
-    """An authority that answers at `url` with the time `now` (POSIX seconds); `requests` counts the requests."""
+    """An authority that responds at `url` with the time `now` (POSIX seconds); `requests` counts the requests."""
 
     authority: TimestampAuthority
     now: float

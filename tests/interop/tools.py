@@ -16,7 +16,7 @@ from typing import Final
 import yaml
 
 BUILT: Final = Path(__file__).parents[2] / ".build" / "tools"
-"""The folder with the programs that `make tools` builds."""
+"""The directory with the programs that `make tools` builds."""
 
 _START_SECONDS: Final = 120.0
 _STOP_SECONDS: Final = 10.0
@@ -74,7 +74,7 @@ PROGRAMS: Final[Mapping[Product, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class RunningRegistry:
-    """A registry that answers at `host` (address and port)."""
+    """A registry that responds at `host` (address and port)."""
 
     product: Product
     host: str
@@ -120,7 +120,7 @@ def started(command: Sequence[str], folder: Path, ready_pattern: str, **variable
         command: Program and arguments.
         folder: Its home directory and the place of its log.
         ready_pattern: The pattern of the log line that the server writes when it listens.
-        variables: Further environment.
+        variables: Additional environment.
 
     Yields:
         The pattern's first group.

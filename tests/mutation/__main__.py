@@ -49,15 +49,15 @@ def main() -> int:
 
 def _read_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.mutation", description=__doc__)
-    parser.add_argument("paths", nargs="*", type=Path, default=_PACKAGES, help="files or folders in controller/")
+    parser.add_argument("paths", nargs="*", type=Path, default=_PACKAGES, help="files or directories in controller/")
     parser.add_argument(
-        "--tests", nargs="+", default=_TESTS, metavar="PATH", help="run only these files or folders of tests"
+        "--tests", nargs="+", default=_TESTS, metavar="PATH", help="run only these files or directories of tests"
     )
     parser.add_argument("--resume", action="store_true", help=f"skip the checks for which {_RESULTS} already names a test")
     options = parser.parse_args()
     for path in options.paths:
         if not path.is_relative_to("controller") or not path.exists():
-            parser.error(f"{path}: expected a file or folder of the product, such as controller/verify/pki/chain.py")
+            parser.error(f"{path}: expected a file or directory of the product, such as controller/verify/pki/chain.py")
     return options
 
 

@@ -67,7 +67,7 @@ controller/verify/formats/notation.py:
 controller/verify/formats/simple_signing.py:
   - function: read
     checks: ["message.lstrip().startswith(b'-----')"]
-    reason: "`_read_packet` refuses text, because its first byte is no packet tag."
+    reason: "`_read_packet` refuses text, because its first byte is not a packet tag."
 controller/verify/formats/stored_documents.py:
   - function: _is_unknown_artifact
     checks:
@@ -135,7 +135,7 @@ controller/policy/predicates/sbom/check.py:
 controller/policy/predicates/sbom/package_origins.py:
   - function: _is_embedded
     checks: ["not found"]
-    reason: The first folder is then empty, which the next condition refuses.
+    reason: The first directory is then empty, which the next condition refuses.
 controller/policy/predicates/sbom/version_ranges.py:
   - function: _read_term
     checks: ["not versions.is_version(kind, version)"]
@@ -147,7 +147,7 @@ controller/policy/predicates/scans/trivy.py:
 controller/policy/predicates/scans/vex_matching.py:
   - function: _is_other_program
     checks: ["occurrence.program is None"]
-    reason: "`match_package` never answers NO for an unknown package, so the result is the same."
+    reason: "`match_package` never responds NO for an unknown package, so the result is the same."
 controller/policy/predicates/validations.py:
   - function: check_rule
     checks: ["rule.message"]

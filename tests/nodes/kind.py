@@ -40,7 +40,7 @@ def create(shell: Shell, name: str, config: Path, folder: Path) -> Cluster:
     for node in shell.run("kind", "get", "nodes", f"--name={name}").split():
         write = f"mkdir -p /etc/containerd/certs.d/{pull} && cat >/etc/containerd/certs.d/{pull}/hosts.toml"
         shell.run("docker", "exec", "--interactive", node, "sh", "-c", write, stdin=f'[host."http://{pull}"]\n')
-    wait_until("the registry answers", lambda: responds(push))
+    wait_until("the registry responds", lambda: responds(push))
     values = {"settings": {"registries": {pull: {"insecure": True}}}}
     return Cluster(shell, f"kind-{name}", Registry(pull, push, PUBLIC_BUSYBOX), folder, values)
 

@@ -20,7 +20,7 @@ _PAUSE: Final = 0.1
 
 @dataclass
 class Answers:
-    """The answers for an image.
+    """The responses for an image.
 
     Attributes:
         admitted: The images of the admitted Pods.

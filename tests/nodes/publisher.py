@@ -62,7 +62,7 @@ def is_cosign_usable(shell: Shell) -> bool:
 
 
 class Publisher:
-    """A team with a new signing key, which is stored without a password in the cluster's folder."""
+    """A team with a new signing key, which is stored without a password in the cluster's directory."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._registry, self._folder = cluster.registry, cluster.folder
@@ -77,7 +77,7 @@ class Publisher:
         self._layout = Layout(base, cluster.items("nodes")[0]["status"]["nodeInfo"]["architecture"])
 
     def push(self, path: str, files: Mapping[str, bytes] | None = None) -> Image:
-        """Push a new, unsigned image with these further files as `repository:tag`. An existing tag moves."""
+        """Push a new, unsigned image with these additional files as `repository:tag`. An existing tag moves."""
         greeting = f"{path} {uuid.uuid4()}"
         script = f"#!/bin/sh\ntrap exit TERM\necho {greeting}\nsleep 86400 &\nwait\n"
         added = {"start": script.encode(), **(files or {})}

@@ -82,7 +82,7 @@ def install(cluster: Cluster) -> None:
 
 
 def policy(cluster: Cluster, name: str = "quickstart", folder: str = "shop") -> Object:
-    """Return the policy of the quickstart for a folder of this cluster's registry."""
+    """Return the policy of the quickstart for a directory of this cluster's registry."""
     found: Object = yaml.safe_load(POLICY.read_text(encoding="utf-8"))
     found["metadata"]["name"] = name
     found["spec"]["match"]["images"] = [f"{cluster.registry.pull}/{folder}/**"]
@@ -100,7 +100,7 @@ def apply_policy(cluster: Cluster, publisher: Publisher, unsigned: Image) -> Non
 
 
 def wait_for_answer(cluster: Cluster, image: Image, text: str) -> None:
-    """Wait until the API server's answer to a Pod has this text, several times in a row: each replica has its own watch."""
+    """Wait until the API server's response to a Pod has this text, several times in a row: each replica has its own watch."""
 
     def answered() -> bool:
         done = cluster.attempt("run", "probe", f"--namespace={SHOP}", f"--image={image.name}", "--dry-run=server")
@@ -108,4 +108,4 @@ def wait_for_answer(cluster: Cluster, image: Image, text: str) -> None:
             raise CommandError(done.stdout + done.stderr)
         return True
 
-    wait_until(f"the answer for {image.name} contains `{text}`", lambda: all(answered() for _ in range(5)))
+    wait_until(f"the response for {image.name} contains `{text}`", lambda: all(answered() for _ in range(5)))

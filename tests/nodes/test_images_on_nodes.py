@@ -26,7 +26,7 @@ def test_audit_leaves_a_preloaded_image_runnable(lab: Lab, sigward: Installation
     policy = quickstart.policy(cluster, "audited", "audited")
     cluster.apply(policy)
     try:
-        # Audit shows nothing in an answer. With this refusal before and none after, the replicas have the changed policy.
+        # Audit shows nothing in a response. With this refusal before and none after, the replicas have the changed policy.
         quickstart.wait_for_answer(cluster, image, "policy audited")
         cluster.apply({**policy, "spec": {**policy["spec"], "mode": "Audit"}})
         quickstart.wait_for_answer(cluster, image, "created")

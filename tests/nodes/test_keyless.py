@@ -17,7 +17,7 @@ from tests.nodes.publisher import Image
 from tests.nodes.quickstart import DENIED, wait_for_answer
 
 FOLDER = "keyless"
-"""The policy of the quickstart does not match this folder of the registry."""
+"""The policy of the quickstart does not match this directory of the registry."""
 
 
 @pytest.fixture

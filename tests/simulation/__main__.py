@@ -42,13 +42,13 @@ def main() -> int:
             gc.collect()  # the collections during a history skip the garbage of earlier ones
         for check, failure in failures.items():
             if check not in failed_seeds:
-                write(f"\nFAILED after {seeds} seeds and {time.process_time():.1f} processor seconds\n")
+                write(f"\nFAILED after {seeds} seeds and {time.process_time():.1f} CPU seconds\n")
                 write(f"seed {seed}: {check}\n" if arguments.no_shrink else f"{search.shortest(failure)}\n")
                 sys.stdout.flush()
             failed_seeds[check] += 1
         if time.monotonic() >= end or (failures and not arguments.keep_going):
             break
-    write(f"\n{seeds} seeds, {steps} steps, {admissions} admissions, {time.process_time():.0f} processor seconds\n")
+    write(f"\n{seeds} seeds, {steps} steps, {admissions} admissions, {time.process_time():.0f} CPU seconds\n")
     for check, count in sorted(failed_seeds.items()):
         write(f"{count:6} seeds: {check}\n")
     return 1 if failed_seeds else 0

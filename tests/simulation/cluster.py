@@ -46,7 +46,7 @@ _SNAPSHOT_NUMBERS: Final = itertools.count(1)
 
 
 class State(Struct, frozen=True):
-    """The registry and the speed of the processor from the time `since`."""
+    """The registry and the speed of the CPU from the time `since`."""
 
     since: float
     views: Mapping[Location, View]
@@ -69,7 +69,7 @@ class Admission(Struct, frozen=True):
         started: The time of the request.
         ended: The time of the answer.
         report: The answer.
-        pinned: The time at which `/mutate` has answered; infinity if it was not asked.
+        pinned: The time at which `/mutate` has responded; infinity if it was not asked.
         covered_step: The operator's last request, if it reports its images as covered, and the server is unharmed since.
     """
 

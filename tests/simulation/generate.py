@@ -386,7 +386,7 @@ class _Generator:
 class _CrowdedGenerator(_Generator):
     """One image with much evidence, on a registry that fails in one way after another.
 
-    So several lookups of a source fail at different entries, and further rounds read what they have listed.
+    So several lookups of a source fail at different entries, and additional rounds read what they have listed.
     """
 
     def __init__(self, chance: random.Random) -> None:
@@ -481,7 +481,7 @@ class _RunningGenerator(_Generator):
         yield from (Wait(_AFTER_EACH_TIME[2]), self._fail(Path("content")), self._ask, self._fail(Path()), self._ask)
 
     def _unread_older_entry(self) -> Iterator[Step]:
-        """The outage begins while the listing is fresh, so only a further round meets it."""
+        """The outage begins while the listing is fresh, so only an additional round meets it."""
         self._setup, self._places = replace(self._setup, has_short_rounds=True), self._places[:1]
         yield from self._start("sbom", "approval")
         older = self._pieces[0]

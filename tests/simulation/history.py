@@ -44,7 +44,7 @@ Requirement = Literal[
 Listed = Literal["badlib", "goodlib", "otherlib"]
 """The only package in a feed. A bad SBOM has `badlib`, every other has `goodlib`, and none has `otherlib`."""
 HalfDown = Literal["database", "service key", "storage"]
-"""An outage that a registry answers with 401 or 404: Harbor's database, Quay's service key, or zot's storage."""
+"""An outage that a registry responds with 401 or 404: Harbor's database, Quay's service key, or zot's storage."""
 Part = Literal["ping", "token", "tag", "tags", "manifest", "config", "referrers", "fallback", ".sig", ".att", "content"]
 """What a request asks for. `content` is a manifest or blob that a place lists, and `tags` is the list of all tags."""
 
@@ -71,7 +71,7 @@ class Setup(Value, frozen=True):
             `blind`, they differ, and the registry shows no evidence to the login of `bank`.
         has_referrers_api: Whether the registry has it.
         mirror: A mirror has `everything`, or only the `images`. A `cache` passes everything on, except the referrers API.
-            There it lists the first referrer of an image, and keeps every further one that is pulled through it.
+            There it lists the first referrer of an image, and keeps every additional one that is pulled through it.
         has_operator: Whether the operator stores evidence for outages.
         has_shared_cache: Whether the replicas share lookups.
         has_short_rounds: Whether a round reads only one entry of each place.
@@ -175,7 +175,7 @@ class Remove(Value, frozen=True):
 
 
 class Revoke(Value, frozen=True):
-    """Set the keys and images that a further cluster policy revokes."""
+    """Set the keys and images that an additional cluster policy revokes."""
 
     keys: tuple[Key, ...] = ()
     images: tuple[str, ...] = ()
@@ -193,7 +193,7 @@ class Wait(Value, frozen=True):
 
 
 class Fail(Value, frozen=True):
-    """Until `Heal`, answer with a status, fail to connect in one of three ways, never answer, answer late, or be half down.
+    """Until `Heal`, answer with a status, fail to connect in one of three ways, never respond, answer late, or be half down.
 
     `seconds` is the `Retry-After` of a status, or the delay of a late answer in place of `registry.LATE`.
     """

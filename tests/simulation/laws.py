@@ -99,7 +99,7 @@ def results_of(report: Report, policy: Policy) -> dict[Requirement, Result]:
         parts: Sequence[RequirementResult | PolicyResult]
         parts = [part for part in whole.requirements if part.name == name] or [whole]
         outcomes = [part.outcome for part in parts]
-        if _denies(report, policy):  # Exception: a policy that denies reads no further round for a warning.
+        if _denies(report, policy):  # Exception: a policy that denies reads no additional round for a warning.
             parts = [
                 replace(part, reason=None, enforced=min(Effect)) if part.outcome is Outcome.PASS else part for part in parts
             ]
@@ -211,7 +211,7 @@ class _Judge:
         # A request may join a lookup that met a fault before, and a host stays silent until a probe is answered.
         # Exception: a rejected password is remembered for `REFUSAL_TTL`, which is shorter than a lookup's time.
         self._faults = {fault for state in self._states(LOOKUP_TIMEOUT) for fault in state.faults}
-        # Exception: a rejected login is no outage.
+        # Exception: a rejected login is not an outage.
         self._outages = {fault for fault in self._faults if fault.how != 401}
         self._is_alone = not any(
             other.process == admission.process and other.started < admission.ended and admission.started < other.ended
@@ -270,7 +270,7 @@ class _Judge:
         if served.location == THE_TAG and self._is_read_for_a_refusal(served):
             return False
         faults = self._faults_of_the_other_listing(served)
-        # Exception: the fallback tag is read only after the referrers API has answered or has had an outage.
+        # Exception: the fallback tag is read only after the referrers API has responded or has had an outage.
         if served.location.part == "fallback" and faults:
             if 401 in faults:
                 return False
@@ -339,7 +339,7 @@ class _Judge:
         )
 
     def _usable(self, location: Location, *, may_be_stale: bool, even_if_replaced: bool) -> list[View]:
-        """The views of a location that the result may rest on."""
+        """The views of a location that the result may are based on."""
         admission, setup = self._admission, self._trace.setup
         served = self._served(location)
         ttl = TAG_TTL if location == THE_TAG else EVIDENCE_TTL
@@ -365,7 +365,7 @@ class _Judge:
         return list(dict.fromkeys(views))
 
     def _may_stand_in(self, of_mirror: Served) -> bool:
-        """Whether the registry has failed when a mirror sent this listing, and had shown the process no further entry."""
+        """Whether the registry has failed when a mirror sent this listing, and had shown the process no additional entry."""
         states = self._states(self._admission.started - of_mirror.read + 1)
         if not any(fault.path.host != "mirror" for state in states for fault in state.faults):
             return False
@@ -430,10 +430,10 @@ class _Judge:
         if report.stale and not self._outages:
             yield "law 5: earlier evidence without an outage", "the report is stale"
         if admission.ended - admission.started > REQUEST_TIME * (2 if "tag" in admission.ask.images else 1) + 0.1:
-            yield "the answer is too late", f"it took {admission.ended - admission.started:.2f} s"
+            yield "the response is too late", f"it took {admission.ended - admission.started:.2f} s"
 
     def _check_under_load(self, turn_seconds: float) -> Iterator[_Finding]:
-        """A slow processor is no outage (law 4), and does not hide a real one (law 3). It may make any result `Busy`."""
+        """A slow CPU is not an outage (law 4), and does not hide a real one (law 3). It may make any result `Busy`."""
         report, image = self._admission.report, self._admission.image
         if report.stale and not self._outages:
             yield "law 4: load brings earlier evidence", "the report is stale"
@@ -451,7 +451,7 @@ class _Judge:
                     # A slow process reads an answer some time after its delivery, so it is unknown what it has seen.
                     locations = _locations(policy, name, image)
                     if not self._is_explained(policy, name, result, locations, even_if_replaced=True):
-                        yield "law 4: load helps", f"{policy.name}/{name} is {result}, and no usable answers explain that"
+                        yield "law 4: load helps", f"{policy.name}/{name} is {result}, and no usable responses explain that"
             if turn_seconds <= bearable_turn:
                 yield from self._check_bridging(policy, results)
 
@@ -509,16 +509,16 @@ class _Judge:
     def _check_explained(
         self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location]
     ) -> Iterator[_Finding]:
-        """Laws 2, 4 and 5: a result that admits rests on views that the process may use."""
+        """Laws 2, 4 and 5: a result that admits is based on views that the process may use."""
         if self._is_explained(policy, name, result, locations, even_if_replaced=False):
             return
         if self._is_explained(policy, name, result, locations, even_if_replaced=True):
             when = "in an outage" if self._admission.report.stale else "from a cache"
             yield f"law 2: what was seen removed or replaced counts {when}", "but the process has seen newer answers"
         elif self._faults:
-            yield "law 4: a fault helps", "and no usable answers explain that"
+            yield "law 4: a fault helps", "and no usable responses explain that"
         else:
-            yield "law 5: a cache helps", "and no usable answers explain that"
+            yield "law 5: a cache helps", "and no usable responses explain that"
 
     def _is_explained(
         self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location], *, even_if_replaced: bool
@@ -543,7 +543,7 @@ class _Judge:
         ttl = REFUSAL_TTL if result.effect is Effect.DENY and policy.mode == "Enforce" else EVIDENCE_TTL
         views = [self._actual(location, ttl + _SLACK) for location in locations]
         if any(len(actual) > 1 for actual in views):
-            # The evidence changed recently. But a process that has never been told otherwise must know the present state.
+            # The evidence changed recently. But a process that has never been told otherwise must know the current state.
             views = [
                 list(dict.fromkeys((*self._actual(location), *(served.view for served in self._served(location)))))
                 for location in locations
@@ -561,7 +561,7 @@ class _Judge:
     def _check_not_hurt(
         self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location]
     ) -> Iterator[_Finding]:
-        """Rule 10: a requirement passes on the evidence that was found, and fails only after every source has answered."""
+        """Rule 10: a requirement passes on the evidence that was found, and fails only after every source has responded."""
         assert self._admission.image
         views = [self._actual(location, MAX_STALE + _SLACK) for location in locations]
         served = [list(dict.fromkeys((*self._actual(at), *(entry.view for entry in self._served(at))))) for at in locations]
@@ -634,13 +634,13 @@ class _Judge:
         denying = [result for result in results.values() if result.is_undecided and result.effect is Effect.DENY]
         if not denying or not self._is_replica:
             return
-        # Exception: the reason is `Busy` if a further round is interrupted.
-        # A further round follows only a first round that has answered, or that is too recent to be asked again.
+        # Exception: the reason is `Busy` if an additional round is interrupted.
+        # An additional round follows only a first round that has responded, or that is too recent to be asked again.
         is_partial = not all(any(fault.path == Path() for fault in state.faults) for state in self._states(REFUSAL_TTL))
         # A ping does not fail on 429. So a round that an earlier fault has left unread stays `Busy` (ADR 0026).
         recent_faults = {fault for state in self._states(EVIDENCE_TTL + _SLACK) for fault in state.faults}
         is_partial |= len(recent_faults) > 1 and any(fault.how == 429 for fault in self._faults)
-        # The same if slow answers leave too little time for the next step. A registry that answers has no outage.
+        # The same if slow answers leave too little time for the next step. A registry that responds has no outage.
         is_slow = any(fault.how == "late" for fault in self._faults)
         # A registry that has recovered has no outage either, although hanging requests may still fill the queue (ADR 0023).
         has_recovered = not any(state.faults for state in self._states(0))
@@ -693,7 +693,7 @@ class _Judge:
         since_then = self._states(admission.started - oldest)
         if any(fault.how == 401 for state in since_then for fault in state.faults):
             return False
-        # Exception: the operator stores the referrers only if both the API and the fallback tag have answered.
+        # Exception: the operator stores the referrers only if both the API and the fallback tag have responded.
         if earlier.process != admission.process and any(
             _hits(fault, at)
             for state in since_then

@@ -255,7 +255,7 @@ class Registry:
             response.body = b""
         await asyncio.sleep(delay)
         if how != "late" and now() - read > (timeout.sock_connect or math.inf):
-            raise TimeoutError  # a slow processor has not seen the answer in time
+            raise TimeoutError  # a slow CPU has not seen the answer in time
         if view is not None and path.part and path.subject is not None and path.repository:
             location = Location(path.part, path.subject, path.repository)
             self.ledger.append(Served(process, login, location, view, read, now(), is_from_mirror=path.host == "mirror"))

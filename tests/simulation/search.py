@@ -28,9 +28,9 @@ from tests.simulation.laws import Violation
 _DISSECTED: Final = 0.1
 """The share of the seeds in which each request of an admission fails in turn."""
 _SLOWED: Final = 0.25
-"""The share of the seeds in which a request is repeated on a slow processor."""
+"""The share of the seeds in which a request is repeated on a slow CPU."""
 _HALF_DOWN: Final = 0.3
-"""The share of the seeds with a further history, in which a registry with known images is half down."""
+"""The share of the seeds with an additional history, in which a registry with known images is half down."""
 _TURNS: Final = (0.01, 0.03, 0.1, 0.2, 0.3, 0.5, 1.0, 4.0)
 
 

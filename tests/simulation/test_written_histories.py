@@ -514,7 +514,7 @@ def test_a_lookup_that_has_started_earlier_may_have_the_newer_digest() -> None:
     assert answer(*KEPT_TAG, *repeated, *overtaken, DEPLOYMENT).verdict is Verdict.DENY
 
 
-@pytest.mark.parametrize("seconds", [1, 5], ids=["before the late answer", "after it"])
+@pytest.mark.parametrize("seconds", [1, 5], ids=["before the late response", "after it"])
 def test_a_late_answer_does_not_bring_back_a_deleted_tag(seconds: float) -> None:
     late = (Fail("late", Path("tag")), Ask(("tag",), kind="Deployment", overlaps=True), Wait(1), Heal())
     trace = cluster.run(History((*KEPT_TAG, *late, MoveTag(None), Ask(("tag",)), Wait(seconds), DEPLOYMENT)))

@@ -55,7 +55,7 @@ def _settle(future: asyncio.Future[Any], setter: Callable[[Any], None], value: o
 
 
 def slow_down(turn_seconds: float) -> None:
-    """Let each turn of the running loop take so long, as if the processor had much other work."""
+    """Let each turn of the running loop take so long, as if the CPU had much other work."""
     loop = asyncio.get_running_loop()
     assert isinstance(loop, _Loop)
     loop.turn_seconds = turn_seconds

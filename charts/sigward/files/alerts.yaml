@@ -39,7 +39,7 @@ groups:
         labels: {severity: critical}
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardwebhookunreachable
-          summary: The API server gets no answer from Sigward's webhook.
+          summary: The API server gets no response from Sigward's webhook.
           description: >-
             With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
             {{- range query "sigward_webhook_unreachable > 0" }} Likely cause: {{ .Labels.cause }}.{{ end }}
@@ -224,7 +224,7 @@ groups:
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardkeyexpires
           summary: A key or certificate of authority {{ $labels.authority }} in policy {{ $labels.policy }} expires within two weeks.
-          description: After its expiry, its signatures do not count. Add the next key, and sign the running images again.
+          description: After its expiry, its signatures are not accepted. Add the next key, and sign the running images again.
       - alert: SigwardRootsStale
         expr: >-
           sigward_trusted_root_age_seconds > 86400 and sigward_trusted_root_refresh_failing == 1
@@ -337,7 +337,7 @@ groups:
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardoperatorcannotwrite
           summary: The operator cannot write {{ $labels.resource }} to the API server ({{ $labels.code }}).
-          description: Its log contains the missing permission, or the API server's answer.
+          description: Its log contains the missing permission, or the API server's response.
       - alert: SigwardCredentialsRejected
         expr: max(sigward_unauthorized_namespaces) > 1
         for: 5m

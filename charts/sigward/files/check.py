@@ -33,4 +33,4 @@ with urllib.request.urlopen(call, timeout=20, context=trusted) as answer:
     response = json.load(answer)["response"]
 if response["uid"] != UID or not isinstance(response["allowed"], bool):
     sys.exit(f"{url} returned no verdict: {response}")
-print(f"Passed: {url} has a trusted certificate and answers admission reviews. This test does not check your policies.")
+print(f"Passed: {url} has a trusted certificate and responds to admission reviews. This test does not check your policies.")

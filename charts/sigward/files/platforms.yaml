@@ -1,6 +1,6 @@
 # The presets of the value `platform` (docs/guides/operations/platforms/).
 #   namespaces:   excluded by webhook.platformNamespaces. Never add a name to a released list: with Always, an upgrade would exclude it.
-#   extended:     further namespaces, for FirstInstall and AlwaysExtended. The same rule applies.
+#   extended:     additional namespaces, for FirstInstall and AlwaysExtended. The same rule applies.
 #   controlPlane: added to networkPolicy.webhookFrom.
 #   egress:       added to networkPolicy.egress, for the cloud identity.
 eks:

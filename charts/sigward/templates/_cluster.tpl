@@ -4,7 +4,7 @@ empty text.
 */}}
 
 {{/*
-The present number of replicas. If an upgrade removes the field, Kubernetes resets it to 1, unless Helm uses server-side apply and the autoscaler
+The current number of replicas. If an upgrade removes the field, Kubernetes resets it to 1, unless Helm uses server-side apply and the autoscaler
 has taken over the field.
 */}}
 {{- define "sigward.runningReplicas" -}}

@@ -12,7 +12,7 @@
 {{- end }}
 
 {{/*
-No replica answers while `helm install` creates Sigward's resources in extraObjects. This condition lets a cluster administrator create exactly
+No replica responds while `helm install` creates Sigward's resources in extraObjects. This condition lets a cluster administrator create exactly
 these objects without the webhook, until the first upgrade. Replicas still check them when they read them: an invalid policy denies its images.
 */}}
 {{- define "sigward.firstPoliciesCondition" -}}

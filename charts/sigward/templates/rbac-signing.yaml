@@ -3,7 +3,7 @@
 {{- $name := printf "%s-signing" (include "sigward.name" .) -}}
 {{- $labels := include "sigward.labels" (list . "signing") -}}
 {{- if and $signing.keySecrets (or (eq .Values.rbac.secrets "Cluster") (has .Release.Namespace .Values.rbac.secretNamespaces)) }}
-{{- /* The advice keeps the present access to ConfigMaps: policies may read their keys there. */}}
+{{- /* The advice keeps the current access to ConfigMaps: policies may read their keys there. */}}
 {{- $rbac := .Values.rbac -}}
 {{- $others := without ($rbac.secretNamespaces | default list) .Release.Namespace -}}
 {{- $flags := $others | empty | ternary "--set rbac.secrets=None" (printf "--set 'rbac.secretNamespaces={%s}'" (join "," $others)) -}}

@@ -1,6 +1,6 @@
 {{/*
 Helm keeps the webhook's Service at an uninstall. Helm 3 deletes Services first and webhook configurations last. Argo CD deletes the configurations
-first only if they have their own sync wave. Until they are deleted, replicas that are shutting down still answer, and the API server reaches them
+first only if they have their own sync wave. Until they are deleted, replicas that are shutting down still respond, and the API server reaches them
 only through the Service.
 */}}
 apiVersion: v1

@@ -71,7 +71,8 @@ class Reservation:
 class _Waiting:
     """A reservation that waits for `count` units. It is in the queues of all namespaces that requested it.
 
-    During the wait, `requesters` calls `why` to explain a timeout, and `join` if a further namespace requests the lookup.
+    During the wait, `requesters` calls `why` to explain a timeout, and `join` if an additional namespace requests the
+    lookup.
     """
 
     budget: "Budget"

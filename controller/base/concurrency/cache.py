@@ -118,7 +118,7 @@ class SharedLookups(Generic[K, V]):
     """Lookups that run once for all callers with the same key.
 
     A lookup continues after the deadline of its callers, for at most `longest` seconds, so that the next attempt of the API
-    server finds the answer. If it fails, it fails for all callers that wait, and the next caller starts it again. If too
+    server finds the response. If it fails, it fails for all callers that wait, and the next caller starts it again. If too
     many lookups are running, a lookup waits in the queue of its namespace.
     """
 
@@ -173,7 +173,7 @@ class SharedLookups(Generic[K, V]):
 
         Args:
             key: Identifies the lookup.
-            lookup: Makes the answer for all namespaces that request it. It is called only if none is running for the key.
+            lookup: Makes the response for all namespaces that request it. It is called only if none is running for the key.
             deadline: The end of the caller's time.
             what: Names the host or the work in error messages; by default `registry`.
             registry: The registry whose share the lookup uses; empty for none.
@@ -181,7 +181,7 @@ class SharedLookups(Generic[K, V]):
             needed_by: The requesters of the caller, if it is a lookup itself (`Requesters.depending_on`).
 
         Raises:
-            Undecided: `Deadline` if there was no answer in time, `Busy` if Sigward itself used up the time or the queue is
+            Undecided: `Deadline` if there was no response in time, `Busy` if Sigward itself used up the time or the queue is
                 full, `Unreachable` if the caller does not wait for this registry; or the error of the lookup.
         """
         what = what or registry
@@ -189,7 +189,7 @@ class SharedLookups(Generic[K, V]):
         flight = self._flights.get(key)
         # `grace` is None unless the registry is known to be down and the calling task has chosen not to wait for it
         # (`unawaited.py`). Such a caller still waits until `grace` seconds after the start of the lookup, because the lookup
-        # may find the answer in the cache that the replicas share.
+        # may find the response in the cache that the replicas share.
         grace = grace_for(registry)
         if flight is None:
             # A new lookup is refused if its namespace has filled its share of the queue.
@@ -245,7 +245,9 @@ class SharedLookups(Generic[K, V]):
                 raise _delayed_error(flight, what, holder, delay) from None
             if busy := lag_error(what, self._max_seconds):
                 raise busy from None
-            raise Undecided(Code.UNREACHABLE, f"no answer within {self._max_seconds:g} s from {what}", source=what) from None
+            raise Undecided(
+                Code.UNREACHABLE, f"no response within {self._max_seconds:g} s from {what}", source=what
+            ) from None
 
     def _finish(self, key: K, task: asyncio.Task[V]) -> None:
         self._flights.pop(key, None)
@@ -262,7 +264,9 @@ class SharedLookups(Generic[K, V]):
 
 def _registry_down_error(registry: str) -> Undecided:
     """Return the error for a caller that does not wait for a registry that is known to be down (`unawaited.py`)."""
-    return Undecided(Code.UNREACHABLE, f"{registry} did not answer", source=registry, found="no answer to Sigward's probes")
+    return Undecided(
+        Code.UNREACHABLE, f"{registry} did not respond", source=registry, found="no response to Sigward's probes"
+    )
 
 
 def _queue_full_error(namespace: str, what: str) -> Undecided:
@@ -271,7 +275,7 @@ def _queue_full_error(namespace: str, what: str) -> Undecided:
 
 
 def _delayed_error(flight: _Flight[V], what: str, holder: str, delay: str) -> Undecided:
-    """Return the error for a lookup that Sigward itself delayed. It is no outage of the registry, which `holder` names."""
+    """Return the error for a lookup that Sigward itself delayed. It is not an outage of the registry, which `holder` names."""
     not_contacted = "; the registry was not contacted" if holder and not flight.running else ""
     return Undecided(Code.BUSY, f"timed out in the queue for {what}{not_contacted}: {delay}", source=what)
 
@@ -280,7 +284,7 @@ def _deadline_error(flight: _Flight[V], what: str) -> Undecided:
     """Return the error that names the slow hosts. They may be a token service or a storage service, and not the registry."""
     slow_hosts = flight.running.waiting_for if flight.running else ()
     source = ", ".join(slow_hosts) or what
-    return Undecided(Code.DEADLINE, f"no answer in time from {source}", source=source)
+    return Undecided(Code.DEADLINE, f"no response in time from {source}", source=source)
 
 
 async def wait_for_all(tasks: Collection[asyncio.Future[Any]], seconds: float | None) -> None:

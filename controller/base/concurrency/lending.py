@@ -41,7 +41,7 @@ class LendingBudget(Budget):
     async def unit(self, requesters: Requesters, holder: str = "") -> AsyncIterator[None]:
         """Hold a unit inside the block.
 
-        `holder` names a kind of work, such as "long answers". Within a namespace, the waiting kinds take turns.
+        `holder` names a kind of work, such as "long responses". Within a namespace, the waiting kinds take turns.
 
         Raises:
             RecalledError: The unit was recalled, and the block interrupted.

@@ -1,7 +1,7 @@
 """Measures the load of a replica: how far its event loop is behind, and how much work waits for its threads (ADR 0068).
 
 The *lag* is the time by which a timer of the event loop fires late. It has two causes: the process has too much to do, or
-the node gives it too little processor time. Either way, the answers of registries lie unread meanwhile.
+the node gives it too little CPU time. Either way, the responses of registries lie unread meanwhile.
 
 A context variable holds the `Load`, and lookups inherit it from their request. Commands and the operator have none.
 """
@@ -24,7 +24,7 @@ _TICK: Final = 0.1
 """Seconds between two measurements. So a steady lag of 0.1 s counts as half of the time."""
 _TIMER_ACCURACY: Final = 0.002
 _HARMLESS_LAG: Final = 0.05
-"""A shorter lag is usual on a node with other work, and no shortage of processor time."""
+"""A shorter lag is usual on a node with other work, and no shortage of CPU time."""
 _TURNS_UNTIL_HANDLER: Final = 4
 """A request reaches its handler within so many turns of the event loop after its arrival."""
 _RECENT_SECONDS: Final = 3.0
@@ -120,7 +120,7 @@ class Load:
 
     @property
     def lag(self) -> float:
-        """The present lag in seconds."""
+        """The current lag in seconds."""
         return max(self._recent_lags[-1], time.monotonic() - self._due)
 
     @property
@@ -130,7 +130,7 @@ class Load:
 
     @property
     def response_delay(self) -> float:
-        """By how many seconds an answer may be delayed: the longest lag of the last seconds."""
+        """By how many seconds a response may be delayed: the longest lag of the last seconds."""
         return self._lagging.longest_since(time.monotonic() - _RECENT_SECONDS)
 
     def lag_within(self, seconds: float) -> float:
@@ -166,7 +166,7 @@ def note_lost_time(seconds: float) -> None:
 
 
 def lag_error(source: str, waited: float, share: float = LOOKUP_LAG_SHARE) -> Undecided | None:
-    """Return `Busy` if the replica's own lag explains why `source` has not answered in the last `waited` seconds.
+    """Return `Busy` if the replica's own lag explains why `source` has not responded in the last `waited` seconds.
 
     Every timeout must be checked here before it counts as an outage. A tenant can cause lag, and must not get an image
     admitted by `onUnavailable: Warn` or with earlier evidence.
@@ -188,7 +188,7 @@ def _busy(source: str) -> Undecided:
 
 @contextmanager
 def in_backlog() -> Iterator[None]:
-    """Count the block as work of the current lookup that needs nothing but a thread and the processor."""
+    """Count the block as work of the current lookup that needs nothing but a thread and the CPU."""
     load = _CURRENT.get()
     if load is None:
         yield

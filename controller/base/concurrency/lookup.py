@@ -22,8 +22,8 @@ class Lookup:
         requesters: The namespaces that requested it.
         image_repository: The repository that holds the image, if the lookup searches a separate repository for its evidence.
             With None, the searched repository holds the image.
-        login_checks: State of the registry client: its checks that a login can read an image. Some registries answer 403 for
-            evidence that does not exist, and only after such a check does 403 mean "absent". The key identifies the
+        login_checks: State of the registry client: its checks that a login can read an image. Some registries respond with
+            403 for evidence that does not exist, and only after such a check does 403 mean "absent". The key identifies the
             credentials, the repository and the image.
         login_searches: State of the registry client, with the same keys: tasks that find out which login can read an image.
     """
@@ -49,7 +49,7 @@ class Lookup:
 
     @property
     def waiting_for(self) -> tuple[str, ...]:
-        """The hosts that have not answered yet. Error messages name them."""
+        """The hosts that have not responded yet. Error messages name them."""
         return tuple(sorted(set(self._waiting)))
 
     @contextmanager

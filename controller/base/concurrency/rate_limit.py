@@ -52,7 +52,7 @@ class FairRateLimit:
     Args:
         per_minute: The events per minute of all callers together.
         per_caller: The events per minute of a caller.
-        max_callers: The number of callers with a separate bucket. Further active callers share a single bucket.
+        max_callers: The number of callers with a separate bucket. Additional active callers share a single bucket.
         clock: Monotonic seconds.
     """
 

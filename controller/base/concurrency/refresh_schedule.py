@@ -10,7 +10,7 @@ _JITTER: Final = 0.1
 
 
 class RefreshSchedule:
-    """Gives the `interval` after a success. After a failure the pause is short, and doubles with each further failure."""
+    """Gives the `interval` after a success. After a failure the pause is short, and doubles with each additional failure."""
 
     def __init__(self, interval: float) -> None:
         self._interval = interval

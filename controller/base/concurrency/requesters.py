@@ -3,7 +3,7 @@
 `Requesters` travels with a lookup, and has two jobs. It tells a `Budget` (`budgets.py`) to which namespaces the lookup may
 be charged. And it records *delays*: times in which the lookup waits inside Sigward, for example in the queue of a budget.
 
-The delays matter after a timeout. If a registry does not answer, Sigward may use earlier evidence. It must not do so if
+The delays matter after a timeout. If a registry does not respond, Sigward may use earlier evidence. It must not do so if
 the lookup spent its time in a queue of Sigward, which a tenant can fill on purpose. `delay_within` tells the cases apart.
 
 A `Budget` limits concurrent work, and a *share* is the part of it that a single namespace may use.
@@ -209,4 +209,4 @@ class InternalDelay(NamedTuple):
         """Do nothing: the work does not depend on the namespaces."""
 
 
-CONFIRMING_ABSENCE: Final = InternalDelay("the registry answered 404, and Sigward is confirming that answer")
+CONFIRMING_ABSENCE: Final = InternalDelay("the registry responded with 404, and Sigward is confirming that response")

@@ -1,7 +1,7 @@
 """Which answer of a registry is the newest, if requests for the same thing overlap (law 2).
 
-Neither their starts nor their ends tell that: an answer may be slow, and a request may be repeated after an error. So an
-answer is *certain* only if no different answer has arrived since it was requested. All times are POSIX seconds.
+Neither their starts nor their ends tell that: a response may be slow, and a request may be repeated after an error. So a
+response is *certain* only if no different answer has arrived since it was requested. All times are POSIX seconds.
 """
 
 from collections.abc import Hashable
@@ -10,7 +10,7 @@ from msgspec import Struct
 
 
 class Sighting(Struct, frozen=True, gc=False):
-    """The answer that has arrived last.
+    """The response that has arrived last.
 
     Attributes:
         content: Identifies what it says.
@@ -26,7 +26,7 @@ class Sighting(Struct, frozen=True, gc=False):
 
 
 def next_sighting(last: Sighting | None, content: Hashable, asked_at: float, now: float) -> Sighting:
-    """Return the sighting of an answer that was requested at `asked_at`, and has just arrived."""
+    """Return the sighting of a response that was requested at `asked_at`, and has just arrived."""
     if last is None or last.time > now:  # from the future: the clock was set back
         return Sighting(content, now)
     if content != last.content:

@@ -1,4 +1,4 @@
-"""Lets a task start lookups in registries that do not answer, without waiting for them (ADR 0057).
+"""Lets a task start lookups in registries that do not respond, without waiting for them (ADR 0057).
 
 Sigward may know from its probes that a registry is down ("silent"). Waiting for the timeout of every lookup there would be
 wasted time. Inside `with not_awaiting(...)`, a task still starts such a lookup (`SharedLookups.join` in `cache.py`), but
@@ -19,7 +19,7 @@ class Unawaited(NamedTuple):
     Attributes:
         is_registry_down: Whether a registry is known not to answer.
         grace: Seconds for which the task still waits, counted from the start of the lookup. In this time, the cache that the
-            replicas share may supply the answer without the registry.
+            replicas share may supply the response without the registry.
     """
 
     is_registry_down: Callable[[str], bool]

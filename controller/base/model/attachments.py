@@ -98,7 +98,7 @@ class UnreadEntry:
 
     @cached_property
     def id(self) -> str:
-        """A hash of everything that determines the evidence. It stays the same when a tag gets further layers."""
+        """A hash of everything that determines the evidence. It stays the same when a tag gets additional layers."""
         descriptor = self.descriptor
         # The API and the fallback tag may describe the same manifest differently, and only the manifest itself counts.
         content = (descriptor.digest, descriptor.artifact_type) if self.is_referrer else descriptor
@@ -120,7 +120,7 @@ class UnreadEntry:
 
 
 class Gap(Struct, frozen=True):
-    """A *gap*: a source that did not answer, gave an invalid answer, or was read only in part.
+    """A *gap*: a source that did not respond, gave an invalid response, or was read only in part.
 
     It keeps "not read" from being taken for "does not exist". Evidence is *settled* if all its gaps are final.
 
@@ -131,13 +131,13 @@ class Gap(Struct, frozen=True):
             the next attempt may succeed.
         hides_attestations: Whether attestations stayed unread because other content used up a limit. An attacker may have
             pushed that content to hide a failing attestation, such as a newer scan.
-        unread: The entries that further rounds can read, in order.
+        unread: The entries that additional rounds can read, in order.
         per_round: The number of entries of `unread` that a round reads.
         weight: The memory of `unread` in bytes.
         unfetched: After a failed download: the digest of the referrer, or the digests of the blob and of its manifest.
             Every temporary gap must name here the listed entries that it has left unread. Earlier evidence relies on that.
         listed: The entry that could not be fetched.
-        holder: The digest of a holder, if the gap is only about further signatures of this holder. A requirement that
+        holder: The digest of a holder, if the gap is only about additional signatures of this holder. A requirement that
             needs just one trusted signature of the holder, and has it, can ignore the gap.
         kinds: The kinds of evidence that the gap may hide; empty for all that were searched.
     """

@@ -185,7 +185,7 @@ class Material(Struct, frozen=True, gc=False):
     Attributes:
         key_hint: The key that the signature names.
         certificate: The signer's certificate as stored (DER or PEM).
-        chain: Further certificates as stored (DER or PEM).
+        chain: Additional certificates as stored (DER or PEM).
         log_entries: The log entries of a bundle; for an unreadable entry, the reason.
         timestamps: RFC 3161 timestamps as stored.
         proofs_required: Whether every log entry needs an inclusion proof, as in bundles from version 0.2 on.

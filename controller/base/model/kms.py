@@ -1,4 +1,4 @@
-"""Names of keys in a key management service (KMS), and the answers of such a service.
+"""Names of keys in a key management service (KMS), and the responses of such a service.
 
 The names have the form of `cosign sign --key` (https://github.com/sigstore/sigstore/tree/main/pkg/signature/kms, `client.go`
 of the service). A name selects at most a cloud, a region and an Azure vault, and never another address. So a policy
@@ -120,8 +120,8 @@ def _invalid_name(uri: str, expected: str) -> Invalid:
 
 
 class DisabledKey(Struct, frozen=True):
-    """The answer that a key must not be used."""
+    """The response that a key must not be used."""
 
 
 KmsAnswer = str | DisabledKey | Reason
-"""The public key as PEM, or the answer that it is disabled, or the reason why there is no key."""
+"""The public key as PEM, or the response that it is disabled, or the reason why there is no key."""

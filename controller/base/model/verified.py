@@ -31,7 +31,7 @@ class Signer(Struct, frozen=True, gc=False):
         name: The signer's name for people.
         key: The SHA-256 (hex) of the public key that signed, if the format contains it. Two signers with the same key count
             only once. A signer may have several keys.
-        other_keys: Further keys of the signer, such as the subkeys of an OpenPGP key, in the same form as `key`.
+        other_keys: Additional keys of the signer, such as the subkeys of an OpenPGP key, in the same form as `key`.
         other_ids: Further IDs of an X.509 signer, whose `id` depends on the root that its chain ends at. Two signers with a
             common ID count only once.
         identity: The verified subject of the certificate; empty without a certificate.
@@ -109,7 +109,7 @@ class Verified(Struct, frozen=True, gc=False):
         format: The format of the evidence.
         predicate_type: The predicate type of an attestation.
         predicate: The decoded predicate of an attestation (a JSON value), or a `RemotePredicate` as its handle.
-        statement: Further members of the statement, by their names in CEL expressions.
+        statement: Additional members of the statement, by their names in CEL expressions.
         annotations: The signed annotations of a signature.
         valid_until: When the fact must be verified again (POSIX seconds).
         signed_name: The image name in an OpenPGP signature. The fact applies only to images with this name.
@@ -126,7 +126,7 @@ class Verified(Struct, frozen=True, gc=False):
         in_grace: The findings of a scan that only warn. The decision moves them here from `content`.
         subject_hashes: The SHA-256 digests (hex) by which the content of a document, such as an SBOM, names its image. If
             there are any, at least one must be a digest of this image.
-        platform_hashes: Further digests in the document, which need not belong to this image. They only help to find out
+        platform_hashes: Additional digests in the document, which need not belong to this image. They only help to find out
             which platform of an index it describes.
         payload_sha256: The SHA-256 (hex) of the statement's bytes.
         note: A remark for people about information that the statement lacks.
@@ -179,7 +179,7 @@ class UnreadableStatement(Refused):
     """A trusted signer made a statement about the image that is over a limit or cannot be parsed.
 
     `fact` has the reason as its `problem`. A requirement treats it as a failing statement. `cosigned` has such a fact for
-    every further trusted signer of the statement.
+    every additional trusted signer of the statement.
     """
 
     cosigned: tuple[Verified, ...] = ()

@@ -26,7 +26,7 @@ class Listener:
         self.port = int(servers[0].sockets[0].getsockname()[1])
 
     def close(self) -> None:
-        """Accept no further connection."""
+        """Accept no additional connection."""
         for server in self._servers:
             server.close()
 

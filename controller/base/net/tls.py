@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 LARGE_BUFFER: Final = 128 * 1024
-"""Bytes that a connection with long answers reads at once. The default in a Sigward server is 32 KiB."""
+"""Bytes that a connection with long responses reads at once. The default in a Sigward server is 32 KiB."""
 
 
 def client_context(cafile: str | Path | None = None, cadata: str | None = None) -> ssl.SSLContext:

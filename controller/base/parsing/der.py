@@ -27,7 +27,7 @@ SEQUENCE: Final = 0x30
 SET: Final = 0x31
 
 _LONG_FORM: Final = 0x80
-"""Set in the first octet of a length if further octets hold the real length."""
+"""Set in the first octet of a length if additional octets hold the real length."""
 _SIGN_BIT: Final = 0x80
 """Set in the first octet of a negative INTEGER."""
 _ARC_CONTINUES: Final = 0x80
@@ -37,7 +37,7 @@ _MAX_OID_OCTETS: Final = 64
 _MAX_INTEGER_OCTETS: Final = 64
 """A serial number has at most 20 (RFC 5280 section 4.1.2.2). Python cannot convert a huge number to text or a float."""
 _LONG_TAG: Final = 0x1F
-"""If these bits of a tag are all set, the tag number follows in further octets."""
+"""If these bits of a tag are all set, the tag number follows in additional octets."""
 _MAX_LENGTH_OCTETS: Final = 4
 _TIME_FORM: Final = re.compile(rb"(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.(?P<fraction>[0-9]{1,9}))?Z", re.ASCII)
 
@@ -143,7 +143,7 @@ def _has_redundant_first_octet(integer: bytes) -> bool:
 
 
 class Reader:
-    """Reads elements in order. Call `end` if further elements are an error."""
+    """Reads elements in order. Call `end` if additional elements are an error."""
 
     __slots__ = ("_data", "_position", "what")
 
@@ -155,7 +155,7 @@ class Reader:
 
     @property
     def has_more(self) -> bool:
-        """Whether there are further elements."""
+        """Whether there are additional elements."""
         return self._position < len(self._data)
 
     def next(self) -> Element:
@@ -213,7 +213,7 @@ class Reader:
         return tuple(elements)
 
     def end(self) -> None:
-        """Check that there are no further elements.
+        """Check that there are no additional elements.
 
         Raises:
             Refused: `Malformed`.

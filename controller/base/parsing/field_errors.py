@@ -23,7 +23,7 @@ from pydantic_core import ErrorDetails
 from controller.base.errors import Clues, Code, Invalid, Reason
 
 MAX_DESCRIBED_PROBLEMS: Final = 8
-"""How many problems a message describes. Further problems are only counted."""
+"""How many problems a message describes. Additional problems are only counted."""
 _MAX_VALUE_LENGTH: Final = 60
 _MAX_NAME_LENGTH: Final = 80
 _SEARCH_DEPTH: Final = 4

@@ -109,7 +109,7 @@ class CacheSettings(SettingsPart):
 
 
 class SharedCacheSettings(SettingsPart):
-    """A Valkey or Redis server through which replicas share the answers of registries."""
+    """A Valkey or Redis server through which replicas share the responses of registries."""
 
     host: str = Field(
         pattern=r"^([A-Za-z0-9_.-]+|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*)$",
@@ -127,7 +127,7 @@ class SharedCacheSettings(SettingsPart):
     outages: bool = Field(
         default=False, description="Let the operator also keep manifests and documents for outages on the server."
     )
-    timeout: Seconds = Field(default=0.5, description="Maximum time for an answer of the server, including connecting.")
+    timeout: Seconds = Field(default=0.5, description="Maximum time for a response of the server, including connecting.")
     wait: Seconds = Field(default=1.0, description="Maximum time that a lookup waits for the server and for other replicas.")
     retry_after: Seconds = Field(default=5.0, description="Time for which the server is not contacted after a failure.")
     clock_skew: Seconds = Field(
@@ -137,7 +137,7 @@ class SharedCacheSettings(SettingsPart):
     entry_bytes: int = Field(
         default=4 * MIB,
         ge=KIB,
-        description="Maximum size in bytes of the answers of a shared lookup, or of a compressed document for outages.",
+        description="Maximum size in bytes of the responses of a shared lookup, or of a compressed document for outages.",
     )
     buffer_bytes: int = Field(
         default=32 * MIB, ge=MIB, description="Maximum total size in bytes of entries that wait to be parsed or written."
@@ -175,7 +175,7 @@ class ImagePath(SettingsPart):
     )
     image: str | None = Field(default=None, description="In place of `template`: such a pointer to the name of an image.")
     optional: bool = Field(
-        default=False, description="Allow objects that lack a field on this path. Their Pods are still checked."
+        default=False, description="Allow objects that do not have a field on this path. Their Pods are still checked."
     )
 
     @model_validator(mode="after")
@@ -243,7 +243,7 @@ class Settings(SettingsPart):
         default=SecondOpinion.DISABLED,
         description=(
             "Verify keyless evidence with sigstore-python, too. `Report`: the operator reports disagreements about running "
-            "images. `Require`: such evidence counts only if both verifiers accept it. The chart's default is `Report`."
+            "images. `Require`: such evidence is accepted only if both verifiers accept it. The chart's default is `Report`."
         ),
     )
     kms: KmsSettings = Field(default_factory=KmsSettings, description="Public keys in key management services.")

@@ -118,7 +118,7 @@ class ClusterLimits(SettingsPart):
     )
     namespaces_told_apart: int = Field(
         default=1024,
-        description="Namespaces with limits of their own for Events and notifications. Further namespaces share a limit.",
+        description="Namespaces with limits of their own for Events and notifications. Additional namespaces share a limit.",
     )
     notifications: int = Field(
         default=256, description="Notifications that wait to be sent. Additional ones are dropped and counted."

@@ -66,10 +66,10 @@ class EvidenceLimits(SettingsPart):
         ),
     )
     signature_bytes: int = Field(
-        default=256 * KIB, description="Size of a signature's payload or bundle. A larger one does not count."
+        default=256 * KIB, description="Size of a signature's payload or bundle. A larger one is not accepted."
     )
     attestation_bytes: int = Field(
-        default=64 * MIB, description="Size of an attestation's envelope. A larger one does not count."
+        default=64 * MIB, description="Size of an attestation's envelope. A larger one is not accepted."
     )
     evidence_bytes_per_image: int = Field(
         default=64 * MIB,
@@ -78,7 +78,7 @@ class EvidenceLimits(SettingsPart):
         ),
     )
     annotation_bytes: int = Field(
-        default=64 * KIB, description="Size of a layer's annotation. Evidence with a longer one does not count."
+        default=64 * KIB, description="Size of a layer's annotation. Evidence with a longer one is not accepted."
     )
     large_payload_bytes: int = Field(
         default=256 * KIB, description="Larger payloads are verified in threads, in which namespaces take turns."
@@ -136,10 +136,10 @@ class EvidenceLimits(SettingsPart):
         ),
     )
     status_age: Seconds = Field(
-        default=300.0, description='Lifetime of the answer "not revoked" if it has no time for the next update.'
+        default=300.0, description='Lifetime of the response "not revoked" if it has no time for the next update.'
     )
     aws_signer_status_age: Seconds = Field(
-        default=600.0, description='Lifetime of the answer "not revoked" from AWS Signer.'
+        default=600.0, description='Lifetime of the response "not revoked" from AWS Signer.'
     )
     revocation_retry: Seconds = Field(
         default=60.0, description="Time until an unknown status is requested again, if the policy only reports it."

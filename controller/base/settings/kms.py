@@ -28,9 +28,10 @@ class KmsSettings(SettingsPart):
     """The refresh of public keys from key management services. It runs in the background, and no request waits for it."""
 
     refresh: Seconds = Field(
-        default=300.0, ge=1, description="Time between two refreshes. A disabled key counts for up to this time."
+        default=300.0, ge=1, description="Time between two refreshes. A disabled key is trusted for up to this time."
     )
     max_stale: Seconds = Field(
-        default=86400.0, description="Time after a failed refresh for which the last key still counts, until one succeeds."
+        default=86400.0,
+        description="Time after a failed refresh for which the last key is still trusted, until one succeeds.",
     )
     vault: VaultSettings | None = Field(default=None, description="The server for `hashivault://` and `openbao://`.")

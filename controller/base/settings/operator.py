@@ -67,7 +67,7 @@ class ReverificationSettings(SettingsPart):
     )
     probe: Seconds = Field(
         default=20.0,
-        description="Time between two checks whether the registries of running images answer. 0 turns the checks off.",
+        description="Time between two checks whether the registries of running images respond. 0 turns the checks off.",
     )
     exclude_namespaces: tuple[str, ...] = Field(
         default=(), max_length=256, description="Namespaces that are left out. List those that the webhook excludes."

@@ -4,7 +4,7 @@ Every field is a key of the setting `limits`, and a maximum unless it says other
 quantity. Input above a limit is rejected, unless the description states another effect.
 
 A ClusterTrustPolicy is written by an administrator. A TrustPolicy belongs to a namespace and is written by a tenant, so it
-has further limits.
+has additional limits.
 """
 
 from typing import Final

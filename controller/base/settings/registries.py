@@ -54,7 +54,7 @@ class RegistrySettings(SettingsPart):
         default=False,
         description=(
             "The `mirrors` together have all images and evidence that the cluster needs, so the registry itself is never "
-            "asked. Evidence that every mirror lacks counts as absent. A proxy cache is complete only if the registry "
+            "asked. Evidence that no mirror has is treated as absent. A proxy cache is complete only if the registry "
             "keeps all evidence in tags."
         ),
     )
@@ -190,7 +190,8 @@ class RootSettings(SettingsPart):
         ),
     )
     folder: Path | None = Field(
-        default=None, description="Folder that stores the refreshed roots across restarts. By default they are not stored."
+        default=None,
+        description="Directory that stores the refreshed roots across restarts. By default they are not stored.",
     )
     mirrors: dict[str, str] = Field(
         default_factory=dict,

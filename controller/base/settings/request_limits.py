@@ -45,11 +45,11 @@ class RequestLimits(SettingsPart):
     )
     deadline_margin: Seconds = Field(
         default=0.5,
-        description="Minimum part of the API server's timeout reserved for sending the answer. It grows under load.",
+        description="Minimum part of the API server's timeout reserved for sending the response. It grows under load.",
     )
     requests_in_flight: int = Field(default=2048, description="Simultaneous admission requests. Additional ones get `Busy`.")
     audit_wait: Seconds = Field(
-        default=0.2, description="Time that an answer waits for images that only policies in mode `Audit` match."
+        default=0.2, description="Time that a response waits for images that only policies in mode `Audit` match."
     )
     background_audits: int = Field(
         default=1024,
@@ -68,7 +68,7 @@ class RequestLimits(SettingsPart):
     lookup_timeout: Seconds = Field(
         default=60.0, description="Time of a lookup. It continues after the requests that wait for it have ended."
     )
-    # `signatureRepositories` is the policy field that names further repositories in which to search for evidence.
+    # `signatureRepositories` is the policy field that names additional repositories in which to search for evidence.
     further_share: float = Field(
         default=0.75,
         gt=0,
@@ -80,7 +80,7 @@ class RequestLimits(SettingsPart):
     )
     names_resolved: int = Field(default=32, description="Simultaneous resolutions of host names. Additional ones wait.")
     retries: int = Field(default=3, description="Retries after status 429, status 5xx or a broken connection.")
-    retry_base: Seconds = Field(default=0.1, description="Pause before the first retry. It doubles, with jitter.")
+    retry_base: Seconds = Field(default=0.1, description="Delay before the first retry. It doubles, with jitter.")
     retry_after_longest: Seconds = Field(
         default=5.0, description="Longest `Retry-After` that is awaited. With a longer one, there is no retry."
     )
@@ -94,7 +94,7 @@ class RequestLimits(SettingsPart):
     )
     cloud_login_timeout: Seconds = Field(default=5.0, description="Time to get credentials with a cloud identity.")
     cloud_login_pause: Seconds = Field(
-        default=2.0, description="Pause before Sigward asks again for cloud credentials after a failure."
+        default=2.0, description="Delay before Sigward asks again for cloud credentials after a failure."
     )
 
     # Lookups at the same time, and the shares of registries and namespaces

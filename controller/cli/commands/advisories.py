@@ -46,7 +46,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         default=[],
         type=options.path,
         metavar="PATH",
-        help="records in the OSV format: a JSON file, a folder or a zip archive; may be repeated",
+        help="records in the OSV format: a JSON file, a directory or a zip archive; may be repeated",
     )
     parser.add_argument(
         "--public-osv",
@@ -116,7 +116,7 @@ def _check_target(target: Path, inputs: Sequence[Path]) -> None:
         if str(target) == "-" or not str(target).isprintable() or (target.exists() and not target.is_file()):
             raise Invalid(Code.INVALID_USAGE, "is not the name of a regular file", field="-o", found=repr(str(target)))
         if not target.parent.is_dir():
-            raise Invalid(Code.INVALID_FILE, f"the folder {target.parent} does not exist", field="-o")
+            raise Invalid(Code.INVALID_FILE, f"the directory {target.parent} does not exist", field="-o")
         if target.exists() and any(path.exists() and target.samefile(path) for path in inputs):
             raise Invalid(Code.INVALID_USAGE, f"{target} is also an input", field="-o", expected="another file")
 

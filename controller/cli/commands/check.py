@@ -109,8 +109,8 @@ async def _find(client: "ClusterClient", arguments: argparse.Namespace) -> "Open
 
 async def _check_once(installation: "OpenStart") -> str | None:
     """Return why the check failed; None if it passed. After a passed dry run, a first installation begins to enforce."""
-    # During a rollout, an old replica may answer the dry run and hide a broken new replica. Read the state of the rollout
-    # first, because it may finish just after an old replica has answered.
+    # During a rollout, an old replica may respond to the dry run and hide a broken new replica. Read the state of the
+    # rollout first, because it may finish just after an old replica has responded.
     was_rolling_out = await _is_rolling_out(installation)
     if failure := await installation.check_and_enforce():
         is_first_installation = await installation.find_initial_role_binding()
@@ -118,7 +118,7 @@ async def _check_once(installation: "OpenStart") -> str | None:
         return f"The installation check failed. {state}\nLikely cause: {failure.cause}.\nFound: {failure.found}"
     if was_rolling_out:
         command = f"kubectl -n {installation.namespace} rollout status deployment/{installation.name}"
-        return f"The installation check failed: replicas of the earlier version still answer. Run: {command}"
+        return f"The installation check failed: replicas of the earlier version still respond. Run: {command}"
     return None
 
 

@@ -65,7 +65,7 @@ def _find_obsolete_files(folder: Path) -> list[Path]:
 
 
 def _check(folder: Path, obsolete: list[Path], definitions: tuple[Definition, ...]) -> int:
-    """Print the differences between the folder and the definitions, and return the exit status."""
+    """Print the differences between the directory and the definitions, and return the exit status."""
     differences = [f"{path}: this version has no such definition" for path in obsolete]
     for definition in definitions:
         path = folder / definition.file_name

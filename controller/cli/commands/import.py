@@ -73,7 +73,7 @@ def run(arguments: argparse.Namespace) -> int:
     """Print the policies and the notes, and return the exit status.
 
     Raises:
-        Invalid: A file cannot be read, or is no valid policy of a known tool.
+        Invalid: A file cannot be read, or is not a valid policy of a known tool.
     """
     limits = load(arguments.config).limits
     translation = Translation(limits, without=arguments.without, file_root=arguments.root, trust_store=arguments.trust_store)
@@ -94,7 +94,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _read(path: Path, limits: Limits) -> Iterator[Node]:
-    """Yield the documents of standard input, of a file, or of the files below a folder."""
+    """Yield the documents of standard input, of a file, or of the files below a directory."""
     if str(path) == STANDARD_INPUT:
         yield from read_documents(sys.stdin.buffer.read(limits.policy_file_bytes + 1), "standard input", limits)
         return
@@ -106,7 +106,7 @@ def _read(path: Path, limits: Limits) -> Iterator[Node]:
 
 
 def _find_policy_files(folder: Path) -> list[Path]:
-    """Return the YAML and JSON files below a folder, except hidden files."""
+    """Return the YAML and JSON files below a directory, except hidden files."""
     files = []
     for entry in sorted(folder.rglob("*")):
         is_hidden = any(part.startswith(".") for part in entry.relative_to(folder).parts)

@@ -50,7 +50,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         type=Path,
         metavar="FILE|DIR",
-        help="policies, exceptions and trusted roots, also in the folders below DIR (- for standard input)",
+        help="policies, exceptions and trusted roots, also in the directories below DIR (- for standard input)",
     )
     options.add_config(parser, "; only its limits, remap and matchOriginalNames are used")
     parser.add_argument("--strict", action="store_true", help="treat warnings as errors, except for expired exceptions")
@@ -112,10 +112,10 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
-    """Return the findings in all folders, except for the ignored rules.
+    """Return the findings in all directories, except for the ignored rules.
 
-    Folders may be for different clusters, so they are checked separately. But a policy may refer to a trusted root or key
-    in a different folder: `SharedObjects` supplies these documents.
+    Directories may be for different clusters, so they are checked separately. But a policy may refer to a trusted root or
+    key in a different directory: `SharedObjects` supplies these documents.
     """
     settings = load(arguments.config)
     limits, remap = settings.limits, settings.copies_with_one_name
@@ -126,7 +126,7 @@ def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
         files_of_folder = {_file_of(document.origin) for document in documents}
         from_other_folders = shared_objects.missing_from(documents)
         all_findings = lint.lint([*documents, *from_other_folders], limits, time.time(), arguments.within, remap)
-        # A finding in a document of a different folder is reported when that folder is checked.
+        # A finding in a document of a different directory is reported when that directory is checked.
         findings += [finding for finding in all_findings if _file_of(finding.origin) in files_of_folder]
     return [finding for finding in findings if finding.rule not in arguments.ignore]
 

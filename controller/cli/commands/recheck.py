@@ -122,7 +122,7 @@ async def _annotate(client: "ClusterClient", lease_path: str, annotations: Mappi
     """Write annotations. None removes one."""
     change = {"metadata": {"annotations": annotations}}
     try:
-        # `json()` is called only because it raises `Undecided` if the API server has answered with an error.
+        # `json()` is called only because it raises `Undecided` if the API server has responded with an error.
         (await client.request("PATCH", lease_path, change, content_type="application/merge-patch+json")).json()
     except Undecided as error:
         reason = error.reason

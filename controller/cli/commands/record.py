@@ -1,8 +1,8 @@
 """`sigward record`: store everything that an evaluation reads, so that `sigward test` needs no registry.
 
-A `Recorder` wraps the registry client and keeps every answer. This command first reads all evidence of the images through
-it. With `--policy` it then evaluates the images, which adds the lookups that only these policies cause. The folder is
-written at the end, and only if the registries have answered every lookup.
+A `Recorder` wraps the registry client and keeps every response. This command first reads all evidence of the images through
+it. With `--policy` it then evaluates the images, which adds the lookups that only these policies cause. The directory is
+written at the end, and only if the registries have responded to every lookup.
 """
 
 import argparse
@@ -48,19 +48,19 @@ from controller.verify import roots
 from controller.verify.formats import buildkit
 
 _OUTPUT_FORMATS: Final = frozenset({"json", "text", "html"})
-"""Values of `-o` in other commands. A folder with such a name is a mistake."""
+"""Values of `-o` in other commands. A directory with such a name is a mistake."""
 _EXAMPLES: Final = """\
   sigward record registry.example.com/shop/web:1.4 -o tests/records/signed
   sigward record registry.example.com/shop/web:1.4 --policy my-policies/ -o tests/records/signed
   sigward record -f images.txt --policy my-policies/ -o tests/records/shop --test tests/shop.test.yaml
 
-The folder is an OCI image layout with the manifests, referrers, signatures and attestations of the images, but without
+The directory is an OCI image layout with the manifests, referrers, signatures and attestations of the images, but without
 their layers. Its file record.json holds the lookups, also those that found nothing, the time and the trusted roots.
 With --policy, the images are also evaluated, so that the record has the data that only an evaluation reads, such as the
 revocation status of certificates, public keys in a KMS, and the feeds of advisories that the policies name.
 
 exit status: 0 recorded, 1 an image does not exist or is invalid, 2 wrong usage or input,
-             3 a registry did not answer, and nothing was written
+             3 a registry did not respond, and nothing was written
 """
 
 
@@ -102,12 +102,12 @@ def run(arguments: argparse.Namespace) -> int:
     """Record the images and return the exit status.
 
     Raises:
-        SigwardError: An image cannot be resolved, a registry does not answer, or the folder cannot be written.
+        SigwardError: An image cannot be resolved, a registry does not respond, or the directory cannot be written.
     """
     folder: Path = arguments.into
     if str(folder) in _OUTPUT_FORMATS:
         found = f"{folder}, an output format of other commands"
-        raise Invalid(Code.INVALID_USAGE, "is the folder for the record", field="-o", expected="a folder", found=found)
+        raise Invalid(Code.INVALID_USAGE, "is the directory for the record", field="-o", expected="a directory", found=found)
     settings = options.settings(arguments)
     check_empty(folder)
     if arguments.test:
@@ -190,7 +190,7 @@ async def record_evidence(recorder: Recorder, reference: Reference, settings: Se
     nested = await nested_indexes(recorder, reference.repository, image, settings.limits)
     entries = [entry for index in (image, *nested) for entry in index.manifests]
     platform_digests = [digest for _, digest in buildkit.platforms(entries)][: settings.limits.platforms_per_index]
-    # Errors are suppressed below, because the recorder has already seen them. It records a `Refused` as an answer. It adds
+    # Errors are suppressed below, because the recorder has already seen them. It records a `Refused` as a response. It adds
     # an `Undecided` to `recorder.unanswered`, and `run` then writes no record.
     for digest in platform_digests:
         with suppress(Refused, Undecided):
@@ -205,7 +205,7 @@ async def record_evidence(recorder: Recorder, reference: Reference, settings: Se
         with suppress(Refused, Undecided):
             # Some signatures cover the bytes of the manifest, so record it in the repository of the evidence, too.
             manifest = await recorder.resolve(Reference(evidence_repository, tag=None, digest=digest))
-            # Record the SBOMs and further documents that are stored without a signature.
+            # Record the SBOMs and additional documents that are stored without a signature.
             await discover_all_documents(recorder, evidence_repository, manifest, settings.limits)
 
 

@@ -1,4 +1,4 @@
-"""`sigward serve`: run the admission webhook, with the policies of a cluster or of a folder."""
+"""`sigward serve`: run the admission webhook, with the policies of a cluster or of a directory."""
 
 import argparse
 import asyncio
@@ -44,7 +44,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     """Add the arguments."""
     options.describe(
         parser,
-        "Run the admission webhook. It uses the policies of its cluster, or with --policies those of a folder\n"
+        "Run the admission webhook. It uses the policies of its cluster, or with --policies those of a directory\n"
         "and no cluster.",
         _EXAMPLES,
     )
@@ -98,7 +98,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _cluster_options(arguments: argparse.Namespace) -> ClusterOptions | None:
-    """Return the cluster of the policies; None if `--policies` names a folder."""
+    """Return the cluster of the policies; None if `--policies` names a directory."""
     if arguments.policies is None:
         if arguments.kubeconfig is None and not os.environ.get("KUBERNETES_SERVICE_HOST"):
             expected = "--policies DIR or --kubeconfig FILE outside of a Pod"

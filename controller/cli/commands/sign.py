@@ -56,7 +56,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     Raises:
         Invalid: An argument is wrong, or the cluster does not accept the request.
-        Undecided: The cluster or the signing service does not answer.
+        Undecided: The cluster or the signing service does not respond.
     """
     # `Reference.parse` and `read_spec` only validate, so that wrong input is reported before the cluster is contacted.
     Reference.parse(arguments.image)

@@ -51,8 +51,8 @@ _EXAMPLES: Final = """\
 exit status: 0 every image would be admitted, perhaps with a warning
              1 at least one image would be denied
              2 wrong usage or input
-             3 no image would be denied, but at least one result is unknown, or a policy in a subfolder matches
-With --without-key, 1 means that something depends on the key. With it and --where-trusted, 3 means an incomplete answer.
+             3 no image would be denied, but at least one result is unknown, or a policy in a subdirectory matches
+With --without-key, 1 means that something depends on the key. With it and --where-trusted, 3 means an incomplete result.
 """
 
 
@@ -168,7 +168,7 @@ def _enforce_summary(evaluation: evaluate.EvaluatedRequest) -> str:
     """Return a line such as "Enforce would refuse 2 workloads", with the same count as `sigward status --failing`.
 
     It is empty unless a policy in mode Audit or Warn admits an image that it would deny in mode Enforce. `report.verdict` is
-    the verdict in the present modes, and `report.enforced` is the verdict if all modes were Enforce.
+    the verdict in the current modes, and `report.enforced` is the verdict if all modes were Enforce.
     """
     reports = evaluation.reports
     if not any(report.enforced is Verdict.DENY and report.verdict is not Verdict.DENY for report in reports):

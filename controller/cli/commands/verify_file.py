@@ -31,7 +31,7 @@ _FLAGS: Final = {
     },
     "trusted signers": {
         "public_key": ("FILE", "public key (PEM or DER)"),
-        "policy": ("PATH", "file or folder with policies; all of their requirements must pass"),
+        "policy": ("PATH", "file or directory with policies; all of their requirements must pass"),
         "identity": ("SUBJECT", "the exact identity of a keyless signer"),
         "issuer": ("URL", "the OIDC issuer of this identity"),
         "trusted_root": ("FILE", "trusted root of a private Sigstore instance (JSON)"),
@@ -85,7 +85,7 @@ def run(arguments: argparse.Namespace) -> int:
                 expected = "one; a policy can have several"
                 raise Invalid(Code.INVALID_USAGE, "is given twice", field=_flag(name), expected=expected)
             fields[name] = values[0]
-    # A batch of one entry, at position 0, with paths relative to the current folder.
+    # A batch of one entry, at position 0, with paths relative to the current directory.
     return batch.report([batch_manifest.file_entry(0, fields)], Path(), arguments)
 
 

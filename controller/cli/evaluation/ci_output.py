@@ -34,7 +34,7 @@ def _parse_chart(text: str) -> Path:
     try:
         Path(text, "Chart.yaml").stat()
     except OSError:
-        raise argparse.ArgumentTypeError(f"expected a folder with a Chart.yaml, found {text!r}") from None
+        raise argparse.ArgumentTypeError(f"expected a directory with a Chart.yaml, found {text!r}") from None
     return Path(text)
 
 
@@ -86,10 +86,10 @@ def location(origin: str) -> tuple[str, int]:
 
 def _origin_in_chart(chart: Path, template: str) -> str:
     """Return `FILE:LINE` of a template. Helm reports no lines, so use the `image:` line if it is unique, or else line 1."""
-    # Helm writes `shop/templates/web.yaml`. Drop `shop`, the chart's name: the chart's folder may have another name.
+    # Helm writes `shop/templates/web.yaml`. Drop `shop`, the chart's name: the chart's directory may have another name.
     parts = Path(template).parts[1:]
     file = chart.joinpath(*parts)
-    # The template is outside the chart or is no file, for example in the archive of a subchart. Point to Chart.yaml.
+    # The template is outside the chart or is not a file, for example in the archive of a subchart. Point to Chart.yaml.
     if ".." in parts or not file.is_file():
         return f"{chart / 'Chart.yaml'}:1"
     lines = read_file(file, limit=MIB).splitlines()

@@ -126,7 +126,7 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
         yield from _lifted(result, before)
         if result.is_undecided:
             yield (
-                f"the result of policy {result.policy} is unknown, so the exception lifts its requirements unread: "
+                f"the result of policy {result.policy} is unknown, so the exception waives its requirements unread: "
                 f"{before.undecided_reason}"
             )
     yield from _unchecked_rules(before)
@@ -152,7 +152,7 @@ def _lifted(result: PolicyResult, report: Report) -> Iterator[str]:
     """Yield each reason for which the policy refuses the image without the exception."""
     given = causes_without_exceptions(report, lambda part: _denies(part, report))
     for cause in in_full(report, [cause for cause in given if result.policy in cause.policies]):
-        yield describe(cause) if not cause.policies else f"the exception lifts {describe(cause)}"
+        yield describe(cause) if not cause.policies else f"the exception waives {describe(cause)}"
 
 
 def _denies(result: PolicyResult | RequirementResult, report: Report) -> bool:
@@ -198,7 +198,7 @@ def _refusals_of(report: Report, snapshot: Snapshot) -> Iterator[_Refusal]:
         names = frozenset(requirement.name for requirement in result.requirements if _denies(requirement, report))
         if result.reason is not None:  # the policy has failed as a whole
             policy = next((policy for policy in snapshot.policies if policy.id == result.policy), None)
-            if policy is None:  # it is in a subfolder, and was not read
+            if policy is None:  # it is in a subdirectory, and was not read
                 continue
             names = names_of_all_requirements(policy) or frozenset({EVERY})
         yield _Refusal(str(report.reference.repository), str(report.digest), str(result.policy), tuple(sorted(names)))

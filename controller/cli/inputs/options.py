@@ -236,7 +236,7 @@ def add_metrics(parser: argparse.ArgumentParser, host: str, default: str) -> Non
 
 
 def path(text: str) -> Path:
-    """Parse a path. An empty text, such as a variable of the shell that is not set, would mean the current folder."""
+    """Parse a path. An empty text, such as a variable of the shell that is not set, would mean the current directory."""
     if not text:
         raise argparse.ArgumentTypeError("expected a path, found nothing")
     return Path(text)

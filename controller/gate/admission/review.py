@@ -1,7 +1,7 @@
-"""Read AdmissionReview requests, and write their answers (admission.k8s.io/v1 and v1beta1).
+"""Read AdmissionReview requests, and write their responses (admission.k8s.io/v1 and v1beta1).
 
 The bytes may come from an attacker, because callers are anonymous unless the API server has a client certificate. They are
-read in two steps. `read_header` reads the uid; without it the answer is HTTP 400. `read_review` reads the rest; if it
+read in two steps. `read_header` reads the uid; without it the response is HTTP 400. `read_review` reads the rest; if it
 fails, the request is denied under its uid.
 
 The names of JSON members are case-sensitive, as in the API server. Unknown fields are ignored.
@@ -61,7 +61,7 @@ _OPERATIONS: Final = {operation.value: operation for operation in Operation}
 
 
 class ReviewHeader(Struct, frozen=True):
-    """The apiVersion and uid for the answer. The rest of `document` is not checked yet."""
+    """The apiVersion and uid for the response. The rest of `document` is not checked yet."""
 
     version: str
     uid: str
@@ -191,7 +191,7 @@ def _is_free_of_duplicates(raw: bytes, encoded: bytes) -> bool:
     if encoded == raw.rstrip():  # usual for requests of the API server
         return True
     # A string in `raw` can spell a quotation mark as \u0022, which `encoded` spells as \". So count these too. The text
-    # \\u0022 is counted although it is no quotation mark. That is safe: a surplus in `raw` only makes this test fail.
+    # \\u0022 is counted although it is not a quotation mark. That is safe: a surplus in `raw` only makes this test fail.
     marks_in_raw = raw.count(b'"') + raw.count(b"\\u0022")
     return marks_in_raw == encoded.count(b'"')
 
@@ -264,7 +264,7 @@ def _invalid(message: str, *, field: str = "", expected: str = "", found: str = 
 
 
 class ReviewResponse(Struct, frozen=True):
-    """The content of an answer.
+    """The content of a response.
 
     Attributes:
         allowed: Whether the request is allowed.
@@ -304,7 +304,7 @@ def encode(header: ReviewHeader, answer: ReviewResponse) -> bytes:
 
 
 def fit_warnings(warnings: Sequence[str]) -> list[str]:
-    """Return the warnings that fit into the answer, without duplicates. The last warning counts the omitted warnings."""
+    """Return the warnings that fit into the response, without duplicates. The last warning counts the omitted warnings."""
     unique = list(dict.fromkeys(clean(warning, MAX_WARNING) for warning in warnings if warning))
     fitting: list[str] = []
     characters_left = MAX_WARNINGS - MAX_WARNING  # the rest is reserved for the last warning

@@ -17,7 +17,7 @@ def next_change(policy: CompiledPolicy, findings: Findings) -> float:
 
 
 def basis_of(cases: Iterable[tuple[CompiledPolicy, Findings]]) -> Basis:
-    """Return what the results of these policies rest on."""
+    """Return what the results of these policies are based on."""
     expires, revocable, packages = math.inf, set[object](), set[bytes]()
     for policy, image in cases:
         expires = min(expires, next_change(policy, image))

@@ -57,7 +57,7 @@ def short_name(origin: Origin) -> str:
 def registry_name(origin: Origin, fact: Verified) -> str:
     """Return the name by which a user can find an attestation in the registry, in order to delete it.
 
-    A referrer has a manifest of its own. An attestation under a tag shares its manifest with further attestations of the
+    A referrer has a manifest of its own. An attestation under a tag shares its manifest with additional attestations of the
     image, which must not be deleted. So its name is like `only layer 2 of REPOSITORY:sha256-ab12….att`.
     """
     if match := _IN_TAG.fullmatch(origin.place):

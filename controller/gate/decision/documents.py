@@ -133,7 +133,8 @@ def _is_faultless(rule: CompiledAttestation, fact: Verified) -> bool:
 def _is_about_other_image(fact: Verified, findings: Findings) -> bool:
     """Whether a document is certainly about a different image.
 
-    That is never certain if the registry did not answer for a manifest, because some digests of this image are then unknown.
+    That is never certain if the registry did not respond for a manifest, because some digests of this image are then
+    unknown.
     """
     return not findings.may_be_subject_of(fact) and not findings.unanswered_manifest
 

@@ -76,12 +76,12 @@ class Findings(Struct, frozen=True):
         digest: The digest of an image or index.
         children: The manifests that the index lists.
         pieces: Signatures and attestations with their results.
-        gaps: Failed lookups. If a gap `is_final`, Sigward rejected the registry's answer. Otherwise there was no answer.
+        gaps: Failed lookups. If a gap `is_final`, Sigward rejected the registry's response. Otherwise there was no response.
         unreadable: Attachments that are not in a known format.
         reference: The image's name after remapping. A signature for a name must be for this name. If None, such signatures
             never count.
         platforms: The platforms of the index; empty unless `depth` is at least `PLATFORM_MANIFESTS`.
-        aliases: Digests of the same bytes by further algorithms. A revoked alias revokes the image.
+        aliases: Digests of the same bytes by additional algorithms. A revoked alias revokes the image.
         config: The digest of the image's configuration, if its manifest was read.
         evidence: The evidence of each source. `for_requirement` selects from it the `pieces`, `gaps` and `unreadable`.
         index: For a platform, the digest of its index. A scan of the platform may name this digest instead of its own.
@@ -176,7 +176,7 @@ class Findings(Struct, frozen=True):
 
     @property
     def unanswered_manifest(self) -> Undecided | None:
-        """The error if the registry did not answer for the image's manifest or for that of a platform; otherwise None.
+        """The error if the registry did not respond for the image's manifest or for that of a platform; otherwise None.
 
         Some digests of the image are then unknown, so a document with an unknown digest may still be about it.
         """
@@ -213,12 +213,12 @@ class Findings(Struct, frozen=True):
 
     @property
     def unanswered_gaps(self) -> tuple[Gap, ...]:
-        """Lookups without an answer."""
+        """Lookups without a response."""
         return tuple(gap for gap in self.gaps if not gap.is_final)
 
     @property
     def rejected_gaps(self) -> tuple[Gap, ...]:
-        """Lookups with a rejected answer, for instance because of a limit. Their evidence is not simply missing."""
+        """Lookups with a rejected response, for instance because of a limit. Their evidence is not simply missing."""
         return tuple(gap for gap in self.gaps if gap.is_final)
 
     def verified_facts(self, authorities: Container[str] | None = None) -> Iterator[Verified]:

@@ -305,7 +305,7 @@ class PolicySelector:
         evaluated: list[CompiledPolicy] = []
         failed: list[tuple[CompiledPolicy, Reason]] = []
         uncertain: list[tuple[CompiledPolicy, Reason]] = []
-        cel_values: Mapping[str, Any] = {}  # the variables for the CEL expressions of the present policy
+        cel_values: Mapping[str, Any] = {}  # the variables for the CEL expressions of the current policy
         labels: list[tuple[str, str]] = []
         for policy in candidates.possible_in(workload.namespace, self._snapshot):
             if object_selector := policy.scope.object_selector:

@@ -5,7 +5,7 @@ A document *names* a platform if it contains the digest of its manifest or confi
 - `by_platform`: documents that name a platform.
 - `groups`: documents that name no platform. A group's documents contain the same *unknown* digests (`hashes`, often empty),
   which are not known to belong to the image or a platform. A group is *shared*, which means that it covers all platforms,
-  unless it names an index entry that is no platform, such as an artifact.
+  unless it names an index entry that is not a platform, such as an artifact.
 - `about_other_images`: documents that fail only because they describe another image. They are added to the evaluation of
   every platform and group, where a passing document can make up for them (`select: Any` or `Newest`).
 
@@ -18,7 +18,7 @@ An image is read only as far as needed (`Depth`). If a result depends on a part 
 the caller read more and evaluate the image again. `with_coverage` adds hints for the caller to a result, and leaves its
 outcome as it is. The hint `explained_at` is a depth that would only improve the message.
 
-Evidence is *unread* if the registry did not answer or a limit was reached. An index with unread evidence cannot pass,
+Evidence is *unread* if the registry did not respond or a limit was reached. An index with unread evidence cannot pass,
 because that evidence might be a failing document, and the only document about its platform.
 """
 
@@ -94,7 +94,7 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
         explained_at = Depth.DIGEST
     else:
         explained_at = Depth.MANIFEST  # the advice in a refusal is different for an index
-    # The result also rests on the evidence that made each group pass.
+    # The result also is based on the evidence that made each group pass.
     deciding_evidence = combine_results([result, *group_results]).deciding_evidence
     result = _withhold_pass_if_unread(replace(result, deciding_evidence=deciding_evidence), unread_result)
     return with_coverage(result, explained_at=explained_at)
@@ -194,7 +194,7 @@ def _make_uncertain_failures_undecided(
     read_platforms = {platform.name for platform in findings.platforms if isinstance(platform.findings, Findings)}
     final_results = []
     for result in results:
-        # All digests of a platform that was read are known, so no further document can join the documents that name it.
+        # All digests of a platform that was read are known, so no additional document can join the documents that name it.
         is_group_complete = result.platform in read_platforms and not result.coverage.is_shared
         if result.outcome is Outcome.FAILED and not is_group_complete:
             final_results.append(replace(task.unreadable_result(error), platform=result.platform))

@@ -20,7 +20,7 @@ _OUTCOME_MESSAGES: Final = {
     Clue.SAYS_UNDECIDED: "could not be decided",
 }
 _MAX_NAMES: Final = 3
-"""How many names a list shows. Further names are only counted."""
+"""How many names a list shows. Additional names are only counted."""
 
 _PREDICATE_HINTS: Final = ("dev.sigstore.bundle.predicateType", "predicateType")
 _CONTENT_HINT: Final = "dev.sigstore.bundle.content"
@@ -142,7 +142,7 @@ def _most_helpful(refusals: Sequence[Reason]) -> Reason:
 def undecided_reason(
     findings: Findings, results: Iterable[AuthorityResult], expected: str, manifest_error: Undecided | None = None
 ) -> Reason | None:
-    """Return a reason if a lookup, a verification or a needed manifest has no answer; otherwise None.
+    """Return a reason if a lookup, a verification or a needed manifest has no response; otherwise None.
 
     A lookup is reported before a verification, and a verification before the manifest.
     """
@@ -159,7 +159,7 @@ def undecided_reason(
 
 
 def rejected_lookup_reason(findings: Findings, expected: str) -> Reason | None:
-    """Return a reason if the registry's answer to a lookup was rejected, for example at a limit; otherwise None.
+    """Return a reason if the registry's response to a lookup was rejected, for example at a limit; otherwise None.
 
     The evidence might have been in that answer, so the requirement is reported as failed, and not as missing.
     """

@@ -130,7 +130,7 @@ class DecidingEvidence(Struct, frozen=True, gc=False):
 
     Attributes:
         evidence: The IDs of the evidence that decided. Deleting any other evidence would not change the outcome.
-        needs_all_statements: Whether a further statement could turn a pass into a failure.
+        needs_all_statements: Whether an additional statement could turn a pass into a failure.
     """
 
     evidence: frozenset[str] = frozenset()
@@ -362,11 +362,11 @@ class EvidencePlaces(Struct, frozen=True, gc=False):
 
 
 class OutageNeeds(Struct, frozen=True, gc=False):
-    """The keys of the stored answers with which a replica can repeat an evaluation in an outage (ADR 0023).
+    """The keys of the stored responses with which a replica can repeat an evaluation in an outage (ADR 0023).
 
     Attributes:
         scope: Identifies the logins.
-        to_start: The answers without which a policy denies.
+        to_start: The responses without which a policy denies.
         further: The remaining answers of the evaluation.
         has_failures: Whether a source has failed, so that keys may be missing.
         is_start_in_doubt: Whether that has left a policy undecided that can deny.
@@ -380,7 +380,7 @@ class OutageNeeds(Struct, frozen=True, gc=False):
 
 
 class Basis(Struct, frozen=True, gc=False):
-    """What a report rests on.
+    """What a report is based on.
 
     Attributes:
         expires: When the result may change although the policies and the evidence do not (POSIX seconds).
@@ -412,7 +412,7 @@ class Report(Struct, frozen=True, gc=False):
         places: Where evidence is searched. Set only if the image did not pass, and `remap` or `mirrors` applies to it.
         registry_digest: The digest of the tag in the registry. Set only for a denied image that the registry lacks, and that
             has no evidence: a mirror has then answered for the tag.
-        mirrors: Set if a result rests on mirrors alone, or a mirror has rejected the credentials.
+        mirrors: Set if a result is based on mirrors alone, or a mirror has rejected the credentials.
         outage_needs: Set only by the operator, for the store for outages.
         lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.
         earlier_problem: What has kept the earlier evidence from admitting, for people; empty if it was not stored.

@@ -176,7 +176,7 @@ def _evaluate_digests(rule: CompiledDigests, findings: Findings) -> Evaluation:
 
 
 def _summarize_warnings(facts: Sequence[Verified]) -> Reason | None:
-    """Return the first warning of the passing facts, with the number of further warnings; None if there is no warning.
+    """Return the first warning of the passing facts, with the number of additional warnings; None if there is no warning.
 
     A fact has a warning if a Notary Project verification level only logs a failure, such as an expired signature.
     """

@@ -48,5 +48,5 @@ def is_treated_as_revoked(policy: CompiledPolicy, manifest_error: Refused | Unde
     """
     if isinstance(manifest_error, Refused) or manifest_error.reason.code in NO_OUTAGE:
         return True
-    # A tenant could cause a rejected login by withholding the pull secret. A policy can say that this is no outage.
+    # A tenant could cause a rejected login by withholding the pull secret. A policy can say that this is not an outage.
     return manifest_error.reason.code is Code.UNAUTHORIZED and policy.revoked.requires_access

@@ -1,6 +1,6 @@
 """The conditions that `signature` puts on each signature: its validations, its annotations, the name in it, and its age.
 
-An `AuthorityResult` is the answer of one authority for one stored signature or attestation. Its `verification` is either
+An `AuthorityResult` is the response of one authority for one stored signature or attestation. Its `verification` is either
 facts or an error.
 
 A single signature must meet all conditions. So the `check_*` functions are applied in turn, and each keeps only the
@@ -70,7 +70,7 @@ def check_annotations(result: AuthorityResult, rule: CompiledSignature) -> Autho
     signatures = _signatures(result)
     if not signatures:
         return result
-    # `<=` tests for a subset: the signature may have further annotations.
+    # `<=` tests for a subset: the signature may have additional annotations.
     accepted = tuple(fact for fact in signatures if rule.annotations.items() <= fact.annotations.items())
     if accepted:
         return replace(result, verification=accepted)

@@ -37,7 +37,7 @@ class Selection(Struct, frozen=True):
         failing: The statements with which it fails.
         deciding: The statements on which the outcome rests. If any of them is deleted from the registry, a cached outcome
             may be wrong.
-        needs_all: Whether all statements must be read before a pass counts, because a further statement could fail it.
+        needs_all: Whether all statements must be read before a pass counts, because an additional statement could fail it.
     """
 
     passing: tuple[Verified, ...] = ()
@@ -165,7 +165,7 @@ def _select_any(facts: Sequence[Verified]) -> Selection:
     passing = tuple(fact for fact in facts if fact.problem is None)
     if not passing:  # `deciding` stays empty, because no deletion can turn this failure into a pass
         return Selection(failing=tuple(facts), needs_all=False)
-    # The pass must rest on an SBOM with components: left alone, an empty SBOM would not outvote a failing SBOM.
+    # The pass must are based on an SBOM with components: left alone, an empty SBOM would not outvote a failing SBOM.
     not_empty = tuple(fact for fact in passing if fact.content != EMPTY_SBOM_CONTENT)
     return Selection(passing=passing[:1], deciding=not_empty[:1], needs_all=False)
 

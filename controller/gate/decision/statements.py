@@ -76,9 +76,9 @@ def evaluate_attestation(
 ) -> Evaluation:
     """Evaluate a requirement for statements.
 
-    With `select: Any`, a single passing statement is enough, and no further evidence changes the outcome. `Newest` and `All`
-    also depend on failing statements. So they do not pass while evidence is unread: otherwise an attacker could push so much
-    evidence that a limit hides a failing statement. A registry that hides a statement is not detected.
+    With `select: Any`, a single passing statement is enough, and no additional evidence changes the outcome. `Newest` and
+    `All` also depend on failing statements. So they do not pass while evidence is unread: otherwise an attacker could push
+    so much evidence that a limit hides a failing statement. A registry that hides a statement is not detected.
     """
     results = statement_results(policy, rule, findings, revoked)
 
@@ -104,16 +104,18 @@ def evaluate_attestation(
     selection = select_statements(rule, facts)
     deciding_ids = frozenset(fact.evidence for fact in selection.deciding)
     deciding_evidence = deciding_vex | DecidingEvidence(deciding_ids, needs_all_statements=selection.needs_all)
-    # `cosign sign` may write a plain signature as a statement. It is no attestation, so the report leaves it out.
+    # `cosign sign` may write a plain signature as a statement. It is not an attestation, so the report leaves it out.
     attestation_results = [result for result in results if reasons.stated_type(result) != COSIGN_SIGN_PREDICATE]
     own_checks = document_checks(attestation_results, partial(is_document, rule), facts, selection.failing)
-    trusted_vex = {check.evidence for check in vex_checks if check.signer}  # it is no scan, but not of a wrong type either
+    trusted_vex = {
+        check.evidence for check in vex_checks if check.signer
+    }  # it is not a scan, but not of a wrong type either
     checks = (*(check for check in own_checks if check.signer or check.evidence not in trusted_vex), *vex_checks)
     if revoked and not selection.passing:  # nobody must be advised to attest an image that a revoked key has signed
         signatures = [result for result in results if reasons.stated_type(result) == COSIGN_SIGN_PREDICATE]
         checks += tuple(each for each in explain_results(signatures, bool) if each.is_revoked or each.names_revoked_key)
 
-    # 3. Find out whether evidence is unread, because a lookup has no answer or because of a limit.
+    # 3. Find out whether evidence is unread, because a lookup has no response or because of a limit.
     kind = _KINDS[type(rule)]
     types = " or ".join(rule.predicate_types[:_MAX_TYPES_IN_MESSAGE])
     expected = f"{kind.description} of type {types} by {reasons.describe_authorities(policy, rule.of)}"
@@ -142,7 +144,9 @@ def evaluate_attestation(
             deciding_evidence=deciding_evidence,
             has_document=has_document,
         )
-    is_certain_failure = bool(selection.failing) and rule.select is Select.ALL  # no further statement could make up for it
+    is_certain_failure = (
+        bool(selection.failing) and rule.select is Select.ALL
+    )  # no additional statement could make up for it
     if undecided_reason and not is_certain_failure:
         return Evaluation(kind.field, Outcome.UNDECIDED, undecided_reason, checks)
     if selection.failing:
@@ -251,7 +255,7 @@ def _check_subjects(facts: Sequence[Verified], findings: Findings) -> tuple[list
     image. Image names in a document prove nothing and are ignored.
 
     Returns:
-        The checked facts, and an error if a fact was left out. That happens if the registry did not answer for a manifest
+        The checked facts, and an error if a fact was left out. That happens if the registry did not respond for a manifest
         of the image: some digests of the image are then unknown, so the fact can neither pass nor fail.
     """
     checked_facts: list[Verified] = []
@@ -329,7 +333,7 @@ def _refused_statement_reason(rule: CompiledAttestation, results: Sequence[Autho
 def _missing_reason(
     rule: CompiledAttestation, results: Sequence[AuthorityResult], expected: str, findings: Findings
 ) -> Reason:
-    """Describe the existing evidence: statements of this type that do not count, or verified statements of further types."""
+    """Describe the existing evidence: statements of this type that do not count, or verified statements of additional types."""
     rejected = [result for result in results if not result.facts and _may_have_required_type(rule, result)]
     reason = reasons.no_valid_evidence_reason(rejected, findings, expected)
     attestations = [fact for result in results for fact in result.facts if fact.claim is Claim.ATTESTATION]
@@ -346,7 +350,7 @@ def _missing_reason(
         other_types = reasons.shorten(sorted({_describe_type(fact) for fact in attestations}))
         reason = reasons.summary(Clue.SAYS_MISSING, Code.WRONG_PREDICATE_TYPE, expected, f"only {other_types}")
         reason = reason.noting(Clue.OTHER_TYPES, other_types)
-        # A plain SBOM has a type that scans may have, too. That is no mistake worth a remark.
+        # A plain SBOM has a type that scans may have, too. That is not a mistake worth a remark.
         if isinstance(rule, CompiledSbom) and (unfit := next(filter(_is_other_content, attestations), None)):
             return reason.noting(Clue.REMARK, f"it has only {_describe_type(unfit)}")
     return reason

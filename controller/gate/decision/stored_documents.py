@@ -123,7 +123,7 @@ def _add_evidence(findings: Findings, evidence: VerifiedEvidence) -> Findings:
 def _documents_in(
     task: Task, rule: CompiledAttestation, findings: Findings, places: Sequence[DocumentPlace]
 ) -> VerifiedEvidence:
-    """Return the documents in these places, from the image's repository and the policy's further repositories."""
+    """Return the documents in these places, from the image's repository and the policy's additional repositories."""
     pieces: dict[str, VerifiedPiece] = {}
     gaps: list[Gap] = []
     unused_documents: list[UnusedDocument] = []
@@ -141,9 +141,9 @@ def _documents_in(
 
 
 def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) -> tuple[Gap, ...]:
-    """Return the gaps, except failed lookups of further signatures of a holder that already has a trusted signature.
+    """Return the gaps, except failed lookups of additional signatures of a holder that already has a trusted signature.
 
-    `gap.holder` is the holder's digest if the gap hides only signatures of that holder. With `select: Any`, a further
+    `gap.holder` is the holder's digest if the gap hides only signatures of that holder. With `select: Any`, an additional
     signature would only prove the same documents again. With `Newest` and `All`, its time or its signer may fail the
     requirement, so all gaps stay.
     """

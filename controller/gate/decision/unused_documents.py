@@ -31,7 +31,7 @@ def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings
         example = in_unaccepted_storage[0]
         # A document in an index also has a manifest of its own, which may be the one that is signed.
         ways = dict.fromkeys(way for way in (example.place.stored_as, StoredAs.SIGNED_MANIFEST) if way not in rule.stored_as)
-        found = f"a document in {_describe_holder(example)}, which counts only with storedAs: {' or '.join(ways)}"
+        found = f"a document in {_describe_holder(example)}, which is accepted only with storedAs: {' or '.join(ways)}"
         reason = append_found(reason, found).noting(Clue.NEEDS_STORED_AS, example.place.stored_as)
     return reason if documents else _mention_unknown_types(reason, rule, findings)
 

@@ -65,7 +65,7 @@ class Decision:
         )
 
     def of_policy(self, policy: CompiledPolicy, findings: Findings, platform_aliases: Sequence[Digest] = ()) -> PolicyResult:
-        """Return the result of a policy with its evidence. `platform_aliases` are further digests that it may revoke."""
+        """Return the result of a policy with its evidence. `platform_aliases` are additional digests that it may revoke."""
         result = None
         if policy.revoked.digests:  # even a policy that fails without evaluation denies its revoked digests
             image_digests = (findings.digest, *findings.aliases)
@@ -80,8 +80,8 @@ class Decision:
     def of_unread(self, policy: CompiledPolicy, digest: Digest | None, error: Refused | Undecided | None) -> PolicyResult:
         """Return the result of a policy for an image with an unknown digest or manifest.
 
-        If the image does not exist or the registry's answer is invalid, the policy fails. If the registry does not answer,
-        it is undecided, and `onUnavailable` applies. `error` is None if no policy has needed a lookup.
+        If the image does not exist or the registry's response is invalid, the policy fails. If the registry does not
+        respond, it is undecided, and `onUnavailable` applies. `error` is None if no policy has needed a lookup.
         """
         result = check_revoked(policy, [digest] if digest else [])
         if result is None:

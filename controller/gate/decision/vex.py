@@ -105,7 +105,7 @@ class VexStatements:
         """Return the OpenVEX documents on which the result of these scans depends, for the caches.
 
         If a document is unreadable, nothing is suppressed, and the result depends on this document alone.
-        `needs_all_statements` says that a further document could turn a pass into a failure, by canceling a suppression.
+        `needs_all_statements` says that an additional document could turn a pass into a failure, by canceling a suppression.
         """
         # The `content` of a scan is its findings. OpenVEX matters only for a scan that has findings and no other problem.
         if not any(scan.content and scan.problem is None for scan in scans):
@@ -157,7 +157,9 @@ class VexStatements:
         # A statement may suppress the finding through an alias, without naming it.
         edition = next(editions, next(iter(self._last_editions.values())))
         more = f" (+{len(dropped) - 1} more)" if len(dropped) > 1 else ""
-        message = f"the later OpenVEX document {short_name(edition.origin)} lacks the statement for {dropped[0].id}{more}"
+        message = (
+            f"the later OpenVEX document {short_name(edition.origin)} is missing the statement for {dropped[0].id}{more}"
+        )
         found = (
             f"the document in {registry_name(edition.origin, edition).removeprefix('only ')}, with the same @id and version"
         )

@@ -100,7 +100,7 @@ async def resolve_artifact(image: Reference, source: Source) -> Artifact:
 
     Raises:
         Refused: The image does not exist, is not a feed, or is too large.
-        Undecided: The registry did not answer.
+        Undecided: The registry did not respond.
     """
     manifest = await source.resolve(image)
     if (found := _artifact_type(manifest)) not in ARTIFACT_TYPES:
@@ -141,7 +141,7 @@ async def verify_signature(
 
     Raises:
         Refused: The artifact is revoked, or has no valid signature of the authority.
-        Undecided: The registry did not answer, or a key or trusted root of the authority is unavailable.
+        Undecided: The registry did not respond, or a key or trusted root of the authority is unavailable.
     """
     # The digests are compared here. The gate would ask for the manifest, which the kept answers of a feed may lack.
     revoked = signer.policies[0].revoked
@@ -200,7 +200,7 @@ async def download_file(artifact: Artifact, source: Source) -> bytes:
 
     Raises:
         Refused: The file is missing, or has another digest.
-        Undecided: The registry did not answer.
+        Undecided: The registry did not respond.
     """
     return await source.blob(artifact.repository, artifact.file, limit=MAX_FILE_BYTES)
 

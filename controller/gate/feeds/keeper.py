@@ -144,7 +144,7 @@ class _Keeper:
         telemetry.set_feed(name, self._age, lambda: self._age() > self._max_age)
 
     def define(self, definition: _Definition, signer: Snapshot, max_age: float, recorded: Build | None) -> None:
-        """Follow the present version of the AdvisoryFeed. `recorded` is the newest build in its status."""
+        """Follow the current version of the AdvisoryFeed. `recorded` is the newest build in its status."""
         self._max_age = max_age
         previous, self._definition = self._definition, definition
         if previous and not definition.is_written_like(previous):
@@ -271,7 +271,7 @@ class _Keeper:
 
         Raises:
             Refused: The file is missing, damaged, dated in the future, or older.
-            Undecided: The registry did not answer.
+            Undecided: The registry did not respond.
         """
         if self._rejected and self._rejected.artifact == artifact and self._clock() < self._rejected.until:
             reason = self._rejected.reason

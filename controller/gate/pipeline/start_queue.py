@@ -1,6 +1,6 @@
 """Lets a replica finish the evaluations that it has started before it starts more (ADR 0068).
 
-Only an image without a cached report comes here. It waits for the processor alone: a started evaluation holds no place in
+Only an image without a cached report comes here. It waits for the CPU alone: a started evaluation holds no place in
 this queue, so a registry that hangs delays no other image.
 
     the image's policies read    it starts
@@ -27,17 +27,17 @@ _BACKLOG_OF_NAMESPACE: Final = 2
 _BACKLOG: Final = 4 * _BACKLOG_OF_NAMESPACE
 """No image with attestations starts while the threads have so much work. Fewer than four namespaces cannot fill it."""
 _SHORTEST_PAUSE: Final = 0.003
-"""Seconds between the starts of two images with attestations, about the least processor time that such an image needs.
+"""Seconds between the starts of two images with attestations, about the least CPU time that such an image needs.
 
 The size of its payloads is known only some round trips later. Without a pause, a whole burst would have started by then.
 """
 _QUIET: Final = 0.5
 """After so many seconds without such an image, the next starts at once."""
 _MOST_OTHER_WORK: Final = 0.25
-"""After so much processor time an image starts although the loop is not idle, so that known images cannot block it."""
+"""After so much CPU time an image starts although the loop is not idle, so that known images cannot block it."""
 _IDLE_CHECK: Final = 0.001
 _IDLE_WORK: Final = 0.0004
-"""The loop is idle if it uses less processor time than `_IDLE_WORK` within `_IDLE_CHECK` seconds."""
+"""The loop is idle if it uses less CPU time than `_IDLE_WORK` within `_IDLE_CHECK` seconds."""
 _REVIEWS: Final = (0.4, 0.6, 0.75)
 """After these shares of its time, an image stops waiting if more images wait than can still start.
 
@@ -51,7 +51,7 @@ _SHORT_LINE: Final = 8
 _LEAST_TIME_IN_LAGS: Final = 2
 """An image behind more than `_SHORT_LINE` others gets `Busy` at once if its time is below so many `Load.unread_seconds`.
 
-Waiting would cost as much processor time as its answer, and the replica needs that time for the other answers.
+Waiting would cost as much CPU time as its answer, and the replica needs that time for the other answers.
 """
 
 _Start = asyncio.Future[None]

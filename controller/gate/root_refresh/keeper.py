@@ -159,7 +159,7 @@ class RootKeeper:
             )
 
     async def close(self) -> None:
-        """Wait a moment for a running refresh, cancel it, and delete the temporary folder."""
+        """Wait a moment for a running refresh, cancel it, and delete the temporary directory."""
         if self._running is not None:
             await asyncio.wait({self._running}, timeout=_CLOSE_TIMEOUT)
         if self._running is not None:  # `_clear_running` has set it to None if the refresh ended during the wait
@@ -213,7 +213,7 @@ class RootKeeper:
         return Refreshed(name, changed=False, failure=reason)
 
     def _folder(self, root_mirror: Mirror) -> Path:
-        """Return the mirror's folder. It is temporary unless the settings name a folder."""
+        """Return the mirror's directory. It is temporary unless the settings name a directory."""
         base = self._settings.folder
         if base is None:
             if self._temporary_folder is None:

@@ -87,7 +87,7 @@ def fetch(mirror: Mirror, folder: Path, timeout: float, limits: Limits) -> bytes
 
     Args:
         mirror: The repository.
-        folder: A folder for this mirror alone. It is created if necessary.
+        folder: A directory for this mirror alone. It is created if necessary.
         timeout: The limit for the whole refresh in seconds.
         limits: Its `trusted_root_bytes` is the largest allowed size of the trusted root.
 
@@ -135,7 +135,7 @@ class _Fetcher(FetcherInterface):
 
     def __init__(self, mirror_url: str, timeout: float, proxy: ProxySettings | None = None) -> None:
         self._deadline = time.monotonic() + timeout
-        # For a `file:` URL, the folder of the repository, outside of which nothing is read. None for HTTP.
+        # For a `file:` URL, the directory of the repository, outside of which nothing is read. None for HTTP.
         self._local_folder = Path(unquote(urlsplit(mirror_url).path)).resolve() if mirror_url.startswith("file:") else None
         self._socket_timeout = max(1, min(int(timeout), _MAX_SILENCE))
         self._proxies = Proxies(proxy)
@@ -192,7 +192,7 @@ class _Fetcher(FetcherInterface):
                     raise SlowRetrievalError("the refresh took too long")
                 yield chunk
         except urllib3.exceptions.HTTPError as error:
-            raise DownloadError("the answer is incomplete") from error
+            raise DownloadError("the result is incomplete") from error
         finally:
             response.close()
 

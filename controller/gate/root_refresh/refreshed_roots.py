@@ -5,7 +5,7 @@ TrustRoot object defines, it also has the URL of the TUF repository.
 
 A root is looked up in this order:
 1. In its `RootKeeper`, which refreshes it in the background.
-2. In the folder where an earlier process saved it.
+2. In the directory where an earlier process saved it.
 3. Among the versions that are built into Sigward.
 
 The caller passes the roots to `set_refreshed` whenever the policies change. Compiled policies contain their roots, so they
@@ -89,7 +89,7 @@ class RefreshedRoots:
         self._clock = clock
         self._proxy = proxy
         self._built_in_roots: dict[str, TrustedRoot] = {}  # the built-in versions that were parsed so far
-        self._saved_roots: dict[RootSource, StoredRoot | None] = {}  # None if the folder has no valid root
+        self._saved_roots: dict[RootSource, StoredRoot | None] = {}  # None if the directory has no valid root
         self._keepers: dict[RootSource, RootKeeper] = {}
         self._running: dict[RootSource, asyncio.Task[None]] = {}
 

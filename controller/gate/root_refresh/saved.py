@@ -1,9 +1,9 @@
 """Trusted roots on disk: after a restart, the controller uses the root that it fetched last.
 
-Only the controller writes this folder. Every root in it was verified before it was written. The folder also contains the TUF
-metadata seen so far, so that a mirror cannot return to an older version.
+Only the controller writes this directory. Every root in it was verified before it was written. The directory also contains
+the TUF metadata seen so far, so that a mirror cannot return to an older version.
 
-The folder holds the root in two files, which are usually equal: `TARGET`, written by the TUF library, and `_LAST_GOOD`,
+The directory holds the root in two files, which are usually equal: `TARGET`, written by the TUF library, and `_LAST_GOOD`,
 written by `save_last_good`.
 """
 
@@ -34,7 +34,7 @@ class StoredRoot(Struct, frozen=True):
 
 
 def folder_of(base: Path, name: str) -> Path:
-    """Return the folder for a mirror. Special characters in `name` are escaped."""
+    """Return the directory for a mirror. Special characters in `name` are escaped."""
     return base / "".join(map(_escaped, name))
 
 
@@ -46,9 +46,9 @@ def save_last_good(folder: Path, raw: bytes) -> None:
     """Save a root as `_LAST_GOOD`. Call this after every fetch that returned a valid root.
 
     If the mirror later publishes an invalid root, the TUF library overwrites `TARGET` with it, but this copy survives. If
-    the folder cannot be written, a warning is logged and nothing is saved.
+    the directory cannot be written, a warning is logged and nothing is saved.
     """
-    temporary = folder / f"{_LAST_GOOD}.{os.getpid()}"  # several commands may share the folder
+    temporary = folder / f"{_LAST_GOOD}.{os.getpid()}"  # several commands may share the directory
     try:
         folder.mkdir(parents=True, exist_ok=True)
         temporary.write_bytes(raw)

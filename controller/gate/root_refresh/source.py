@@ -31,10 +31,10 @@ class RootSource:
 
     @property
     def folder_name(self) -> str:
-        """The name of the folder for its TUF metadata.
+        """The name of the directory for its TUF metadata.
 
         For a repository at `url`, the name contains a hash of `url` and `root`. So if either is edited, the source starts
-        with an empty folder, and does not trust the metadata of the previous repository.
+        with an empty directory, and does not trust the metadata of the previous repository.
         """
         if not self.url:
             return self.name
@@ -42,7 +42,7 @@ class RootSource:
         return f"{self.name}-{repository_hash[:16]}"
 
     def folder(self, base: Path) -> Path:
-        """Return the path of the folder for its metadata."""
+        """Return the path of the directory for its metadata."""
         return folder_of(base, self.folder_name)
 
 

@@ -48,7 +48,7 @@ _FULL_SERVER_PAUSE: Final = 6
 Its entries expire meanwhile, and the operator stores the content for outages in their place (ADR 0023).
 """
 _LEASE_HELD_REPLIES: Final = (None, 1)
-"""While another replica holds the lease, the server answers None to `SET … NX`, and 1 to `EXISTS`."""
+"""While another replica holds the lease, the server responds None to `SET … NX`, and 1 to `EXISTS`."""
 
 
 class _NoEntry(StrEnum):

@@ -128,7 +128,7 @@ class Connections:
                 try:
                     return await self._send_in_time(commands, outlasts_lag=outlasts_lag)
                 except TimeoutError:
-                    self._report_error("timeout", "no answer within sharedCache.timeout")
+                    self._report_error("timeout", "no response within sharedCache.timeout")
                 except Exception as error:  # noqa: BLE001 - the library raises errors of many types for an invalid reply
                     self._report_error("login" if isinstance(error, exceptions.AuthenticationError) else "connection", error)
                 # Success has returned above, so the exchange has failed: start a pause.
@@ -137,7 +137,7 @@ class Connections:
         raise Undecided(Code.UNREACHABLE, "the shared cache is unavailable")
 
     async def _send_in_time(self, commands: Sequence[Command], *, outlasts_lag: bool) -> list[object]:
-        """Send the commands. If an idle connection gives no answer, try a new one.
+        """Send the commands. If an idle connection gives no response, try a new one.
 
         A firewall or a load balancer may forget an idle connection without a reset, which says nothing about the server.
         """
@@ -197,11 +197,11 @@ class Connections:
         except exceptions.ResponseError as error:
             if str(error).startswith("MOVED "):  # the same in cluster mode, unless the cluster has several shards
                 raise exceptions.ResponseError(f"{error}: {_MOVED_CAUSES}") from None
-            self._report_error("command", error)  # a full server rejects writes, but still answers reads
+            self._report_error("command", error)  # a full server rejects writes, but still responds reads
             return error
 
     def _new_connection(self) -> _Connection:
-        """Create a connection with the present password and TLS files. It connects when it is first used."""
+        """Create a connection with the current password and TLS files. It connects when it is first used."""
         settings = self._settings
         password = read_secret(settings.password_file, "passwordFile") if settings.password_file else b""
         connection = _Connection(

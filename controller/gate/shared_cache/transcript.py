@@ -208,7 +208,7 @@ class Playback:
             with suppress(msgspec.DecodeError, Refused):
                 return decode(self._answers[request])
         self.has_failed = True
-        raise Undecided(Code.NOT_RECORDED, "the entry of the shared cache lacks an answer")
+        raise Undecided(Code.NOT_RECORDED, "the entry of the shared cache is missing a response")
 
 
 def _image_request(reference: Reference) -> str:

@@ -4,7 +4,7 @@ Its standard input is the socket to the replica. It holds the predicate of one s
 
 - `ParseRequest`: parse a statement, keep its predicate, and answer with the rest of the statement;
 - `ApplyRequest`: call a function, such as a policy's check, with the kept predicate, and answer with the result;
-- `DropRequest`: free the predicate. There is no answer.
+- `DropRequest`: free the predicate. There is no response.
 
 The worker ends when the replica closes the socket, or sends nothing for `_IDLE_SECONDS`.
 """

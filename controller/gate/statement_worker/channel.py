@@ -20,20 +20,20 @@ _LENGTH_BYTES: Final = 8
 
 
 class ParseRequest(Struct, frozen=True):
-    """Parse a statement, and keep its predicate. The answer is the `Statement` without predicate, or None for an error."""
+    """Parse a statement, and keep its predicate. The response is the `Statement` without predicate, or None for an error."""
 
     payload: bytes
     limits: Limits
 
 
 class ApplyRequest(Struct, frozen=True):
-    """Call a function with the kept predicate. The answer is its result, or None for an error."""
+    """Call a function with the kept predicate. The response is its result, or None for an error."""
 
     function: Callable[[Any], object]
 
 
 class DropRequest(Struct, frozen=True):
-    """Drop the kept predicate. There is no answer."""
+    """Drop the kept predicate. There is no response."""
 
 
 class Channel:

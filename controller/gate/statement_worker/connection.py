@@ -19,13 +19,13 @@ import controller
 from controller.gate.statement_worker.channel import ApplyRequest, Channel, DropRequest, ParseRequest
 
 _ANSWER_SECONDS: Final = 3
-"""The time for an answer. The worker needs about a tenth of a second for the longest statement that it gets."""
+"""The time for a response. The worker needs about a tenth of a second for the longest statement that it gets."""
 
 _LOG: Final = logging.getLogger("sigward")
 
 
 class WorkerConnection:
-    """A worker process. After any failure it is stopped, and every further request has the answer None.
+    """A worker process. After any failure it is stopped, and every additional request has the response None.
 
     Raises:
         OSError: The process cannot be started.
@@ -66,7 +66,7 @@ class WorkerConnection:
         return self._has_started
 
     def ask(self, request: ParseRequest | ApplyRequest) -> Any:
-        """Send a request and return its answer; None if there is none, for any reason."""
+        """Send a request and return its response; None if there is none, for any reason."""
         return self._receive() if self._send(request) else None
 
     def drop_predicate(self) -> None:
@@ -98,7 +98,7 @@ class WorkerConnection:
     def _receive(self) -> Any:
         try:
             return pickle.loads(self._channel.receive())  # noqa: S301 - only the worker has the other end
-        except Exception as error:  # noqa: BLE001 - a late answer could be taken for that of the next request
+        except Exception as error:  # noqa: BLE001 - a late response could be taken for that of the next request
             self._give_up(error)
             return None
 

@@ -46,7 +46,7 @@ class StatementOffloading:
         self._worker_lock = threading.Lock()  # held by the thread whose statement is in the worker
         # The earliest time at which a worker may start (monotonic). With a single core it would gain nothing, so never.
         self._next_start = 0.0 if _usable_cores() > 1 else float("inf")
-        # When the latest statements came (monotonic), and the processor time of this process at that moment.
+        # When the latest statements came (monotonic), and the CPU time of this process at that moment.
         self._arrivals: deque[tuple[float, float]] = deque(maxlen=_BURST_STATEMENTS)
 
     def run(self, check: Callable[[], T]) -> T:
@@ -58,7 +58,7 @@ class StatementOffloading:
             return check()
 
     def close(self) -> None:
-        """Stop the worker, and start no further one. This waits for the statement that is in the worker."""
+        """Stop the worker, and start no additional one. This waits for the statement that is in the worker."""
         with self._worker_lock:
             self._next_start = float("inf")
             if self._worker is not None:
@@ -108,7 +108,7 @@ class _PredicateInWorker(RemotePredicate):
     """The placeholder for a predicate that the worker holds.
 
     It may outlive its check: a verification that waits for the status of a certificate continues later. So it keeps the
-    payload, and parses it here if the worker cannot answer.
+    payload, and parses it here if the worker cannot respond.
     """
 
     def __init__(self, worker: WorkerConnection, payload: bytes, limits: Limits, reservation: ExitStack) -> None:
@@ -118,15 +118,15 @@ class _PredicateInWorker(RemotePredicate):
         self._reservation = reservation  # closing it lets another statement use the worker
 
     def apply(self, function: Callable[[Any], T]) -> T:
-        """Return the result of `function` for the predicate: from the worker if it answers, or else computed here."""
+        """Return the result of `function` for the predicate: from the worker if it responds, or else computed here."""
         result: T | None = self._worker.ask(ApplyRequest(function)) if self._worker else None
-        if result is not None:  # None stands for "no answer"
+        if result is not None:  # None stands for "no response"
             return result
         self.leave_worker()
         return function(self._parsed_here)
 
     def leave_worker(self) -> None:
-        """Free the predicate in the worker, and end the reservation. Further calls do nothing."""
+        """Free the predicate in the worker, and end the reservation. Additional calls do nothing."""
         worker, self._worker = self._worker, None
         if worker:
             with self._reservation:

@@ -5,7 +5,7 @@ An entry is an object in the JSON file of `sigward batch`, or the flags of `sigw
     {"type": "file", "path": "tool.tgz", "signature": "tool.tgz.sig", "public_key": "cosign.pub"}
 
 An entry names its trusted signers with exactly one signer form. A signer form is a set of fields that belong together, such
-as `public_key` alone, or `identity` with `issuer`. `TYPES` lists the signer forms and the further fields of every type.
+as `public_key` alone, or `identity` with `issuer`. `TYPES` lists the signer forms and the additional fields of every type.
 """
 
 import re
@@ -35,7 +35,7 @@ class _AllowedFields(Struct, frozen=True):
     Attributes:
         signer_forms: The allowed signer forms.
         required: Groups of alternatives. `("tag", "commit")` requires either `tag` or `commit`.
-        optional: Further fields.
+        optional: Additional fields.
     """
 
     signer_forms: tuple[tuple[str, ...], ...]

@@ -119,7 +119,7 @@ def _parse_entry(position: int, value: Any) -> Entry:
     """Parse the entry at this position of `artifacts`.
 
     Raises:
-        Invalid: It is no object, lacks a required field, or has a value that is no text.
+        Invalid: It is not an object, lacks a required field, or has a value that is not text.
     """
     field = f"artifacts[{position}]"
     if not isinstance(value, dict):

@@ -22,7 +22,7 @@ from controller.tools.artifacts import packages
 
 
 class PackageIndex:
-    """An index. Its answers are unverified evidence. `timeout` (seconds) limits each request."""
+    """An index. Its responses are unverified evidence. `timeout` (seconds) limits each request."""
 
     def __init__(self, url: str, settings: Settings, timeout: float) -> None:
         self._url = _parse_url(url)
@@ -70,7 +70,7 @@ class PackageIndex:
         return [metadata, await self._get_json(self._url.joinpath(f"-/npm/v1/attestations/{name}@{version}", encoded=True))]
 
     async def _get_json(self, url: URL, accept: str = "application/json") -> dict[str, Any]:
-        """Fetch a JSON object. Reading stops just above the size limit, and `read_object` then rejects the answer."""
+        """Fetch a JSON object. Reading stops just above the size limit, and `read_object` then rejects the response."""
         proxy = self._proxies.proxy_for(url)
         body = bytearray()
         # With a proxy, also trust the CA that its settings name. True selects aiohttp's default verification.
@@ -87,12 +87,12 @@ class PackageIndex:
                 while len(body) <= self._limit and (chunk := await answer.content.readany()):
                     body += chunk
         except (ClientError, OSError) as error:
-            raise Undecided(Code.UNREACHABLE, f"{self._name} did not answer", found=type(error).__name__) from None
+            raise Undecided(Code.UNREACHABLE, f"{self._name} did not respond", found=type(error).__name__) from None
         # The URL cannot be used for a request. The error's own text is not shown, because it may quote the password.
         except ValueError:
             expected = "a valid host, and credentials in Latin-1 without a colon in the user name"
             raise Invalid(Code.INVALID_MANIFEST, "is invalid", field="index", expected=expected) from None
-        return read_object(bytes(body), f"the answer of {self._name}", limit=self._limit, fold_names=False)
+        return read_object(bytes(body), f"the response of {self._name}", limit=self._limit, fold_names=False)
 
 
 def _parse_url(text: str) -> URL:

@@ -43,7 +43,7 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     _, _, content = _cat_file(path, "--batch", object_id.decode(), timeout).partition(b"\n")
     raw = content[:-1]
 
-    # The ID of an object is the hash of "TYPE SIZE\0CONTENT". Check it, and do not rely on git's answer.
+    # The ID of an object is the hash of "TYPE SIZE\0CONTENT". Check it, and do not rely on git's response.
     hash_name = _HASHES[len(object_id)]
     if hashlib.new(hash_name, b"%s %d\0%s" % (kind, len(raw), raw)).hexdigest() != object_id.decode():
         raise Refused(Code.DIGEST_MISMATCH, "the git object does not have the hash in its name")
@@ -66,7 +66,7 @@ def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:
             command, input=os.fsencode(f"{revision}\n"), capture_output=True, env=variables, timeout=timeout, check=False
         )
     except subprocess.TimeoutExpired:
-        raise Undecided(Code.DEADLINE, f"git did not answer within {timeout:g} s") from None
+        raise Undecided(Code.DEADLINE, f"git did not respond within {timeout:g} s") from None
     if process.returncode:
         found = process.stderr.decode(errors="replace").partition("\n")[0][:200]
         raise Invalid(Code.INVALID_FILE, f"the repository {path} cannot be read", found=found)
@@ -87,7 +87,7 @@ def _git_environment(path: Path) -> dict[str, str]:
         # A partial clone must not download a missing object.
         "GIT_ALLOW_PROTOCOL": "",
         "GIT_NO_LAZY_FETCH": "1",
-        # If `path` is no repository, git must not use the repository of a parent folder.
+        # If `path` is not a repository, git must not use the repository of a parent directory.
         "GIT_CEILING_DIRECTORIES": str(path.resolve().parent),
         # `_cat_file` looks for an English warning in git's output.
         "LC_ALL": "C",

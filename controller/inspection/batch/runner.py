@@ -117,7 +117,7 @@ class BatchRunner:
         )
 
     def _compile_policy_files(self, path: str) -> Snapshot:
-        """Return the policies in a file or folder."""
+        """Return the policies in a file or directory."""
         if path not in self._snapshots_by_path:
             snapshot = session.compile_files([self._folder / path], self._roots, number=next(self._snapshot_numbers))
             self._snapshots_by_path[path] = snapshot

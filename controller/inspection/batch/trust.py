@@ -48,7 +48,7 @@ def read_key(folder: Path, path_or_pem: str) -> flag_policy.FlagKey:
 
 
 class TrustFiles:
-    """Reads trusted signers from the files in a folder, and caches the compiled policies."""
+    """Reads trusted signers from the files in a directory, and caches the compiled policies."""
 
     def __init__(self, folder: Path, trusted_roots: CommandRoots) -> None:
         self._folder = folder

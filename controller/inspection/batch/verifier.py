@@ -72,7 +72,7 @@ class FileVerifier:
             signed = SignedArtifact(signed.digests, tuple(piece for piece in signed.pieces if piece.is_ssh))
             if not signed.pieces:
                 raise Refused(Code.WRONG_FORMAT, "allowed_signers trusts only SSH signatures", expected="ssh-keygen -Y sign")
-        # The second opinion is a further verification of keyless evidence by sigstore-python.
+        # The second opinion is an additional verification of keyless evidence by sigstore-python.
         needs_second_opinion = self._settings.second_opinion is SecondOpinion.REQUIRE
         return await evaluate(
             signed, policies, time.time(), self._revocation_statuses.fetch, needs_second_opinion=needs_second_opinion
@@ -135,7 +135,7 @@ class FileVerifier:
             text, pieces = openpgp.clear_signed(text)
         else:
             pieces = self._read_detached_signatures(text, entry.signature)
-        # The list names a file by its path from the list's folder. For a file outside of it, the bare name is looked up.
+        # The list names a file by its path from the list's directory. For a file outside of it, the bare name is looked up.
         relative = Path(os.path.relpath(self._folder / entry.path, list_path.parent))
         name_in_list = relative.name if ".." in relative.parts else relative.as_posix()
         checksums.check_listed(text, name_in_list, hashes)

@@ -196,7 +196,7 @@ async def open_configured(environment: Environment, *, shows_left_out: bool = Fa
     A note says if the settings are unknown, unless the caller `shows_left_out` in its result.
 
     Raises:
-        SigwardError: The kubeconfig cannot be used, or the cluster does not answer.
+        SigwardError: The kubeconfig cannot be used, or the cluster does not respond.
     """
     client = await connect(environment.settings(None).limits, environment.kubeconfig, environment.context)
     async with client:
@@ -221,7 +221,7 @@ async def _installed_settings(client: "ClusterClient") -> Settings | Reason:
             _for_this_machine(settings_file.read(text.encode(), "the installation's settings")) if text else _NO_INSTALLATION
         )
     except SigwardError as error:
-        if error.reason.code is Code.UNREACHABLE:  # default settings are no help if the cluster does not answer at all
+        if error.reason.code is Code.UNREACHABLE:  # default settings are no help if the cluster does not respond at all
             raise
         return error.reason
 

@@ -1,6 +1,6 @@
 """Tell whether the API server sends a workload's Pods to the webhook. Otherwise no policy denies them, whatever its mode.
 
-Only the webhook configurations are read. Whether the replicas answer is a question for `sigward status`.
+Only the webhook configurations are read. Whether the replicas respond is a question for `sigward status`.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -110,7 +110,7 @@ def _entry(message: str, advice: str = _ASK_STATUS) -> LeftOut:
 async def read_enforcement(
     client: ClusterClient, namespace_labels: Mapping[str, Mapping[str, str]], limits: Limits
 ) -> Enforcement:
-    """Read the webhook configurations. An error, such as a missing right, makes the answers unknown."""
+    """Read the webhook configurations. An error, such as a missing right, makes the responses unknown."""
     try:
         configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
     except SigwardError as error:

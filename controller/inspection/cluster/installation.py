@@ -102,7 +102,7 @@ async def _find_deployment(
     query = {"labelSelector": REPLICA_LABELS, "limit": str(limits.cluster_page)}
     listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
     deployments = {str(item["metadata"].get("namespace")): item for item in listing.get("items") or ()}
-    # Only the first page is read. A tenant could fill it with Deployments, so the real one may be on a further page.
+    # Only the first page is read. A tenant could fill it with Deployments, so the real one may be on an additional page.
     has_more = bool((listing.get("metadata") or {}).get("continue"))
     if not deployments and not has_more:
         return None
@@ -126,7 +126,7 @@ async def _choose_called_deployment(
     installation decide where commands send credentials, so a tenant must not be able to replace them.
     If the user may not read the webhook configurations, a single Deployment is accepted.
 
-    `deployments` are the first page of the listing, by namespace. `has_more` says that there are further pages.
+    `deployments` are the first page of the listing, by namespace. `has_more` says that there are additional pages.
     """
     called = await _called_services(client, limits)
     if called is None and len(deployments) == 1 and not has_more:

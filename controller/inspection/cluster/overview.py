@@ -157,7 +157,7 @@ class Overview:
         certificate: The label of the certificate that was read: "serving certificate", "authority in caBundle", or empty.
         expires: When that certificate expires (POSIX seconds); None if no certificate was read.
         drift: Differences of the webhook configurations that admit more than the chart does.
-        checked: Whether the installation check ran, which tests that the API server gets an answer from the webhook.
+        checked: Whether the installation check ran, which tests that the API server gets a response from the webhook.
         failure: Why that check failed.
         workloads: The operator's list of failing workloads; None if it is missing or unreadable.
         signing: The signing service; None if it is not installed.
@@ -225,7 +225,7 @@ class Overview:
 
     @contextmanager
     def part(self, name: str) -> Iterator[None]:
-        """Note a part that cannot be read, and continue. If the API server does not answer at all, raise the error."""
+        """Note a part that cannot be read, and continue. If the API server does not respond at all, raise the error."""
         try:
             yield
         except SigwardError as error:
@@ -238,7 +238,7 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
     """Read everything; `namespace` is that of the installation, or empty to search for it.
 
     Raises:
-        Undecided: `Unreachable`: the API server does not answer.
+        Undecided: `Unreachable`: the API server does not respond.
     """
     overview = Overview()
     objects: dict[str, list[dict[str, Any]]] = {}

@@ -41,7 +41,7 @@ class Sources(Struct, frozen=True):
     Attributes:
         environment: The cluster and the settings.
         namespaces: The namespaces to read, by default all. For files and images, the first is their default namespace.
-        policy_files: Files and folders that replace the policies of the cluster.
+        policy_files: Files and directories that replace the policies of the cluster.
         files: Manifests and lists of images.
         images: Names of images.
         labels: The Pod labels of `images`.
@@ -100,7 +100,7 @@ class Inventory(Struct, frozen=True):
         policies: The policies.
         settings: The settings.
         left_out: Everything that was not read, of the workloads, the policies and the settings.
-        subfolders: The policies that are not read because they are in subfolders of `--policy`.
+        subfolders: The policies that are not read because they are in subdirectories of `--policy`.
         cluster: None if files supply workloads and policies.
         enforcement: Where the policies are enforced; None if they come from files.
         has_settings: Whether the settings come from a file or an installation, and not from defaults.

@@ -40,7 +40,7 @@ class _Listing(Struct):
         idle_keys: The templates of idle workloads among `pods`.
         left_out: Descriptions of everything that is left out.
         unread_kinds: The kinds of workloads that may not be listed.
-        unread_owners: The owners of the further Pods and templates that were not read.
+        unread_owners: The owners of the additional Pods and templates that were not read.
         named_images: The images in arguments and variables, by the owner of their Pod or template.
         packer: Keeps `pods` and `idle` small.
     """

@@ -101,7 +101,7 @@ def compile_files(
     *,
     fetches_feeds: bool = True,
 ) -> Snapshot:
-    """Compile the policies in files, folders and standard input (`-`).
+    """Compile the policies in files, directories and standard input (`-`).
 
     `namespaces` are the Namespaces of manifests. A Namespace of the same name in the policy files has priority.
     `number` and `fetches_feeds` are as in `compile_all`.

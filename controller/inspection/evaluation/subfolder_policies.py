@@ -1,4 +1,4 @@
-"""The policies in subfolders of `--policy DIR`. They may belong to another cluster, so they are never evaluated.
+"""The policies in subdirectories of `--policy DIR`. They may belong to another cluster, so they are never evaluated.
 
 They may also be meant for these images. So only their `match` is read, and an image that it matches is undecided.
 """
@@ -33,7 +33,9 @@ class _UnreadFile(Struct, frozen=True):
     @property
     def advice(self) -> str:
         """How to use the file, and how to leave it out on purpose."""
-        return f"add --policy {self.path.parent}; if it is for another cluster, pass files to --policy instead of the folder"
+        return (
+            f"add --policy {self.path.parent}; if it is for another cluster, pass files to --policy instead of the directory"
+        )
 
 
 class SubfolderPolicies:
@@ -50,7 +52,7 @@ class SubfolderPolicies:
         for file in self._files:
             images = {subject.image for subject in subjects if any(self._matching_policies(file, subject))}
             effect = f"it matches {left_out.listed(images)}" if images else "it adds no policy for these images"
-            message = f"{file.path} was not applied, because it is in a subfolder; {effect}"
+            message = f"{file.path} was not applied, because it is in a subdirectory; {effect}"
             omissions.append(left_out.entry("Policies", message, file.advice, file=str(file.path), incomplete=bool(images)))
         return omissions
 
@@ -59,7 +61,7 @@ class SubfolderPolicies:
         results = []
         for file in self._files:
             for policy in self._matching_policies(file, subject):
-                message = f"it matches the image, but was not applied, because {file.path} is in a subfolder"
+                message = f"it matches the image, but was not applied, because {file.path} is in a subdirectory"
                 reason = Reason(Code.AMBIGUOUS, message, advice=file.advice)
                 results.append(
                     PolicyResult(policy, Mode.ENFORCE, Effect.DENY, Outcome.UNDECIDED, reason=reason, enforced=Effect.DENY)

@@ -29,7 +29,7 @@ class OwnedWorkload(Struct, frozen=True):
     """An object with the images of all its Pods. `owner` is its team. An image list has no kind.
 
     A workload of a cluster also has the `pods` that its `subjects` come from. `is_partial` says that a Pod or a
-    template of it could not be read, so that it may have further images. `is_idle` says that it is suspended or
+    template of it could not be read, so that it may have additional images. `is_idle` says that it is suspended or
     scaled to zero, and has no Pods.
     """
 
@@ -110,7 +110,7 @@ def unconfirmed_images(items: Iterable[OwnedWorkload]) -> list[LeftOut]:
 def read_files(
     paths: Sequence[Path], namespace: str, settings: Settings, settings_file_effects: str = "", *, is_strict: bool = False
 ) -> Workloads:
-    """Read manifests and image lists, which are told apart by their content. Folders hold manifests.
+    """Read manifests and image lists, which are told apart by their content. Directories hold manifests.
 
     `settings_file_effects` follows the advice to add a setting. `is_strict` is for a command whose exit status releases a
     deployment: a file with the ending of a manifest or a chart is then never a list, and a list needs a `/` or `:`.

@@ -105,7 +105,7 @@ def _describe(match: Match) -> str:
 
 
 def _doubt(matches: Iterable[Match], found: Iterable[Component]) -> Reason | None:
-    """Return why a well-formed SBOM does not show that no further package is affected."""
+    """Return why a well-formed SBOM does not show that no additional package is affected."""
     if unknown := [_describe(match) for match in matches if not match.is_certain]:
         message = "the version of a package in a record is unknown, or cannot be compared"
         return Reason(Code.SBOM_INCOMPLETE, message, found=first_few(unknown))

@@ -57,7 +57,7 @@ class DocumentCollection:
 
     Attributes:
         by_digest: The answers by the index or platform that their documents are attested for.
-        unread: The errors that may have hidden further documents.
+        unread: The errors that may have hidden additional documents.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class DocumentCollection:
         """Search the stored documents for the repository and digest of `location`. `discovery` has its referrers."""
         image = self._manifests.image
         referrers = [referrer for referrer in discovery.referrers if may_hold_documents(referrer)]
-        # An entry of the index that is no platform may be an attestation manifest of BuildKit.
+        # An entry of the index that is not a platform may be an attestation manifest of BuildKit.
         non_platform_entries = [child for child in image.children if child not in self._digests]
         index_may_hold_documents = location.digest == image.digest and bool(non_platform_entries)
         # A stored document is trusted through a signature of its holder, so fetch signatures and no attestations.
@@ -123,7 +123,7 @@ class DocumentCollection:
                 search = DocumentSearch(self._caller.source, wanted, self._tools.limits)
                 await self._search_location(replace(location, document_place=place), await search.all_rounds())
         if self._tools.reads_unverified:
-            # The index is only in the image's repository, and not in a further repository from `signatureRepositories`.
+            # The index is only in the image's repository, and not in an additional repository from `signatureRepositories`.
             in_index = index_may_hold_documents and not location.is_signature_repository
             await self._search_unsigned_layers(query, location, referrers, in_index=in_index)
 

@@ -1,10 +1,10 @@
 """Decide which platforms of an image its documents describe, and what remains unknown. No I/O.
 
-`sigward find` may answer "not found" only for an image that was searched completely: every platform has a usable document
-(an SBOM, scan or provenance), and nothing that may hold a further document is unread.
+`sigward find` may respond "not found" only for an image that was searched completely: every platform has a usable document
+(an SBOM, scan or provenance), and nothing that may hold an additional document is unread.
 
 A *hit* is a match of the user's query, such as a package. A document with a `problem` is not usable: its hits are shown, but
-it does not prove that there are no further hits. If the problem is that a part of it is unread, `may_hide_hits` is true.
+it does not prove that there are no additional hits. If the problem is that a part of it is unread, `may_hide_hits` is true.
 
 A document applies only to the platform that it describes. For example, an index has amd64 and arm64, and its only
 SBOM names the digest of amd64. Then amd64 is searched, and arm64 is unknown.
@@ -24,7 +24,7 @@ from controller.inspection.find.documents import SearchedDocument
 from controller.inspection.find.queries import inconclusive_reason
 
 WHOLE_IMAGE: Final = ""
-"""Replaces the name of a platform if the image is no index, or if the whole index is meant."""
+"""Replaces the name of a platform if the image is not an index, or if the whole index is meant."""
 _ALL_PLATFORMS: Final = "all"
 _OTHER_IMAGE: Final = inconclusive_reason("it is about another image or platform")
 
@@ -69,7 +69,7 @@ class ImageManifests(Struct, frozen=True):
 
     @property
     def readable(self) -> dict[str, Resolved]:
-        """The manifests that could be read, by platform. An image that is no index is listed as `WHOLE_IMAGE`."""
+        """The manifests that could be read, by platform. An image that is not an index is listed as `WHOLE_IMAGE`."""
         if not self.image.is_index:
             return {WHOLE_IMAGE: self.image}
         return {platform.name: platform.manifest for platform in self.platforms if isinstance(platform.manifest, Resolved)}
@@ -87,7 +87,7 @@ class ImageManifests(Struct, frozen=True):
     def configs(self) -> frozenset[Digest]:
         """The digests of the platforms' image configurations; empty if any of them is unknown."""
         configs = [manifest.config for manifest in self.readable.values() if manifest.config]
-        # An image that is no index has no entry in `platforms`, so this is always true for it.
+        # An image that is not an index has no entry in `platforms`, so this is always true for it.
         knows_every_config = len(configs) >= len(self.platforms)
         return frozenset(configs) if knows_every_config else frozenset()
 
@@ -156,7 +156,7 @@ def _assess_platform(
         # For a partly unread document (`may_hide_hits`), `_assign_document` has already listed the platform as unknown.
         is_already_unknown = any(document.may_hide_hits for document in documents)
         if not is_already_unknown:
-            found = f"one that does not count: {problems[0].message}" if problems else missing_reason.found
+            found = f"one that is not accepted: {problems[0].message}" if problems else missing_reason.found
             result.unknown.append(UnknownPart(platform, replace(missing_reason, found=found)))
         return
     has_trusted_document = any(document.trust for document in usable)
@@ -173,7 +173,7 @@ def _described_platforms(manifests: ImageManifests, attached_to: Sequence[str], 
     """Return the platforms that a document describes. `attached_to` is empty for a document of the index.
 
     A document may identify its image by digests. `subject_hashes` has the hashes of the image that it says it is about.
-    `platform_hashes` has further hashes in it that may identify a platform, such as the ID of the image configuration.
+    `platform_hashes` has additional hashes in it that may identify a platform, such as the ID of the image configuration.
     """
     named_hashes = document.subject_hashes | document.platform_hashes
     # Case 1: it names platforms of this image, and describes these. But a document that is attached to amd64 and names arm64

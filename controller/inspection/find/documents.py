@@ -59,7 +59,7 @@ class SearchedDocument(Struct, frozen=True):
         signer: Its verified signer.
         trust: The policy and the authority that trust it; None for an unverified document.
         subject_hashes: The SHA-256 digests (hex) by which the document identifies its image.
-        platform_hashes: Further such digests, which only tell the platforms of an index apart.
+        platform_hashes: Additional such digests, which only tell the platforms of an index apart.
     """
 
     answer: QueryAnswer = QueryAnswer()

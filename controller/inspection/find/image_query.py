@@ -129,7 +129,7 @@ class ImageQuery:
             image.unknown.append(UnknownPart(WHOLE_IMAGE, _ONLY_DIGEST))
         short_names = {name.repository.rpartition("/")[2] for name in self._names}
         is_similar = any(short_name in name.rpartition("/")[2] for short_name in short_names for name in names)
-        # The value may be a registry, with or without its port, or a folder of repositories.
+        # The value may be a registry, with or without its port, or a directory of repositories.
         folders = (f"/{name.typed}{end}" for name in self._names for end in "/:")
         is_similar = is_similar or any(folder in f"/{name}" for folder in folders for name in names)
         similar = (f"{written.repository}:{tag}" if tag else str(written.repository),) if is_similar else ()
@@ -150,7 +150,7 @@ class ImageQuery:
     def read_indexes(
         self, target: SearchTarget, digest: Digest | None, lookups: Mapping[Digest, DigestLookup]
     ) -> SearchedImage:
-        """Compare an image that is no index with the platforms of the query's indexes. `digest` is its resolved digest.
+        """Compare an image that is not an index with the platforms of the query's indexes. `digest` is its resolved digest.
 
         A digest that no repository has may be a deleted index. A workload that names only a digest may name its platform.
         """

@@ -89,7 +89,7 @@ class PackageValue(Struct, frozen=True, dict=True):
         names = [self.name] if self.name.startswith("@") else [self.name, f"*/{self.name}"]  # `@` starts an npm scope
         urls = [f"pkg:{kind}/{name}" for kind in _KINDS for name in names]
         entries = [_with_versions(url, self.versions) for url in urls if package_urls.parse_purl(url)]
-        if not self.versions:  # an entry for Go covers further major versions, such as `NAME/v5`, only with `@*`
+        if not self.versions:  # an entry for Go covers additional major versions, such as `NAME/v5`, only with `@*`
             entries += [_with_versions(entry.text, "*") for entry in entries if entry.kind == "golang"]
         return tuple(entries)
 

@@ -215,7 +215,7 @@ class SourceQuery(PredicateQuery):
                 raise Invalid(Code.INVALID_USAGE, "is invalid", field="--source", expected=expected, found=value)
             if pattern.startswith("github.com/") and "*" not in pattern and not _GITHUB_REPOSITORY.fullmatch(pattern):
                 expected = "https://github.com/OWNER/NAME, or https://github.com/OWNER/* for all of an owner"
-                raise Invalid(Code.INVALID_USAGE, "is no repository", field="--source", expected=expected, found=value)
+                raise Invalid(Code.INVALID_USAGE, "is not a repository", field="--source", expected=expected, found=value)
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:  # noqa: ARG002 - the signature is inherited
         """Compare the source of the build."""

@@ -2,7 +2,7 @@
 
 A target is an image with the policies that match it (`targets.py`). In a running Pod it has two names: the name in
 the spec, and the digest that the kubelet reported. They may differ because the tag has moved, or because the node reported
-a platform of the index in the spec. `sigward find` must answer for the image that runs. Two digests are the same image if
+a platform of the index in the spec. `sigward find` must respond for the image that runs. Two digests are the same image if
 their image configurations are the same.
 
 To search an image is to read its *documents*, such as SBOMs or vulnerability scans. The *answer* (`SearchedImage`) has these
@@ -37,7 +37,7 @@ from controller.output import progress
 
 _NO_POLICY: Final = Reason(Code.NO_EVIDENCE, "no policy trusts a signer for this image (--unverified reads its documents)")
 _NOT_REPORTED: Final = Reason(Code.AMBIGUOUS, "the node may run another image: it has not reported this digest")
-_TIMED_OUT: Final = Reason(Code.DEADLINE, "no answer within --timeout")
+_TIMED_OUT: Final = Reason(Code.DEADLINE, "no response within --timeout")
 
 
 class ImageSearch:
@@ -135,7 +135,7 @@ class ImageSearch:
             reference = Reference.parse(target.image)
         except Invalid as error:
             return _with_unknown(SearchedImage(), [error.reason])
-        # A policy that cannot be used might trust a further document, so it makes the search incomplete.
+        # A policy that cannot be used might trust an additional document, so it makes the search incomplete.
         policy_problems = [
             replace(reason, message=f"policy {policy.id}: {reason.message}") for policy, reason in target.policies.failed
         ]
@@ -184,7 +184,7 @@ class ImageSearch:
             reported_name = Reference.parse(running.with_digest(running.reported))
             return await self._compare_with_reported(target, reported_name, manifests, image, caller)
         # The second name does not exist: the tag was deleted, or the node has the digest from another registry. So there is
-        # nothing further to search.
+        # nothing additional to search.
         except Refused:
             return image
         except Undecided as error:
@@ -280,7 +280,7 @@ class ImageSearch:
 
 
 def _with_unknown(image: SearchedImage, reasons: Sequence[Reason]) -> SearchedImage:
-    """Return a copy of the answer, with further reasons why the whole image is unknown."""
+    """Return a copy of the answer, with additional reasons why the whole image is unknown."""
     return replace(image, unknown=image.unknown + [UnknownPart(WHOLE_IMAGE, reason) for reason in reasons])
 
 

@@ -51,7 +51,7 @@ class PackageNames(Struct, frozen=True):
         return tuple(dict.fromkeys(found))[:_MAX_SIMILAR]
 
     def _in_groups(self, groups: Iterable[str]) -> Iterator[str]:
-        """Yield the packages in a group of Maven, a scope of npm or a folder of Go modules, or below it."""
+        """Yield the packages in a group of Maven, a scope of npm or a directory of Go modules, or below it."""
         everything = _as_path("/".join(self.descriptions))
         for group in groups:
             if (folder := f"{_as_path(group)}/") in everything:

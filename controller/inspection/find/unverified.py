@@ -48,7 +48,7 @@ def seems_relevant(query: Query, piece: VerifiedPiece) -> bool:
 
 
 def read_evidence(query: Query, piece: VerifiedPiece, digest: Digest, limits: Limits) -> SearchedDocument | None:
-    """Search a signature or attestation. Return None if it is no document of the query about this digest."""
+    """Search a signature or attestation. Return None if it is not a document of the query about this digest."""
     if isinstance(query, SignerQuery):
         return _read_signer(query, piece, limits)
     content = piece.evidence.content
@@ -129,7 +129,7 @@ def _read_signer(query: SignerQuery, piece: VerifiedPiece, limits: Limits) -> Se
     if not fingerprint_match:
         return SearchedDocument(problem=Reason(Code.WRONG_KEY, "an unverified signature does not name its signer"))
     # The description has only the first 12 digits of the fingerprint, but the user may search for the whole fingerprint.
-    # So treat a searched value that contains these digits as a further name of the signer, which makes it a hit.
+    # So treat a searched value that contains these digits as an additional name of the signer, which makes it a hit.
     first_digits = fingerprint_match[1]
     whole_fingerprints = [value for value in query.values if first_digits in value.lower()]
     return SearchedDocument(query.read(key_description, *whole_fingerprints))

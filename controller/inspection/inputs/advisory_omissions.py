@@ -35,10 +35,10 @@ def ineffective_lines(builder: FeedBuilder) -> Iterator[str]:
 
 
 def partial_answers(sources: AdvisorySources) -> output_models.LeftOut | None:
-    """Describe answers of OSV's API that have a further page. A page does not show whether the next one was given, too."""
+    """Describe answers of OSV's API that have an additional page. A page does not show whether the next one was given, too."""
     if not sources.partial_answers:
         return None
-    message = f"an answer of OSV's API has another page (next_page_token): {left_out.listed(sources.partial_answers)}"
+    message = f"a response of OSV's API has another page (next_page_token): {left_out.listed(sources.partial_answers)}"
     advice = "fetch all pages, and join them: `jq -s '{vulns: map(.vulns[]?)}' page-*.json`"
     return left_out.entry("Documents", message, advice, incomplete=True)
 

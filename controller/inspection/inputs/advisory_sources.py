@@ -1,4 +1,4 @@
-"""Read OSV records from files, folders and zip archives, and catalogs of exploited vulnerabilities."""
+"""Read OSV records from files, directories and zip archives, and catalogs of exploited vulnerabilities."""
 
 import os
 import zipfile
@@ -35,8 +35,8 @@ class AdvisorySources:
         skips_damaged: Whether a damaged record is skipped in every input, and not only in a public one.
 
     Attributes:
-        other_files: The names of the files in folders and archives that were not read.
-        partial_answers: The names of the files with an answer of OSV's API that has another page.
+        other_files: The names of the files in directories and archives that were not read.
+        partial_answers: The names of the files with a response of OSV's API that has another page.
         damaged_records: The number of skipped records.
         damaged_parts: The number of skipped parts of public records.
         warnings: The errors of the first skipped records and parts.
@@ -51,7 +51,7 @@ class AdvisorySources:
         self.warnings: list[str] = []
 
     def add_osv(self, path: Path, *, is_public: bool = False) -> None:
-        """Add the records in a file, a folder or a zip archive. The user cannot correct those of a public input.
+        """Add the records in a file, a directory or a zip archive. The user cannot correct those of a public input.
 
         Raises:
             Invalid: The path cannot be read, has no record, or has a damaged record that may not be skipped.
@@ -63,7 +63,7 @@ class AdvisorySources:
                     self._builder.add_record(record, is_public=is_public)
                     count += 1
         if not count:  # such as a failed download. A feed without its records would admit what they deny
-            expected = "records in the OSV format; in a folder or an archive, as files *.json"
+            expected = "records in the OSV format; in a directory or an archive, as files *.json"
             raise Invalid(Code.INVALID_FILE, f"{path} has no record", field=flag, expected=expected)
 
     def add_kev(self, path: Path) -> None:
@@ -84,7 +84,7 @@ class AdvisorySources:
         self._builder.add_exploited(names)
 
     def _records(self, name: str, read: Callable[[], bytes], *, is_public: bool) -> Iterator[osv.Record]:
-        """Yield the records of a file: one record, a list, or an answer of OSV's API."""
+        """Yield the records of a file: one record, a list, or a response of OSV's API."""
         try:
             document: Any = text_files.read_json(read(), "the file", osv.MAX_RECORD_BYTES)
         except Invalid as error:
@@ -132,7 +132,7 @@ class AdvisorySources:
     def _folder(self, path: Path, flag: str) -> Iterator[_File]:
         for folder, subfolders, names in os.walk(path, onerror=partial(_unreadable_folder, flag)):
             subfolders[:] = sorted(name for name in subfolders if not _is_hidden(name, Path(folder).name))
-            # A link to a folder is not followed, because it may form a cycle.
+            # A link to a directory is not followed, because it may form a cycle.
             self.other_files += [str(link) for name in subfolders if (link := Path(folder, name)).is_symlink()]
             for name in sorted(name for name in names if not _is_hidden(name)):
                 file = Path(folder, name)
@@ -169,8 +169,8 @@ def _is_hidden_member(path: str) -> bool:
 
 
 def _is_hidden(name: str, parent: str = "") -> bool:
-    """Whether a file or folder belongs to a tool, such as `.git`, or the metadata that macOS adds to archives."""
-    if parent.startswith("@"):  # OpenSSF names folders after packages, and npm allows `@scope/.name`
+    """Whether a file or directory belongs to a tool, such as `.git`, or the metadata that macOS adds to archives."""
+    if parent.startswith("@"):  # OpenSSF names directories after packages, and npm allows `@scope/.name`
         return False
     return (name.startswith(".") and name not in {".", ".."}) or name == "__MACOSX"
 

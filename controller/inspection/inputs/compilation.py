@@ -44,7 +44,7 @@ def compile_fetching(
 
     `more_feeds` are fetched even if no policy names them.
     """
-    documents = roots.kms_keys.add_to(documents)  # the compiler reads each key and each feed from a further document
+    documents = roots.kms_keys.add_to(documents)  # the compiler reads each key and each feed from an additional document
     snapshot = compile_policies(documents, number, roots.limits, roots.built_in, roots.mirrored)
     if not fetches_feeds or not _feeds_to_fetch(snapshot, more_feeds):
         return snapshot
@@ -83,7 +83,7 @@ def _fetched_feed_documents(
 ) -> list[Document]:
     """Fetch the feeds that policies name from their registries, and return the documents for the next compilation.
 
-    The call blocks. A feed that cannot be fetched is no error: its `onStale` decides, as in the webhook.
+    The call blocks. A feed that cannot be fetched is not an error: its `onStale` decides, as in the webhook.
     """
 
     async def fetch_all() -> dict[str, LoadedFeed | Reason]:

@@ -4,7 +4,7 @@ A credential helper is another program. Only commands that a person runs start h
 serve the whole cluster and start no programs; their logins must be written in `auths` of the Docker config.
 
 `DockerLogins` and `SeveralLoginFiles` supply credentials to the registry client. Their `scope` identifies the credentials:
-only clients with equal scopes share cached answers.
+only clients with equal scopes share cached responses.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ _DOCKER_HUB: Final = "https://index.docker.io/v1/"
 """The name of Docker Hub in `docker login`."""
 _IDENTITY_TOKEN_USER: Final = "<token>"  # noqa: S105 - a helper returns this user name with an identity token
 _NOT_FOUND: Final = "credentials not found"
-"""Every helper starts its answer with this text if it has no login."""
+"""Every helper starts its response with this text if it has no login."""
 _TIMEOUT: Final = 30.0
 """Seconds: a helper may ask the user for a password."""
 _MAX_ANSWER_BYTES: Final = 64 * KIB
@@ -51,8 +51,8 @@ def user_logins() -> "DockerLogins | SeveralLoginFiles | None":
     Raises:
         Invalid: A file cannot be read.
     """
-    # After `su`, XDG_RUNTIME_DIR may still name another user's folder. `Path.is_file` would raise a permission error there;
-    # `os.path.isfile` returns False.
+    # After `su`, XDG_RUNTIME_DIR may still name another user's directory. `Path.is_file` would raise a permission error
+    # there; `os.path.isfile` returns False.
     files = [DockerLogins(DockerConfigFile(path)) for path in _login_paths() if os.path.isfile(path)]  # noqa: PTH113
     if not files:
         return None
@@ -68,7 +68,7 @@ def _login_paths() -> list[Path]:
     docker_file = Path(docker_folder, "config.json") if docker_folder else Path.home() / ".docker/config.json"
     if podman_file := os.environ.get("REGISTRY_AUTH_FILE"):
         return [docker_file, Path(podman_file)]
-    if docker_folder:  # skip Podman's default paths, so that an empty `DOCKER_CONFIG` folder means "send no login"
+    if docker_folder:  # skip Podman's default paths, so that an empty `DOCKER_CONFIG` directory means "send no login"
         return [docker_file]
     runtime_folder = os.environ.get("XDG_RUNTIME_DIR")
     config_folder = os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
@@ -155,7 +155,7 @@ class DockerLogins:
         try:
             status, answer = await _run_helper(path, server, self._timeout)
         except TimeoutError:
-            return f"{program} did not answer within {self._timeout:g}s"
+            return f"{program} did not respond within {self._timeout:g}s"
         except OSError as error:
             return f"{program} cannot be run: {error.strerror or error}"
         if status != 0:
@@ -189,7 +189,7 @@ async def _run_helper(path: str, server: str, time_limit: float) -> tuple[int, b
 
 
 def _parse_answer(answer: bytes, program: str) -> Credential | str:
-    """Return the login, or an error message. The answer is a secret: no part of it may appear in the message."""
+    """Return the login, or an error message. The response is a secret: no part of it may appear in the message."""
     try:
         document = strict_json.read_object(answer, program, limit=_MAX_ANSWER_BYTES, fold_names=False)
         username = strict_json.optional_string_member(document, "Username", program)

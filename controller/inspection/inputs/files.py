@@ -92,12 +92,13 @@ def file_errors(
 
 
 def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = POLICY_KINDS) -> list[Document]:
-    """Read all objects in files, folders, pipes and standard input (`-`).
+    """Read all objects in files, directories, pipes and standard input (`-`).
 
-    At least one object must have a kind in `kinds`. Subfolders are not read, and a warning names the policy files in them.
+    At least one object must have a kind in `kinds`. Subdirectories are not read, and a warning names the policy files in
+    them.
 
-    A caller that reads the subfolders itself passes an empty `kinds`. Then an object of any kind suffices, and there is no
-    warning.
+    A caller that reads the subdirectories itself passes an empty `kinds`. Then an object of any kind suffices, and there is
+    no warning.
 
     Raises:
         Invalid: A file cannot be read, or the required object is missing.
@@ -115,24 +116,24 @@ def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = 
     has_required_object = any(document.kind in kinds for document in documents) if kinds else bool(documents)
     if not has_required_object:
         found = "; ".join(_explain_missing_policies(path, part, limits) for path, part in documents_by_path)
-        expected = "policies in the given files and folders"
+        expected = "policies in the given files and directories"
         if not kinds:
             raise Invalid(Code.INVALID_POLICY, "found no object to check", expected=expected, found=found)
         expected += " (folders below them are not read)"
         raise Invalid(Code.INVALID_POLICY, "found no policy", expected=expected, found=found)
     if kinds and (unread := find_unread([path for path, _ in documents_by_path])):
-        note(f"warning: {describe_unread(unread)}; add --policy for each folder, or move the files")
+        note(f"warning: {describe_unread(unread)}; add --policy for each directory, or move the files")
     return documents
 
 
 def _is_pipe(path: Path) -> bool:
-    """Whether the user has named a pipe, as `<(…)` in a shell does. A pipe within a folder is never read."""
+    """Whether the user has named a pipe, as `<(…)` in a shell does. A pipe within a directory is never read."""
     with file_errors(path):
         return path.is_fifo()
 
 
 def _explain_missing_policies(path: Path, documents: Sequence[Document], limits: Limits) -> str:
-    """Tell for an error message why a path gave no policy: its empty files, and its subfolders that have policies."""
+    """Tell for an error message why a path gave no policy: its empty files, and its subdirectories that have policies."""
     if not path.is_dir():
         name = "standard input" if str(path) == STANDARD_INPUT else str(path)
         return f"no {'policy' if documents else 'document'} in {name}"
@@ -154,7 +155,7 @@ def _explain_missing_policies(path: Path, documents: Sequence[Document], limits:
 def _holds_policies(path: Path, limits: Limits) -> bool:
     try:
         return any(document.kind in POLICY_KINDS for document in read_directory(path, limits).documents)
-    except Invalid:  # the user did not ask to read this subfolder, so its errors are not reported
+    except Invalid:  # the user did not ask to read this subdirectory, so its errors are not reported
         return False
 
 

@@ -80,7 +80,7 @@ class FlagPolicy(Struct, frozen=True):
 
     Attributes:
         keys: Public keys.
-        kms_keys: Further keys, which are in a KMS.
+        kms_keys: Additional keys, which are in a KMS.
         identity: The signer, if there are no keys.
         threshold: How many of the keys must have signed.
         annotations: Annotations that the signature must contain.

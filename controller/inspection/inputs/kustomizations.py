@@ -16,7 +16,7 @@ from controller.output.notes import note
 from controller.policy.api.files import KUSTOMIZATION_FILES, Document
 
 _SOURCE_FIELDS: Final = frozenset({"resources", "bases", "components"})
-"""These fields list further files or folders. They are accepted if Sigward was given all of those, too."""
+"""These fields list additional files or directories. They are accepted if Sigward was given all of those, too."""
 _SELECTOR_FIELDS: Final = frozenset({"namespace", "labels", "commonlabels"})
 """These fields change no image, but policies may select by their values."""
 _HARMLESS_FIELDS: Final = frozenset(
@@ -95,7 +95,7 @@ def _as_list(value: object) -> list[object]:
 
 
 def _is_among_files(folder: Path, entry: object, files: AbstractSet[Path]) -> bool:
-    """Whether an entry of `resources` is in `files`, or is a folder with a Kustomization that is in `files`.
+    """Whether an entry of `resources` is in `files`, or is a directory with a Kustomization that is in `files`.
 
     That Kustomization gets its own call of `check`.
     """

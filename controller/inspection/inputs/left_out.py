@@ -2,7 +2,7 @@
 
 The code that skips something returns a `LeftOut` for it, and `output/left_out.py` shows the entries in every format.
 An entry is *incomplete* if the exit status cannot be 0 because of it. That may depend on the command and on its result:
-a skipped kind makes a search incomplete, but not a report. So a command raises further entries with `as_incomplete`.
+a skipped kind makes a search incomplete, but not a report. So a command raises additional entries with `as_incomplete`.
 """
 
 import time
@@ -100,7 +100,7 @@ def settings(reason: str, *, may_exist: bool) -> LeftOut:
 
 
 def missing_feeds(policy: "CompiledPolicy") -> list[LeftOut]:
-    """Describe the feeds of a policy that could not be fetched. Replicas that have them may refuse further images."""
+    """Describe the feeds of a policy that could not be fetched. Replicas that have them may refuse additional images."""
     advice = "check the feed, and your credentials for its repository"
     return [
         entry("Policies", f"feed {feed.name} could not be fetched: {feed.fetch_failure}", advice, incomplete=True)

@@ -1,4 +1,4 @@
-"""Read the Kubernetes objects in manifest files and folders, with the Helm template that rendered them."""
+"""Read the Kubernetes objects in manifest files and directories, with the Helm template that rendered them."""
 
 import bisect
 import os
@@ -27,7 +27,7 @@ else:
 
 
 _MAX_FILES: Final = 10_000
-"""The limit for the number of manifests below a folder."""
+"""The limit for the number of manifests below a directory."""
 MAX_MANIFEST_BYTES: Final = 64 * MIB
 _MAX_VALUES: Final = 4_000_000
 """The limit for the number of JSON values in a file. A chart with large CRDs renders to about 100,000."""
@@ -80,10 +80,10 @@ def _refuse_data(objects: Iterator[tuple[Document, str]], file: Path, folder: Pa
 
 
 def _list_files(path: Path) -> list[Path]:
-    """Return the path itself, or all manifests below a folder. A note counts the other entries of the folder.
+    """Return the path itself, or all manifests below a directory. A note counts the other entries of the directory.
 
     Raises:
-        Invalid: A folder cannot be listed, or there are too many manifests.
+        Invalid: A directory cannot be listed, or there are too many manifests.
     """
     if str(path) == STANDARD_INPUT or not path.is_dir():
         return [path]
@@ -101,7 +101,7 @@ def _list_files(path: Path) -> list[Path]:
 
 
 def _walk(path: Path) -> tuple[list[Path], Counter[str]]:
-    """Return the manifests, and the number of other entries by reason. Links are followed, but each folder is read once."""
+    """Return the manifests, and the number of other entries by reason. Links are followed, but each directory is read once."""
     files = []
     skipped: Counter[str] = Counter()
     folders, visited = deque([path]), set()
@@ -124,7 +124,7 @@ def _walk(path: Path) -> tuple[list[Path], Counter[str]]:
                 elif stat.S_ISREG(entry.stat().st_mode):  # a link without a target raises an error
                     files.append(child)
                 else:
-                    skipped["neither file nor folder"] += 1
+                    skipped["neither file nor directory"] += 1
     return files, skipped
 
 

@@ -128,7 +128,7 @@ class _ManifestReader(yaml_file.YamlReader):
         """Accept every tag."""
 
     def read_scalar(self, event: Any) -> Any:
-        """Return the value of a scalar. `!!null` gives None, `!!binary` is decoded, and any further tag gives text."""
+        """Return the value of a scalar. `!!null` gives None, `!!binary` is decoded, and any additional tag gives text."""
         if event.tag == f"{_TAG_PREFIX}null":
             return None
         if event.tag != f"{_TAG_PREFIX}binary":
@@ -169,7 +169,7 @@ class _ManifestReader(yaml_file.YamlReader):
         if isinstance(key, bool | int | float):
             return json.dumps(key)
         if not isinstance(key, str):
-            raise self.error_at(event, "a key must be text; put it in quotes", found=json.dumps(key)[:60])
+            raise self.error_at(event, "a key must be a string; put it in quotes", found=json.dumps(key)[:60])
         return key
 
     def _merged_members(self, event: Any, value: Any) -> dict[str, Any]:

@@ -28,7 +28,7 @@ _NAMESPACE_KIND: Final = ("", "Namespace")
 class ManifestWorkload:
     """An object that names images. `file` is its file and line (`deploy.yaml:12`).
 
-    `subjects` are the images to verify. `placeholders` are the JSON pointers of further images, which are not verified
+    `subjects` are the images to verify. `placeholders` are the JSON pointers of additional images, which are not verified
     because another program sets them later. `origins` has file and line of every subject, by its JSON pointer. `template` is
     the chart's file from which `helm template` rendered the object. `named_images` are in its arguments and variables.
     """
@@ -90,10 +90,10 @@ class Manifests(Struct, frozen=True):
 def read(
     paths: Sequence[Path], namespace: str, table: ImageTable, limits: Limits, *, contents: Mapping[Path, bytes] | None = None
 ) -> Manifests:
-    """Read files, folders with all folders below them, and standard input (`-`).
+    """Read files, directories with all directories below them, and standard input (`-`).
 
     Args:
-        paths: Files and folders.
+        paths: Files and directories.
         namespace: Namespace of the objects that name none.
         table: Finds the images by the kind of an object.
         limits: Depth and counts. Manifests have a separate size limit, because charts are larger than policies.

@@ -1,7 +1,7 @@
-"""Read a tree of folders with policies, for `sigward lint`.
+"""Read a tree of directories with policies, for `sigward lint`.
 
-A "set" is a list of objects that are linted together: policies with their trusted roots, keys and exceptions. Every folder
-is a set, because `prod/` and `staging/` may have policies of the same name. But a policy in `prod/` may refer to a
+A "set" is a list of objects that are linted together: policies with their trusted roots, keys and exceptions. Every
+directory is a set, because `prod/` and `staging/` may have policies of the same name. But a policy in `prod/` may refer to a
 TrustRoot in `shared/`, so `SharedObjects` adds such objects from the remaining sets.
 """
 
@@ -30,9 +30,9 @@ _ANY_KIND: Final = ()
 
 
 def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
-    """Return a first set with the objects directly in `paths`, if there are any, and a further set per subfolder.
+    """Return a first set with the objects directly in `paths`, if there are any, and an additional set per subdirectory.
 
-    Folders stay apart, because they may be for different clusters.
+    Directories stay apart, because they may be for different clusters.
 
     Raises:
         Invalid: A file cannot be read, or there is no object.
@@ -43,8 +43,8 @@ def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
     subfolder_sets = [documents for documents in subfolder_contents if documents]
     if not subfolder_sets:
         return [read_policies(paths, limits, kinds=_ANY_KIND)] if paths else []
-    # There are policies in subfolders, so a folder in `paths` need not have any objects itself. `read_policies` would report
-    # such a folder as an error. So keep only files, standard input, and folders with objects.
+    # There are policies in subdirectories, so a directory in `paths` need not have any objects itself. `read_policies` would
+    # report such a directory as an error. So keep only files, standard input, and directories with objects.
     top_paths = [path for path in paths if path not in folders or read_directory(path, limits).documents]
     if not top_paths:
         return subfolder_sets
@@ -53,18 +53,18 @@ def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
 
 def _walk(path: Path) -> Iterator[Path]:
     for folder, names, _ in os.walk(path, onerror=_fail):
-        # Changing the list in place makes `os.walk` skip hidden folders, and visit the others in order.
+        # Changing the list in place makes `os.walk` skip hidden directories, and visit the others in order.
         names[:] = sorted(name for name in names if not name.startswith("."))
         yield Path(folder)
 
 
 def _fail(error: OSError) -> NoReturn:
-    """Raise the error for a folder that cannot be listed. By default, `os.walk` would skip it silently."""
+    """Raise the error for a directory that cannot be listed. By default, `os.walk` would skip it silently."""
     raise error
 
 
 def _read_folder(folder: Path, limits: Limits) -> list[Document]:
-    """Return the objects of a folder; none if no file in it mentions Sigward's API version.
+    """Return the objects of a directory; none if no file in it mentions Sigward's API version.
 
     A file that cannot be parsed is an error only if it mentions this version. Otherwise it belongs to another program.
     """
@@ -102,7 +102,7 @@ class SharedObjects:
     def missing_from(self, documents: Sequence[Document]) -> list[Document]:
         """Return the trusted roots, feeds and keys that the set `documents` lacks.
 
-        A set without policies, such as a folder of TrustExceptions, also gets the policies and Namespaces, because its
+        A set without policies, such as a directory of TrustExceptions, also gets the policies and Namespaces, because its
         exceptions refer to them.
         """
         has_policies = any(document.kind in POLICY_KINDS for document in documents)

@@ -1,7 +1,7 @@
 """The trusted roots of a command: fetched from their TUF repositories when a policy names them, and cached on disk.
 
 The cache has the layout of a replica's `roots.folder`. Only verified roots are written to it, and it is trusted like any
-file of the user. If a repository does not answer, the cached or the built-in copy applies, whichever is newer.
+file of the user. If a repository does not respond, the cached or the built-in copy applies, whichever is newer.
 
 A *built-in root* is a root that Sigward knows by name, such as that of the public Sigstore. It is fetched like any other
 root. Its *built-in copy* is the version that ships with Sigward.
@@ -56,7 +56,7 @@ class CommandRoots:
         self.kms_keys = CommandKmsKeys(settings)
 
     def built_in(self, name: str) -> TrustedRoot | Reason:
-        """Return the present version of a built-in root, or the reason why none can be used."""
+        """Return the current version of a built-in root, or the reason why none can be used."""
         return self._load_once(RootSource(name))
 
     def mirrored(self, name: str, repository: Tuf) -> TrustedRoot | Reason:
@@ -64,7 +64,7 @@ class CommandRoots:
         return self._load_once(RootSource(name, repository.url, repository.root))
 
     def require(self, name: str) -> TrustedRoot:
-        """Return the present version of a built-in root.
+        """Return the current version of a built-in root.
 
         Raises:
             Undecided: It could not be fetched, and the cached copy is older than `roots.maxStale`.
@@ -122,7 +122,7 @@ class CommandRoots:
 
         failure = f"trusted root {name} could not be fetched"
         if local_copy is None:
-            return Reason(Code.ROOT_UNAVAILABLE, failure, expected=f"an answer from {source.url[:120]}", found=cause)
+            return Reason(Code.ROOT_UNAVAILABLE, failure, expected=f"a response from {source.url[:120]}", found=cause)
         if is_too_old:
             return Reason(Code.ROOT_UNAVAILABLE, f"{failure}, and the cached copy is older than roots.maxStale", found=cause)
         note(f"{failure}; using the {'cached' if cached else 'built-in'} copy (--offline skips the attempt): {cause}")
@@ -153,7 +153,7 @@ class CommandRoots:
             try:
                 raw = fetched.result(seconds)
             except TimeoutError:
-                found = f"no answer from {repository.url[:120]} within {seconds:g} s"
+                found = f"no response from {repository.url[:120]} within {seconds:g} s"
                 raise Undecided(Code.ROOT_UNAVAILABLE, "timed out", found=found) from None
             root = roots.parse(raw, source.name, settings.limits)
             saved.save_last_good(folder, raw)
@@ -166,7 +166,7 @@ def _as_error(name: str, reason: Reason) -> Undecided:
 
 
 def _user_cache() -> Path | None:
-    """Return the folder for roots in the user's cache; None without a home folder.
+    """Return the directory for roots in the user's cache; None without a home directory.
 
     A relative path is never used: it could point into a checked-out repository, where an attacker could plant a root.
     """
@@ -176,7 +176,7 @@ def _user_cache() -> Path | None:
 
 
 def _make_writable(folder: Path) -> bool:
-    """Create a folder that only the user can enter, and return whether it can be written."""
+    """Create a directory that only the user can enter, and return whether it can be written."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError:

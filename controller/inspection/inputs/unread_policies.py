@@ -1,4 +1,4 @@
-"""Find policies in subfolders of `--policy`. Like `kubectl apply -f`, Sigward skips subfolders, so it warns about them."""
+"""Find policies in subdirectories of `--policy`. Like `kubectl apply -f`, Sigward skips subdirectories, so it warns about them."""
 
 import contextlib
 import os
@@ -16,13 +16,13 @@ from controller.policy.api.field_types import GROUP
 from controller.policy.api.files import SUFFIXES
 
 _MAX_ENTRIES: Final = 10_000
-"""Limits the search, because the folder may be a whole repository."""
+"""Limits the search, because the directory may be a whole repository."""
 _MAX_LISTED_FILES: Final = 8
 _POLICY_KIND: Final = re.compile(rb"""kind["']?\s*:\s*["']?(Cluster)?TrustPolicy""")
 
 
 def find_unread(paths: Sequence[Path]) -> list[Path]:
-    """Return the policy files below `paths` that are not read: neither the file nor its own folder is in `paths`."""
+    """Return the policy files below `paths` that are not read: neither the file nor its own directory is in `paths`."""
     given_paths = set(map(os.path.realpath, paths))
     unread = []
     for file in islice(_walk_breadth_first(paths), _MAX_ENTRIES):
@@ -36,16 +36,16 @@ def find_unread(paths: Sequence[Path]) -> list[Path]:
 
 def describe_unread(files: Sequence[Path]) -> str:
     """Return a warning that names the files."""
-    return f"policies in subfolders do not apply: {first_few(files, _MAX_LISTED_FILES)}"
+    return f"policies in subdirectories do not apply: {first_few(files, _MAX_LISTED_FILES)}"
 
 
 def _walk_breadth_first(paths: Sequence[Path]) -> Iterator[Path]:
-    """Yield the files and folders that are not hidden. Links are followed: a mounted ConfigMap links its subfolders."""
+    """Yield the files and directories that are not hidden. Links are followed: a mounted ConfigMap links its subdirectories."""
     queue = deque(paths)
     seen: set[Path] = set()
     while queue:
         path = queue.popleft()
-        with contextlib.suppress(OSError):  # a subfolder must not make the command fail
+        with contextlib.suppress(OSError):  # a subdirectory must not make the command fail
             if path.is_dir() and (real := path.resolve()) not in seen:
                 seen.add(real)
                 entries = sorted(entry for entry in path.iterdir() if not entry.name.startswith("."))

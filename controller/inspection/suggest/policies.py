@@ -35,7 +35,7 @@ def policy_name_of(source: ImageSource) -> str:
     """Return the name of a source's policy. It stays the same when images are added.
 
     The name begins with the source's `folder`: `ghcr.io/acme` for the repository `ghcr.io/acme/app`. A hash follows, because
-    several sources can share a folder.
+    several sources can share a directory.
     """
     parts = (
         source.folder,
@@ -196,7 +196,7 @@ def _identities(signer: CandidateSigner, source: ImageSource) -> list[dict[str, 
 
     Only several version tags of the same workflow become a pattern: `release.yml@refs/tags/v1.0` and
     `release.yml@refs/tags/v1.1` give `release.yml@refs/tags/v*`. A name that contains `*` stays exact, because as a pattern
-    it would match further signers.
+    it would match additional signers.
     """
     # `fact.ref` is the certificate's claim with the Git ref. It is empty if the subject already ends with that ref.
     subjects_and_refs = {(fact.subject, fact.ref) for fact in _required_facts(source) if fact.signer == signer}

@@ -208,7 +208,7 @@ def _surveyed_image(image: ObservedImage) -> models.SurveyedImage:
 
 
 def _levels(images: Sequence[ObservedImage]) -> list[models.Level]:
-    """Return the five levels. `missing` is the number of further images that must meet the goal of a level."""
+    """Return the five levels. `missing` is the number of additional images that must meet the goal of a level."""
     total = len(images)
     signed = _count_having(images, SIGNATURE)
     sign_first = "sign an image: cosign sign --key KEY"

@@ -39,7 +39,7 @@ SIGNATURE: Final = ""
 """Stands for a signature of the image among predicate types, which are never empty."""
 _REPOSITORY_CLAIMS: Final = ("sourceRepositoryURI", "githubWorkflowRepository")
 _REF_CLAIMS: Final = ("sourceRepositoryRef", "githubWorkflowRef")
-"""The claims for the repository and the Git ref of a CI run: first the present name, then that in older certificates.
+"""The claims for the repository and the Git ref of a CI run: first the current name, then that in older certificates.
 
 See https://github.com/sigstore/fulcio/blob/main/docs/oid-info.md.
 """

@@ -31,13 +31,13 @@ _MAX_IMAGE_PATTERNS: Final = 256
 
 
 class ImageSource(Struct, frozen=True):
-    """Repositories in one folder of a registry, with the same signers and the same kinds of evidence.
+    """Repositories in one directory of a registry, with the same signers and the same kinds of evidence.
 
     Attributes:
         folder: Registry and path, without the last segment.
         signers: The chosen signers.
         required: `SIGNATURE` and predicate types.
-        signature_repositories: Further repositories in which their publisher stores signatures.
+        signature_repositories: Additional repositories in which their publisher stores signatures.
         images: All images of the repositories, with the facts of the chosen signers only.
         first_repository_position: 0, 256, 512 and so on, if a group has too many repositories for a policy and is split into
             several sources. It makes the names of their policies differ.

@@ -36,7 +36,7 @@ _TRIAL_REQUIREMENTS: Final = {
 
 
 class StoredDocumentFinder:
-    """Searches the images of the chosen signers. A registry that has reached its rate limit gets no further request."""
+    """Searches the images of the chosen signers. A registry that has reached its rate limit gets no additional request."""
 
     def __init__(self, gate_session: session.Session, roots: CommandRoots, parallel: int) -> None:
         self._session = gate_session

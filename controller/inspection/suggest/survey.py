@@ -125,7 +125,7 @@ class Survey:
             async with asyncio.timeout(self._session.time_limit):
                 return await self._resolve_and_verify(reference)
         except TimeoutError:
-            return ObservedImage(reference, problem=Reason(Code.DEADLINE, "no answer within --timeout"), undecided=True)
+            return ObservedImage(reference, problem=Reason(Code.DEADLINE, "no response within --timeout"), undecided=True)
         except (Refused, Undecided) as error:
             self._record_rate_limit(registry, [error.reason])
             return ObservedImage(reference, problem=error.reason, undecided=isinstance(error, Undecided))
@@ -220,9 +220,9 @@ class Survey:
         return platforms
 
     def _record_rate_limit(self, registry: str, reasons: Iterable[Reason]) -> None:
-        """If a reason is a rate limit, note that further images of this registry are to be skipped.
+        """If a reason is a rate limit, note that additional images of this registry are to be skipped.
 
-        The client has already waited and tried again. Further requests would use the quota that nodes pull with.
+        The client has already waited and tried again. Additional requests would use the quota that nodes pull with.
         """
         for reason in reasons:
             if reason.code is Code.RATE_LIMITED:

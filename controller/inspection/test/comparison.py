@@ -1,6 +1,6 @@
 """Compare the reports of a policy test with the verdict and the reasons that the test expects.
 
-`sigward test` evaluates a test's images offline. Their evidence comes from a *record*: a folder in which `sigward record`
+`sigward test` evaluates a test's images offline. Their evidence comes from a *record*: a directory in which `sigward record`
 has stored the results of registry lookups. Each image gets a `Report`. A `Cause` is one reason in a report, and its
 *effect* is what it does to the admission request: audit, warn or deny.
 """

@@ -1,6 +1,6 @@
 """Read the test files of policies (docs/guides/policies/testing.md).
 
-A test names an image, its record (a folder from `sigward record`) and the expected verdict:
+A test names an image, its record (a directory from `sigward record`) and the expected verdict:
 
     policies: [../policy.yaml]
     record: records/web
@@ -48,7 +48,7 @@ def _parse_path(value: Any) -> Any:
     return Path(value) if isinstance(value, str) and value else value
 
 
-# A path from the folder of the test file.
+# A path from the directory of the test file.
 RelativePath = Annotated[Path, BeforeValidator(_parse_path)]
 
 
@@ -151,7 +151,7 @@ class TestFile(Struct, frozen=True):
     document: Document
 
     def resolve(self, path: Path) -> Path:
-        """Convert a path from the test file's folder into a path from the current folder."""
+        """Convert a path from the test file's directory into a path from the current directory."""
         return Path(os.path.normpath(self.path.parent / path))
 
     def check_image(self, case: Case) -> None:
@@ -167,21 +167,21 @@ class TestFile(Struct, frozen=True):
             raise with_origin(error, f"{line}: test {case.name!r}") from None
 
     def record_of(self, case: Case) -> Path:
-        """Return the folder with the record for a test.
+        """Return the directory with the record for a test.
 
         Raises:
-            Invalid: `InvalidFile` with the line that names the folder: there is no such folder.
+            Invalid: `InvalidFile` with the line that names the directory: there is no such directory.
         """
         folder = self.resolve(case.record or self.content.record or Path())  # `FileContent` has checked that one is set
         if not folder.is_dir():
             field = f"tests[{self.content.tests.index(case)}].record" if case.record else "record"
-            problem = "not a folder" if file_status.exists(folder) else "no such folder"
+            problem = "not a directory" if file_status.exists(folder) else "no such directory"
             raise with_line(Invalid(Code.INVALID_FILE, problem, field=field, found=str(folder)), self.document)
         return folder
 
 
 def find(paths: Sequence[Path]) -> tuple[Path, ...]:
-    """Return the given test files, and the test files in folders and all folders below them, without duplicates.
+    """Return the given test files, and the test files in directories and all directories below them, without duplicates.
 
     Raises:
         Invalid: `InvalidFile`: a path does not exist, or there is no test file.
@@ -194,14 +194,14 @@ def find(paths: Sequence[Path]) -> tuple[Path, ...]:
 
 
 def _test_files_at(path: Path) -> Iterator[Path]:
-    """Yield a file itself, or the test files in a folder and below it. Hidden folders are skipped."""
+    """Yield a file itself, or the test files in a directory and below it. Hidden directories are skipped."""
     if not file_status.exists(path):
         raise Invalid(Code.INVALID_FILE, f"{path} does not exist")
     if not path.is_dir():
         yield path
         return
     for folder, subfolders, files in os.walk(path):
-        # `os.walk` enters only the subfolders that remain in this list, in its order.
+        # `os.walk` enters only the subdirectories that remain in this list, in its order.
         subfolders[:] = sorted(name for name in subfolders if not name.startswith("."))
         yield from (Path(folder, file) for file in sorted(files) if file.lower() in NAMES or file.lower().endswith(SUFFIXES))
 

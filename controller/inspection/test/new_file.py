@@ -27,12 +27,12 @@ def check(path: Path, policies: Sequence[Path]) -> None:
         raise Invalid(Code.INVALID_USAGE, "needs the files of the policies", field="--test", expected="--policy FILE|DIR")
     if path.name.lower() not in NAMES and not path.name.lower().endswith(SUFFIXES):
         expected = f"{NAMES[0]} or NAME{SUFFIXES[0]}"
-        raise Invalid(Code.INVALID_USAGE, "is no name of a test file", field="--test", expected=expected, found=path.name)
+        raise Invalid(Code.INVALID_USAGE, "is not a name of a test file", field="--test", expected=expected, found=path.name)
     if path.exists():
         raise Invalid(Code.INVALID_USAGE, f"{path} exists", field="--test", expected="a new file")
     if any(path.parent.resolve() == folder.resolve() for folder in policies):
-        expected = f"a folder below it, such as {path.parent / 'tests'}"
-        raise Invalid(Code.INVALID_USAGE, "would be read as a policy in this folder", field="--test", expected=expected)
+        expected = f"a directory below it, such as {path.parent / 'tests'}"
+        raise Invalid(Code.INVALID_USAGE, "would be read as a policy in this directory", field="--test", expected=expected)
 
 
 def write(path: Path, reports: Sequence[Report], record: Path, policies: Sequence[Path], settings: Path | None) -> None:

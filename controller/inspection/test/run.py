@@ -1,7 +1,7 @@
 """Run policy tests: the same gate as in the webhook, with records instead of registries, at the recorded time.
 
-The gate is the code that evaluates images under policies. A record is a folder from `sigward record`, with all answers of
-the registry for some images. `_Runner` evaluates a test, and `compare` checks the verdict and its reasons.
+The gate is the code that evaluates images under policies. A record is a directory from `sigward record`, with all responses
+of the registry for some images. `_Runner` evaluates a test, and `compare` checks the verdict and its reasons.
 
 For coverage, `run` also collects all requirements. A requirement is covered if it failed in a test.
 """

@@ -185,7 +185,7 @@ class CertificateIssuer:
             while True:
                 self._changed.clear()
                 pause = _LONGEST_WAIT
-                if all(reflector.objects is not None for reflector in watches):  # every watch has had its first answer
+                if all(reflector.objects is not None for reflector in watches):  # every watch has had its first response
                     try:
                         pause = await self._step()
                         failures = 0

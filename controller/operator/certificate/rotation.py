@@ -156,7 +156,7 @@ def _find_signer(serving: Issued | None, cas: Iterable[Issued]) -> str | None:
 
 
 def _limit_older_cas(older_cas: tuple[Issued, ...], last_signer: str) -> tuple[Issued, ...]:
-    """Return so few of `older_cas` (sorted newest first) that a further CA fits within `_TRUSTED_CAS`."""
+    """Return so few of `older_cas` (sorted newest first) that an additional CA fits within `_TRUSTED_CAS`."""
     limit = _TRUSTED_CAS - 1
     if last_signer not in _fingerprints(older_cas):
         # The limit is only reached if an error creates CAs repeatedly. These recent CAs have signed nothing, so the served

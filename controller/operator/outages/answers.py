@@ -191,7 +191,7 @@ class HeldAnswers:
         self._changed()
 
     def note_report(self, report: Report, *, is_counted: bool = False) -> None:
-        """Learn which answers an image needs. It `is_counted` if a Pod or template has it under this name."""
+        """Learn which responds to an image needs. It `is_counted` if a Pod or template has it under this name."""
         if self.images.note(report, self._clock(), self._held, is_counted=is_counted):
             self._changed()
         if needs := report.outage_needs:

@@ -53,7 +53,7 @@ class ContentUploads:
         return self._is_available and bool(self._queue)
 
     def has(self, fingerprint: bytes) -> bool:
-        """Whether the server answers, and had this content when it was last asked."""
+        """Whether the server responds, and had this content when it was last asked."""
         return self._is_available and fingerprint in self._stored
 
     def has_room_for(self, fingerprint: bytes, size: int) -> bool:
@@ -102,7 +102,7 @@ class ContentUploads:
                 self._changed()
 
     async def keep_only(self, needed: AbstractSet[bytes]) -> None:
-        """Prolong the needed entries, note the lost ones, and delete the entries that no answer needs."""
+        """Prolong the needed entries, note the lost ones, and delete the entries that no response needs."""
         expected, unneeded = self._stored & needed, self._stored - needed
         self._stored -= unneeded
         try:

@@ -43,7 +43,7 @@ _SERVER_CHECK: Final = 300.0
 _BYTES_PER_SECOND: Final = 256 * KIB
 """The average rate of writing. etcd keeps every version of a Secret until its next compaction."""
 _ANSWERS_PER_SECOND: Final = 10_000
-"""Each pass looks at all answers. This rate leaves most of the processor to the verification."""
+"""Each pass looks at all answers. This rate leaves most of the CPU to the verification."""
 _LOG: Final = logging.getLogger("sigward.evidence")
 
 
@@ -174,7 +174,8 @@ class EvidenceWriter:
         finished_round = self.answers.images.has_finished_round
         is_due = self._is_changed or self._renewals_due <= now()
         written_bytes = await self._write_changed() if is_due else 0
-        # Before the end of the first round, the counts would rest on a part of it. Only a write or the server changes them.
+        # Before the end of the first round, the counts would are based on a part of it. Only a write or the server changes
+        # them.
         if finished_round and (is_due or self._uploads):
             self._publish_coverage()
             self._ask_for_refills()

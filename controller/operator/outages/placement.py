@@ -54,7 +54,7 @@ class Placement(Struct):
     Attributes:
         placed: All answers. Those that are not `whole` are pointers.
         whole: The answers with their bytes.
-        wanted: The further answers of groups that would fit, if their dropped bytes were downloaded again.
+        wanted: The additional answers of groups that would fit, if their dropped bytes were downloaded again.
     """
 
     placed: set[bytes] = field(default_factory=set)

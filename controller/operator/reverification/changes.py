@@ -94,7 +94,7 @@ class Change:
         return False
 
     def is_likely_to_fail(self, group: Group) -> bool:
-        """Whether the last result of a group rests on something that the change takes away. It decides only the order."""
+        """Whether the last result of a group is based on something that the change takes away. It decides only the order."""
         return group.result is not None and any(map(self._undermines, group.result.reports))
 
     def _undermines(self, report: Report) -> bool:

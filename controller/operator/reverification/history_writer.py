@@ -68,7 +68,7 @@ class HistoryWriter:
     def add(self, workload: Regarding, reports: Sequence[Report]) -> None:
         """Remember the signers of a Pod's images until `flush`.
 
-        To bound the memory, further sightings are dropped while `limits.scannedPods` sightings wait.
+        To bound the memory, additional sightings are dropped while `limits.scannedPods` sightings wait.
         """
         snapshot = self._policies.current
         if snapshot is None:
@@ -193,7 +193,7 @@ class HistoryWriter:
                 confirmed.add(entry.key)
 
         signing_times = [signature.at for signature in signatures if signature.at is not None]
-        # The date of an image is that of its earliest signature, or the present if no signature has a time.
+        # The date of an image is that of its earliest signature, or the current if no signature has a time.
         date = min([now.timestamp(), *signing_times])
         image = SeenImage(digest=str(report.digest), date=datetime.fromtimestamp(int(date), UTC), last_seen=now)
         signers = tuple(distinct_entries.values())

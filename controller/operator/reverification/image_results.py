@@ -36,7 +36,7 @@ class WorkloadImageResult(Struct, frozen=True):
     Attributes:
         workload: The object that users know, such as a Deployment in place of its ReplicaSet.
         refusing: The policies that refuse the image, or would in mode Enforce.
-        verdict: The answer that an admission request would get.
+        verdict: The response that an admission request would get.
         undecided: Whether the evaluation had no result.
         outcomes: The matching policies with their outcomes.
         exceptions: The names of the exceptions that apply.
@@ -153,7 +153,7 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
         if finding is not None:
             # "Definite" means that another attempt would have the same result, unlike with an unreachable registry.
             state: WorkloadState = "WouldBeRefused" if finding.is_definite else "Undecided"
-            # If the present mode denies the image already, the state is worse. A denial for an unknown result may be
+            # If the current mode denies the image already, the state is worse. A denial for an unknown result may be
             # temporary, so it counts only if a Pod has really been denied, or if Pods wait for registry credentials:
             # only a Deployment or ReplicaSet quotes the denial in its status.
             awaits_credentials = pod.waiting and finding.reason.code is Code.UNAUTHORIZED

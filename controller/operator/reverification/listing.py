@@ -85,7 +85,7 @@ class Listing:
         self._lock = asyncio.Lock()
         self._stale: dict[str, int] = {}  # how often each scope was marked, the oldest first
         self._has_stale = asyncio.Event()
-        self._touched: set[PodKey] | None = None  # by a watch since the present list began
+        self._touched: set[PodKey] | None = None  # by a watch since the current list began
         self._unlisted: dict[str, Reason] = {}  # by kind, why its last list has failed
         self.forbidden: set[str] = set()
 

@@ -89,8 +89,8 @@ class PodEvaluator:
 
         With the setting `mutate`, the webhook pins the images of a new Pod: it adds the digest to each tag. During a
         registry outage, it reads the digest of a tag from Secrets in which the operator shares its lookups. So the operator
-        must look up the tag at the registry. The digest that a running Pod names is no substitute for that lookup, because
-        a user can write any digest after any tag.
+        must look up the tag at the registry. The digest that a running Pod names is not a substitute for that lookup,
+        because a user can write any digest after any tag.
         """
         if pod.is_template or not self._settings.mutate or not self._settings.cache.shared_secrets:
             return ()

@@ -32,8 +32,8 @@ class RecheckResult(msgspec.Struct, frozen=True):
     """What a round has achieved for the requested images. Images that no policy matches are not counted.
 
     Attributes:
-        fresh: The number of images whose verdict rests on fresh evidence, whether they pass or fail.
-        not_fresh: The number of images that are undecided, or whose verdict rests on earlier evidence.
+        fresh: The number of images whose verdict is based on fresh evidence, whether they pass or fail.
+        not_fresh: The number of images that are undecided, or whose verdict is based on earlier evidence.
         examples: Some of the latter, with the reason.
         is_complete: False if the round has left out Pods or workloads.
     """

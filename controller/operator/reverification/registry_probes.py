@@ -1,8 +1,8 @@
-"""Notices when the registry of running images becomes unavailable, and when it answers again.
+"""Notices when the registry of running images becomes unavailable, and when it responds again.
 
 `runner.py` passes the results of every group of equal Pods to `add`. For every registry, `run` then repeats two probes:
 
-- A Pod is "waiting" if its lookups got no answer. A single waiting Pod is evaluated again. If the registry answers, all
+- A Pod is "waiting" if its lookups got no response. A single waiting Pod is evaluated again. If the registry responds, all
   waiting Pods are verified again.
 - The referrers of a "sample", an image that was verified earlier, are requested. This finds an outage even while the
   evidence of all running images is cached.
@@ -33,7 +33,7 @@ _LOG: Final = logging.getLogger("sigward.reverification")
 
 
 class _Sample(Struct, frozen=True):
-    """An image that was verified with an answer of the registry. The Pod supplies the pull secrets for the probe."""
+    """An image that was verified with a response of the registry. The Pod supplies the pull secrets for the probe."""
 
     group: Group
     repository: Repository
@@ -45,11 +45,11 @@ class _Registry(Struct):
 
     Attributes:
         pods: The policies that match its images, by Pod.
-        waiting: The Pods with a lookup that got no answer, each with the position of that image. The first is probed next.
+        waiting: The Pods with a lookup that got no response, each with the position of that image. The first is probed next.
         failed: The waiting Pods for which the registry itself failed. A Pod also waits if Sigward's queue of lookups was
             full, which does not prove an outage.
         sample: The image for the second probe.
-        sample_failed: Whether the last request about the sample had no answer.
+        sample_failed: Whether the last request about the sample had no response.
     """
 
     pods: dict[Group, set[PolicyId]] = field(default_factory=dict)
@@ -151,11 +151,11 @@ class RegistryProbes:
             sample_failed = not await self._is_answering(registry.sample)
             if sample_failed != registry.sample_failed:
                 registry.sample_failed = sample_failed
-                _LOG.warning("registry %s %s", host, "is unavailable" if sample_failed else "answers again")
+                _LOG.warning("registry %s %s", host, "is unavailable" if sample_failed else "responds again")
                 self._changed(())  # only the statuses change: no Pod has to be verified again
 
     async def _is_answering(self, sample: _Sample) -> bool:
-        """Return whether the registry answers a request for the referrers of an image, even if with an error.
+        """Return whether the registry responds to a request for the referrers of an image, even if with an error.
 
         Unlike a request for the manifest, this request is not charged to a registry's pull limit.
         """
@@ -174,5 +174,5 @@ class RegistryProbes:
 
 
 def _lacks_answer(report: Report) -> bool:
-    """Return whether a lookup got no answer, because the registry failed or Sigward's queue of lookups was full."""
+    """Return whether a lookup got no response, because the registry failed or Sigward's queue of lookups was full."""
     return is_outage(report, UNANSWERED)

@@ -84,7 +84,7 @@ class Round(Struct, eq=False):
         cause: Why it has begun.
         began: When, in monotonic seconds.
         began_at: The same in POSIX seconds.
-        requests: The requests of `sigward recheck` that it answers.
+        requests: The requests of `sigward recheck` that it responds.
         size: The number of its groups at the beginning.
         owed: The remaining groups.
     """

@@ -20,8 +20,8 @@ This file connects them. Whatever happens, it only puts groups into the queue. T
     unfinished   a namespace in which the earlier leader's        `Summaries.begin`      `Summaries.update`, when it first
                  results are still shown                                                 has no owed group
 
-*Pending* is no further state. It is what users see of a namespace that is stale, or has a group that is owed for the current
-rules. A new Pod or a regular round alone makes no namespace pending.
+*Pending* is no additional state. It is what users see of a namespace that is stale, or has a group that is owed for the
+current rules. A new Pod or a regular round alone makes no namespace pending.
 """
 
 import asyncio
@@ -69,7 +69,7 @@ _TICK: Final = 0.5
 """Seconds between two looks at the clock."""
 _PUBLISH_PAUSE: Final = 1.0
 _PUBLISH_SHARE: Final = 0.2
-"""The results are published at most once a second, and with at most this share of the processor time."""
+"""The results are published at most once a second, and with at most this share of the CPU time."""
 _MISSING_IN_SNAPSHOT: Final = frozenset(
     {Code.FEED_STALE, Code.FEED_UNAVAILABLE, Code.KEY_UNAVAILABLE, Code.ROOT_UNAVAILABLE}
 )
@@ -243,7 +243,7 @@ class Reverification:
         return rules.snapshot is not self._rules.snapshot or rules.exceptions != self._rules.exceptions
 
     def _follow_rules(self, tasks: asyncio.TaskGroup) -> None:
-        """Queue what the difference to the present rules can affect."""
+        """Queue what the difference to the current rules can affect."""
         rules, table, delay = self._present_rules(), self._table, self._settings.reverification.delay
         change = Change(self._rules, rules, self._settings)
         scopes = {ALL} if change.is_cluster_wide else change.namespaces
@@ -437,7 +437,7 @@ class Reverification:
             await self._has_news.wait()
             self._has_news.clear()
             self._is_publishing, seconds = True, 0.0
-            # A round ends only when all its results are in the summaries, and further results arrive during this loop.
+            # A round ends only when all its results are in the summaries, and additional results arrive during this loop.
             finished = {each: each.owed.additions for each in self._rounds if not each.owed}
             if self._forbidden != self._listing.forbidden:
                 self._forbidden = frozenset(self._listing.forbidden)

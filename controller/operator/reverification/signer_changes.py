@@ -3,7 +3,7 @@
 `history_writer.py` calls `Histories.add`. Three kinds of change may point to a stolen key or a downgrade:
 
 - `SignerChanged`: a repository has a signer that never signed it before, in any namespace.
-- `SignerSpreading`: a signer begins to sign many further repositories within a day.
+- `SignerSpreading`: a signer begins to sign many additional repositories within a day.
 - `OlderImage`: a namespace starts an image that is more than a day older than the last image of the same repository.
 
 The age of an image comes from its `date`: its earliest proven signing time, or else the time at which it first ran.
@@ -117,7 +117,7 @@ class Histories:
                 changes += self._older_image(sighting, predecessor, now)
             self._store(sighting, now)
             changes = [change for change in changes if (change.reason, *change.about) not in self._reported]
-            # `_reported` must not grow without bound. Once it is full, further changes may be reported repeatedly.
+            # `_reported` must not grow without bound. Once it is full, additional changes may be reported repeatedly.
             if len(self._reported) < self._limits.scanned_pods:
                 self._reported.update({(change.reason, *change.about): now for change in changes})
             yield changes

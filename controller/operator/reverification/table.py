@@ -76,7 +76,7 @@ class NamespaceRows(Struct):
     """The part of the table for a namespace. All names are those of rows.
 
     Attributes:
-        rows: The present rows.
+        rows: The current rows.
         judged: Each row as it was at its last evaluation, with the result. It stays while a changed row waits.
         groups: The groups by their shapes.
         owners: The uid and the controller of each ReplicaSet and Job that has one, even if it creates no Pods.

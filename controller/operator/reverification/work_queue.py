@@ -24,7 +24,7 @@ from controller.operator.reverification.table import Group
 _TURN: Final = 32
 """The number of groups after which a lane turns to its next namespace."""
 _MAX_LANES: Final = 64
-"""Further lanes of a priority are joined into one. A tenant can name any number of registries."""
+"""Additional lanes of a priority are joined into one. A tenant can name any number of registries."""
 _MAX_WEIGHT: Final = 4
 """A group counts as at most this many images. Otherwise a single Pod could fill a lane."""
 _FULL_LANES: Final = 4

@@ -116,7 +116,7 @@ class State:
         outages: The unavailable registries by policy.
         bypass: Why the API server does not send all Pods to the webhook; None if it does.
         missing_requests: The exceptions that name a missing SigningRequest.
-        unreachable: The likely cause if the API server gets no answer from the webhook; otherwise empty.
+        unreachable: The likely cause if the API server gets no response from the webhook; otherwise empty.
         feeds: The results of refreshing the valid AdvisoryFeeds, by name.
         compiled: `snapshot.policies` by ID, so that the status of each of up to ten thousand policies needs no search.
         revoked_keys: The keys that these policies revoke.
@@ -207,7 +207,7 @@ def _ready_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
         )
         ready = _condition(READY, "False" if state.bypass.is_total else "Unknown", NOT_CHECKED, message)
     elif state.unreachable:
-        message = f"the policy is valid, but the API server gets no answer from the webhook: {state.unreachable}"
+        message = f"the policy is valid, but the API server gets no response from the webhook: {state.unreachable}"
         ready = _condition(READY, "False", "WebhookUnreachable", message)
     return ready
 

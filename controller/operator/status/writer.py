@@ -1,6 +1,6 @@
-"""Writes the status of policies, trust roots, exceptions and feeds, only if it differs from the present status.
+"""Writes the status of policies, trust roots, exceptions and feeds, only if it differs from the current status.
 
-`calculate.py` calculates a status from the objects of `PolicyWatch`. The present status comes from a second watch, by kopf
+`calculate.py` calculates a status from the objects of `PolicyWatch`. The current status comes from a second watch, by kopf
 (`Observer`). A status is written only while both watches have the same generation of the object.
 """
 
@@ -52,7 +52,7 @@ class StatusWriter:
 
     Args:
         policies: The policies in force, and the objects from which they were compiled.
-        observer: The objects with their present status.
+        observer: The objects with their current status.
         writer: Sends a status to the API server.
         state_of: Returns the facts from which statuses are calculated, for the compiled policies (`Snapshot`) and a time.
         lint: Supplies the condition `LintPassed`, which reports likely mistakes in an object.

@@ -58,7 +58,7 @@ _OTHER_CAUSE: Final = "the connection breaks. Check webhook.clientCaConfigMap, a
 
 
 class Failure(Struct, frozen=True):
-    """A failed check: the likely cause with the next step, and the answer of the API server.
+    """A failed check: the likely cause with the next step, and the response of the API server.
 
     `was_called` is False if the API server did not try to call the webhook.
     """
@@ -85,7 +85,7 @@ async def check_webhook(client: ClusterClient, namespace: str) -> Failure | None
         return Failure(cause, "an invalid policy was accepted", was_called=False)
     if message.startswith(f'admission webhook "{POLICY_WEBHOOK}" denied the request'):
         if NOT_EVALUATED in message:  # a replica that fails with an internal error also denies, with these words
-            return Failure("a replica answers with an error. Read its log", message)
+            return Failure("a replica responds with an error. Read its log", message)
         return None  # a replica has found the policy invalid, as it should
     if f'failed calling webhook "{POLICY_WEBHOOK}"' in message:
         return Failure(likely_cause(message), message)

@@ -104,7 +104,7 @@ def parse_rendered(text: str) -> RenderedWebhooks:
         raise ValueError("no mapping")
     for kind, hooks in document.items():
         if not isinstance(hooks, list) or not all(isinstance(hook, dict) and hook.get("name") for hook in hooks):
-            raise ValueError(f"{kind} is no list of webhooks")
+            raise ValueError(f"{kind} is not a list of webhooks")
     return {str(kind): tuple(hooks) for kind, hooks in document.items()}
 
 

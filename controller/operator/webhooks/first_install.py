@@ -6,8 +6,8 @@ The switch is an RBAC grant. The webhooks for Pods have a match condition that s
 `<name>-start-open` is allowed the made-up verb `start-open`. `open_if_new` creates a RoleBinding that grants it. `run`
 repeats *the check*: a dry run that passes if the API server reaches the webhook (`check.py`). Then it deletes the binding.
 
-The RoleBinding is not part of the Helm release, so no upgrade, rollback or sync creates it again. Any further grant of the
-verb has the same effect. Both are reported as drift: a `Difference` between the webhook and what the chart rendered.
+The RoleBinding is not part of the Helm release, so no upgrade, rollback or sync creates it again. Any additional grant of
+the verb has the same effect. Both are reported as drift: a `Difference` between the webhook and what the chart rendered.
 """
 
 import asyncio
@@ -49,7 +49,7 @@ class _Progress(Struct):
         has_passed: Whether a check has ever passed.
         reported_cause: The cause of the last reported failure; empty after a success.
         own_grant: The difference to report while the RoleBinding of the first installation exists; otherwise empty.
-        other_grant: The same for any further binding that grants `start-open`.
+        other_grant: The same for any additional binding that grants `start-open`.
         is_enforced: Whether the log has said that enforcement is on.
     """
 
@@ -112,7 +112,7 @@ class OpenStart(Struct, frozen=True):
         """Return a difference if the installation is open, by its own RoleBinding or by another grant.
 
         Raises:
-            Undecided: The API server does not answer, or a permission is missing.
+            Undecided: The API server does not respond, or a permission is missing.
         """
         return await self.find_initial_role_binding() or await self._other_grant()
 

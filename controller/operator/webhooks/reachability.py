@@ -86,7 +86,7 @@ class Reachability:
             return
         self.outage = failure
         if failure:
-            self._warn(f"the API server gets no answer from the webhook: {failure}")
+            self._warn(f"the API server gets no response from the webhook: {failure}")
         else:
             _LOG.info("the calls of the webhook have stopped failing")
         self._changed()

@@ -86,7 +86,7 @@ def _restore_value(field: str, path: str, expected: Hook, _: Hook) -> Iterator[O
 
 
 def _restore_rules(field: str, path: str, expected: Hook, live: Hook) -> Iterator[Operation]:
-    """Restore the rendered rules. If further rules were added by hand, keep them, and add only the missing rules."""
+    """Restore the rendered rules. If additional rules were added by hand, keep them, and add only the missing rules."""
     # `covers(webhook, rules)` says that the webhook receives every request that the rules name.
     live_has_no_extra_rules = covers(expected, live.get(field) or ())
     if live_has_no_extra_rules:  # on an existing field, the JSON patch operation `add` replaces the value

@@ -57,7 +57,7 @@ class ReplicaWatch:
             await self._reflector.stop()
 
     async def _export(self) -> bool:
-        """Export the present numbers, and return whether replicas are missing."""
+        """Export the current numbers, and return whether replicas are missing."""
         deployment = next(iter((self._reflector.objects or {}).values()), None)
         count = count_replicas(deployment) if deployment else None
         reason = ""

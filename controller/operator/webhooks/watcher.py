@@ -54,7 +54,7 @@ class _Drift:
     """The drift of a configuration.
 
     Attributes:
-        differences: The present differences from the chart.
+        differences: The current differences from the chart.
         since: The start of the grace period (event loop time). It restarts when drift begins or ends, and after each Event.
         reported: The differences that an Event has named since the drift began.
     """
@@ -135,7 +135,7 @@ class WebhookWatch:
             await asyncio.gather(*(reflector.stop() for reflector in self._reflectors))
 
     def _check(self) -> float | None:
-        """Export the present drift, and report drift that has lasted. A chart upgrade causes short drift.
+        """Export the current drift, and report drift that has lasted. A chart upgrade causes short drift.
 
         Returns:
             The seconds until the next check is due; None if only a change requires one.

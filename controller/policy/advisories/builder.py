@@ -101,7 +101,7 @@ class FeedBuilder:
         for record in records:
             aliases = _aliases(record, groups) if record.entries else ()
             for key, entry in record.entries:
-                # A reader would take a withdrawn record for a common alias, and `ignore` would cover further packages.
+                # A reader would take a withdrawn record for a common alias, and `ignore` would cover additional packages.
                 kept = tuple(
                     name
                     for name in aliases

@@ -17,7 +17,7 @@ class Entry(Struct, frozen=True, array_like=True, omit_defaults=True, forbid_unk
     Attributes:
         id: The identifier of the record.
         intervals: The affected ranges.
-        versions: Further affected versions.
+        versions: Additional affected versions.
         aliases: Other identifiers of the same vulnerability.
         spelling: The package's name if it has capital letters that matter (`ecosystems.spelling`).
     """

@@ -72,14 +72,14 @@ class Key(Part):
     not_before: Time | None = Field(
         default=None,
         description=(
-            "Start of the key's use. Signatures with an earlier proven time do not count. Without a proven time, the "
+            "Start of the key's use. Signatures with an earlier proven time are not accepted. Without a proven time, the "
             "current time is compared. By default there is no start."
         ),
     )
     not_after: Time | None = Field(
         default=None,
         description=(
-            "End of the key's use. Signatures with a later proven time do not count. Without a proven time, the current "
+            "End of the key's use. Signatures with a later proven time are not accepted. Without a proven time, the current "
             "time is compared. By default there is no end."
         ),
     )
@@ -115,7 +115,7 @@ class Identity(Part):
     claims: dict[Short, Text] = Field(
         default_factory=dict,
         max_length=32,
-        description="Further values that the certificate must contain, by Fulcio's documented names. Compared exactly.",
+        description="Additional values that the certificate must contain, by Fulcio's documented names. Compared exactly.",
     )
     claim_patterns: tuple[ClaimPattern, ...] | None = Field(
         default=None,

@@ -68,7 +68,7 @@ class TrustExceptionSpec(Part):
     )
     expires_at: Time = Field(
         description=(
-            "Time at which the exception ends. At most `limits.exceptionLifetime` (a setting; by default a week) after the "
+            "Time at which the exception expires. At most `limits.exceptionLifetime` (a setting; by default a week) after the "
             "creation of the object, or the exception has no effect."
         )
     )

@@ -55,11 +55,11 @@ class AdvisoryFeedSpec(Part):
         default=OnUnavailable.WARN,
         description=(
             "Effect on the requirements that name the feed, while it is stale or not fetched: `Warn` (the default) or "
-            "`Deny`. The entries of a stale feed still count."
+            "`Deny`. The entries of a stale feed still apply."
         ),
     )
     ignore: tuple[IgnoredAdvisory, ...] = Field(
-        default=(), max_length=256, description="Entries of the feed that do not count for a limited time."
+        default=(), max_length=256, description="Entries of the feed that are ignored for a limited time."
     )
 
 

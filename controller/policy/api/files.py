@@ -295,7 +295,9 @@ def _check_metadata(document: Document) -> None:
     if kind == "Namespace":
         labels = document.value["metadata"].get("labels", {})
         if not isinstance(labels, dict) or not all(isinstance(label, str) for label in labels.values()):
-            raise Invalid(Code.INVALID_FILE, f"{origin}: Namespace {document.name}: metadata.labels must contain only text")
+            raise Invalid(
+                Code.INVALID_FILE, f"{origin}: Namespace {document.name}: metadata.labels must contain only strings"
+            )
 
 
 def _refuse_number_or_boolean(document: Document, metadata_key: str) -> None:
@@ -309,7 +311,7 @@ def _refuse_number_or_boolean(document: Document, metadata_key: str) -> None:
     value_text = json.dumps(value)
     raise Invalid(
         Code.INVALID_POLICY,
-        f"{document.line_of(field_path)}: {document.kind}: {field_path} must be text",
+        f"{document.line_of(field_path)}: {document.kind}: {field_path} must be a string",
         expected=f'"{value_text}", in quotes',
         found=f"the {type_name} {value_text}",
     )

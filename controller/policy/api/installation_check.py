@@ -8,7 +8,7 @@ do not take the refusal for an incident.
 from typing import Final
 
 PROBE_NAME: Final = "sigward-installation-check"
-PROBE_NOTE: Final = "Expected: the installation check sends an invalid policy to see that the webhook answers."
+PROBE_NOTE: Final = "Expected: the installation check sends an invalid policy to see that the webhook responds."
 """The start of `message` in the audit line of this refusal."""
 NOT_EVALUATED: Final = "not evaluated:"
 """The start of a denial for an error. The sender gets only this text, and must not take it for the expected refusal."""

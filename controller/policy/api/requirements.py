@@ -78,7 +78,7 @@ class Signature(Part):
     signed_name: SignedName | None = Field(
         default=None,
         description=(
-            "`Repository`: a signature counts only if it names the image's repository, after the setting `remap`. By "
+            "`Repository`: a signature is accepted only if it names the image's repository, after the setting `remap`. By "
             "default only the name in an OpenPGP signature is compared."
         ),
     )
@@ -303,7 +303,7 @@ class Vulnerabilities(Part):
         ),
     )
     ignore: tuple[IgnoredVulnerability, ...] = Field(
-        default=(), max_length=256, description="Vulnerabilities that do not count for a limited time."
+        default=(), max_length=256, description="Vulnerabilities that are ignored for a limited time."
     )
     max_age: Age | None = Field(
         default=None,

@@ -188,7 +188,7 @@ class Spec(Part):
     on_unavailable: OnUnavailable = Field(
         default=OnUnavailable.DENY,
         description=(
-            "Effect if the result is unknown because a registry or another source does not answer: `Deny`, or `Warn` (admit "
+            "Effect if the result is unknown because a registry or another source does not respond: `Deny`, or `Warn` (admit "
             "with a warning)."
         ),
     )
@@ -205,7 +205,7 @@ class Spec(Part):
         default=(),
         max_length=16,
         description=(
-            "Further repositories that contain signatures and attestations, in addition to the image's own. By default "
+            "Additional repositories that contain signatures and attestations, in addition to the image's own. By default "
             "there are none. Only in a ClusterTrustPolicy."
         ),
     )

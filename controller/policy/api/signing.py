@@ -165,7 +165,7 @@ class IgnoredApproval(Part):
 
     authority: str = Field(description="Name of the authority; empty if none verifies the signature.")
     signer: str = Field(description="Key or identity that signed; empty if the signature is not verified.")
-    reason: str = Field(description="Why the signature does not count.")
+    reason: str = Field(description="Why the signature is not accepted.")
 
 
 class SigningRequestStatus(Part):
@@ -179,7 +179,7 @@ class SigningRequestStatus(Part):
     expires_at: str | None = Field(default=None, description="Time at which the request expires.")
     command: str | None = Field(default=None, description="Command that approves the request.")
     approvals: tuple[Approval, ...] = Field(default=(), description="Approvals that count.")
-    ignored: tuple[IgnoredApproval, ...] | None = Field(default=None, description="Signatures that do not count.")
+    ignored: tuple[IgnoredApproval, ...] | None = Field(default=None, description="Signatures that are not accepted.")
     missing: tuple[str, ...] = Field(default=(), description="Requirements that do not pass yet.")
     reminded_at: str | None = Field(default=None, description="Time of the reminder before the expiry.")
     claimed_at: str | None = Field(default=None, description="Time at which the service last began to sign.")

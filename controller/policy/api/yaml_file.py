@@ -250,7 +250,9 @@ class YamlReader:
         while not isinstance(event := next(events), yaml.MappingEndEvent):
             key = self.read_value(event, events, depth + 1)
             if not isinstance(key, str):
-                raise self.error_at(event, "a key must be text; put it in quotes", found=json.dumps(key, default=str)[:60])
+                raise self.error_at(
+                    event, "a key must be a string; put it in quotes", found=json.dumps(key, default=str)[:60]
+                )
             if key == "<<" and _is_unquoted_scalar(event):
                 raise self.error_at(event, "merge keys are not supported; write out the fields", found="<<")
             self.check_characters(event, is_key=True)
@@ -282,7 +284,7 @@ class YamlReader:
             raise self.error_at(event, f"the text has {description}, or put the text in quotes if it is intended")
 
     def _is_in_free_text_field(self) -> bool:
-        """Whether the present value may contain any character."""
+        """Whether the current value may contain any character."""
         if not self._enclosing_keys:
             return False
         if self.is_lenient:  # in a manifest, all fields but the identifiers are free text

@@ -11,7 +11,7 @@ from controller.base.settings import Limits
 CHARACTERS_PER_STEP: Final = 32
 """Characters that are compared, searched or copied in a step."""
 _MAX_CHARGED_SUBSTRING: Final = 2500
-"""The length of a searched substring beyond which a search costs no further steps.
+"""The length of a searched substring beyond which a search costs no additional steps.
 
 For a shorter one, Python's search can take time in proportion to the product of its length and that of the text. From this
 length on, Python uses another algorithm, whose time depends on the text alone.

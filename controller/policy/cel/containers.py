@@ -5,7 +5,7 @@
 error. In a literal, `?` leaves out an absent item: `[1, ?optional.none()]` is `[1]`.
 
 A value of a map may be `UNKNOWN`: it exists, but was too long to keep, such as a huge annotation of a namespace. Reading it
-is an error, which `check_known` raises. Testing for its key is no error.
+is an error, which `check_known` raises. Testing for its key is not an error.
 """
 
 from collections.abc import Iterable

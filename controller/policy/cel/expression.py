@@ -167,7 +167,7 @@ def _loop_depth(node: Node) -> int:
 
 
 def _find_paths(node: Node, loop_variables: frozenset[str]) -> Iterator[Path]:
-    """Return all paths that a tree reads. A variable of an enclosing loop, such as x in `all(x, …)`, is no path."""
+    """Return all paths that a tree reads. A variable of an enclosing loop, such as x in `all(x, …)`, is not a path."""
     path = _as_path(node, loop_variables)
     if path is not None:
         yield path
@@ -187,7 +187,7 @@ def _find_paths(node: Node, loop_variables: frozenset[str]) -> Iterator[Path]:
 def _as_path(node: Node, loop_variables: frozenset[str]) -> Path | None:
     """Return the path of a variable or field, or None if the node is neither."""
     match node:
-        case Name(name=name) if name not in loop_variables and name not in TYPES:  # a type such as `int` is no variable
+        case Name(name=name) if name not in loop_variables and name not in TYPES:  # a type such as `int` is not a variable
             return (name.removeprefix("."),)  # `.x` means the declared variable x, even inside a loop with its own x
         case SelectNode(operand=operand, field=name):  # operand.name
             parent_path = _as_path(operand, loop_variables)

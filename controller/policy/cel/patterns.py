@@ -59,7 +59,7 @@ def _check_text(function: str, text: Any) -> None:
     if not isinstance(text, str):
         raise undefined(function, text)
     if len(text) > _MAX_TEXT_LENGTH:
-        raise OverLimitError(f"a text of at most {_MAX_TEXT_LENGTH} characters for {function}", str(len(text)))
+        raise OverLimitError(f"a string of at most {_MAX_TEXT_LENGTH} characters for {function}", str(len(text)))
 
 
 def _search(regex: Any, budget: StepBudget, text: str, start: int = 0) -> Any:

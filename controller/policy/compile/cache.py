@@ -67,7 +67,7 @@ class Compilation:
             make: Compiles the document. It must be deterministic: with equal values, it reads the same inputs in the same
                 order.
             recorder: Records the external inputs that `make` reads.
-            read_version: Returns the present version of an input. It also adds the input to the snapshot's fingerprint,
+            read_version: Returns the current version of an input. It also adds the input to the snapshot's fingerprint,
                 as `make` would.
         """
         entry = cast("_Entry[T] | None", self._previous_entries.get(key))

@@ -103,7 +103,7 @@ class Scope(Struct, frozen=True):
         namespace: The namespace of a TrustPolicy, empty for a ClusterTrustPolicy.
         namespace_selector: Labels of namespaces. Only in a ClusterTrustPolicy.
         object_selector: Labels of Pods.
-        conditions: Further conditions in CEL.
+        conditions: Additional conditions in CEL.
     """
 
     images: tuple[ImagePattern, ...] | None
@@ -188,7 +188,7 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         request_cache_key: Part of the cache key of results. `for_request` sets it from the request's values that validations
             read.
         usage: The share of the limits of its namespace that the policy uses.
-        repositories: Further repositories with evidence, in addition to the image's own. Only in a ClusterTrustPolicy.
+        repositories: Additional repositories with evidence, in addition to the image's own. Only in a ClusterTrustPolicy.
         warnings: Warnings about its authorities. They do not affect results.
         help: Its `message` and `helpUrl`.
         new_signers: Effect of a signer that is not in `known_signers`, if the mode were Enforce.

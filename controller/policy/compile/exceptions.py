@@ -71,7 +71,7 @@ def compile_exception(document: Document, limits: Limits, now: float | None = No
     Args:
         document: The TrustException.
         limits: Includes `exception_lifetime`.
-        now: The present time (POSIX seconds) if a user is just writing the exception; None for a stored exception.
+        now: The current time (POSIX seconds) if a user is just writing the exception; None for a stored exception.
             With `now`, the exception needs no creationTimestamp yet.
 
     Raises:

@@ -15,11 +15,11 @@ from controller.base.model.kms import KmsAnswer, KmsKeyName
 from controller.policy.api.files import ADVISORY_FEED, Document
 
 KMS_KEY: Final = "KmsKey"
-"""The `kind` of a document with the answer of a KMS. It exists only in memory, and is not a Kubernetes resource."""
+"""The `kind` of a document with the response of a KMS. It exists only in memory, and is not a Kubernetes resource."""
 
 
 class _Fetched(Struct, frozen=True):
-    """Wraps the answer of a KMS. YAML and JSON cannot produce this type, so no resource of a user can pose as an answer."""
+    """Wraps the response of a KMS. YAML and JSON cannot produce this type, so no resource of a user can pose as a response."""
 
     answer: KmsAnswer
 
@@ -55,7 +55,7 @@ def _mappings_in_list(parent: Any, name: str) -> Iterator[Mapping[str, Any]]:
 
 
 def kms_documents(answers: Mapping[str, KmsAnswer]) -> list[Document]:
-    """Return a document for every answer. The keys of `answers` are the URIs of KMS keys."""
+    """Return a document for every response. The keys of `answers` are the URIs of KMS keys."""
     return [
         Document({"kind": KMS_KEY, "metadata": {"name": uri}, "fetched": _Fetched(answer)})
         for uri, answer in answers.items()
@@ -63,7 +63,7 @@ def kms_documents(answers: Mapping[str, KmsAnswer]) -> list[Document]:
 
 
 def kms_answers(documents: Iterable[Document]) -> dict[str, KmsAnswer]:
-    """Return the answers among `documents`, by URI."""
+    """Return the responses among `documents`, by URI."""
     answers: dict[str, KmsAnswer] = {}
     for document in documents:
         fetched = document.value.get("fetched")

@@ -159,7 +159,7 @@ def _validate(document: Document, limits: Limits) -> tuple[TrustPolicyResource, 
 def _compile(
     resource: TrustPolicyResource, document: Document, problems: Problems, roots: Roots, limits: Limits
 ) -> CompiledPolicy:
-    """Compile a validated policy, and add further errors to `problems`. The result is usable only if there are none."""
+    """Compile a validated policy, and add additional errors to `problems`. The result is usable only if there are none."""
     spec = resource.spec
     if not spec.namespace_modes:
         return _compile_spec(spec, document, problems, roots, limits)

@@ -75,11 +75,11 @@ def find_references(documents: Iterable[Document], limits: Limits, cache: Refere
     References of cluster-scoped resources come first. Then the namespaces take turns, and a namespace gets at most
     `referenced_objects_per_namespace`. So a tenant cannot use up the limit for all namespaces.
 
-    A TrustPolicy can only refer to objects in its own namespace; all further references are ignored (CVE-2026-22039). If it
-    is too long to be compiled, its references do not count.
+    A TrustPolicy can only refer to objects in its own namespace; all additional references are ignored (CVE-2026-22039). If
+    it is too long to be compiled, its references do not count.
 
     Args:
-        documents: Policies, TrustRoots and AdvisoryFeeds. All further documents are ignored.
+        documents: Policies, TrustRoots and AdvisoryFeeds. All additional documents are ignored.
         limits: The limits above.
         cache: References from the last call, so that only changed documents are searched. It is updated.
     """
@@ -255,7 +255,7 @@ InputVersion = Hashable
 class ReferencedObjects:
     """The Secrets, ConfigMaps and KMS keys among the documents. Their content never appears in a message.
 
-    For a KMS key, the caller adds a document with the last answer of the key management service.
+    For a KMS key, the caller adds a document with the last response of the key management service.
 
     Every read is recorded for two purposes:
 
@@ -296,7 +296,7 @@ class ReferencedObjects:
         return content
 
     def find_kms_key(self, name: KmsKeyName) -> KmsAnswer:
-        """Return the last answer of the key's service, and record the read."""
+        """Return the last response of the key's service, and record the read."""
         answer = self._kms_keys.get(name.uri)
         if answer is None:
             answer = Reason(Code.KEY_UNAVAILABLE, "it was not fetched yet").noting(Remedy.AWAIT_KEY)
@@ -314,7 +314,7 @@ class ReferencedObjects:
             self._input_versions = outer_inputs
 
     def read_version(self, source: ExternalInput) -> InputVersion:
-        """Read a text or a KMS key again, and return its present version. For trusted roots, use `Roots.read_version`."""
+        """Read a text or a KMS key again, and return its current version. For trusted roots, use `Roots.read_version`."""
         with self.recording_inputs() as input_versions:
             if isinstance(source, KmsKeyName):
                 self.find_kms_key(source)

@@ -1,7 +1,7 @@
 """The trusted roots to which policies refer: TrustRoots and built-in roots.
 
 A *trusted root* is Sigstore's `trusted_root.json`: the CAs, logs and timestamp authorities of an instance. The roots
-`public-good` and `github` are *built in*. A *TrustRoot* is the resource for further roots; it has the JSON inline or in a
+`public-good` and `github` are *built in*. A *TrustRoot* is the resource for additional roots; it has the JSON inline or in a
 ConfigMap, or names a TUF repository.
 
 `Roots.read` parses the TrustRoots of a snapshot, and the compilation of an authority calls `Roots.find`. An unavailable root
@@ -37,10 +37,10 @@ from controller.verify.roots import BUILT_IN, TrustedRoot
 _MAX_NAMES_IN_MESSAGE: Final = 8
 
 ReadBuiltInRoot = Callable[[str], TrustedRoot | Reason]
-"""Returns the present version of a built-in root, or the reason why it is unavailable."""
+"""Returns the current version of a built-in root, or the reason why it is unavailable."""
 
 ReadTufRoot = Callable[[str, Tuf], TrustedRoot | Reason]
-"""Returns the present root from the TUF repository of a TrustRoot, or the reason why it is unavailable."""
+"""Returns the current root from the TUF repository of a TrustRoot, or the reason why it is unavailable."""
 
 
 class Roots:
@@ -139,7 +139,7 @@ class Roots:
         return feed
 
     def read_version(self, source: ExternalInput) -> InputVersion:
-        """Return the present version of an input. The cache compares it with the version that a cached policy used."""
+        """Return the current version of an input. The cache compares it with the version that a cached policy used."""
         if isinstance(source, TrustedRootName):
             return _version_of(self.find(source))
         if isinstance(source, FeedInput):

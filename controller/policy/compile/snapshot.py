@@ -101,7 +101,7 @@ class _Compiler:
 
     `compilation` is the cache. Its `reuse_or_make` reuses a result only if the key is the same and the inputs are unchanged:
     the Secrets, ConfigMaps, KMS keys and trusted roots that the policy reads. `roots.data` records these inputs, and
-    `roots.read_version` returns their present versions.
+    `roots.read_version` returns their current versions.
     """
 
     def __init__(self, roots: Roots, limits: Limits, compilation: Compilation) -> None:

@@ -105,7 +105,7 @@ def disabled_key_warnings(spec: Spec, data: ReferencedObjects) -> Iterator[Polic
         for number, key in enumerate(authority.keys or ()):
             if key.kms and isinstance(data.find_kms_key(KmsKeyName.parse(key.kms)), DisabledKey):
                 field = f"spec.authorities[{index}].keys[{number}].kms"
-                yield PolicyWarning(DISABLED_KEY, "the key is disabled, so its signatures do not count", field, key.kms)
+                yield PolicyWarning(DISABLED_KEY, "the key is disabled, so its signatures are not accepted", field, key.kms)
 
 
 def _find_used_authorities(requirements: Sequence[CompiledRequirement]) -> set[int]:

@@ -58,7 +58,7 @@ def lint(
     Args:
         documents: Policies, TrustRoots, TrustExceptions, AdvisoryFeeds, and the objects to which they refer.
         limits: The limits of the cluster, such as `exception_lifetime`.
-        now: The present time (POSIX seconds).
+        now: The current time (POSIX seconds).
         soon: Report keys and certificates that expire within this time (seconds).
         remap: `Settings.copies_with_one_name`.
     """
@@ -91,7 +91,8 @@ def _check_documents(
     neighbors = Neighbors(policies)
     revoked_keys = RevokedKeys(policy.compiled for policy in policies)
     for policy in policies:
-        # A Secret or ConfigMap that is not among the documents may still exist in the cluster, so its absence is no mistake.
+        # A Secret or ConfigMap that is not among the documents may still exist in the cluster, so its absence is not a
+        # mistake.
         has_all_referenced_objects = references_of(policy.document, limits).keys() <= given_objects
         if has_all_referenced_objects:
             yield from authorities.unavailable_keys(policy)
@@ -153,7 +154,7 @@ def _check_exception(
 
 
 def _report_invalid(document: Document, error: Invalid) -> Iterator[LintFinding]:
-    """Yield a finding per invalid field up to `MAX_DESCRIBED_PROBLEMS`, and a single finding for all further fields."""
+    """Yield a finding per invalid field up to `MAX_DESCRIBED_PROBLEMS`, and a single finding for all additional fields."""
     if isinstance(error, InvalidFields):
         for problem in error.problems[:MAX_DESCRIBED_PROBLEMS]:
             yield finding(document, INVALID, problem.field, str(problem).removeprefix(f"{problem.field}: "))

@@ -39,7 +39,7 @@ def check(policy: LintedPolicy, revoked_keys: RevokedKeys, now: float, soon: flo
         yield from _check_expiry(policy, keys, field, now, soon)
     # Pass on the warnings from compiling the policy: unused authorities, and signers that two authorities share.
     for warning in policy.compiled.warnings:
-        # A key that is disabled in its KMS is no mistake in the policy. The policy's status condition `Ready` shows it.
+        # A key that is disabled in its KMS is not a mistake in the policy. The policy's status condition `Ready` shows it.
         if warning.rule != DISABLED_KEY:
             yield policy.finding(warning.rule, warning.field, warning.found)
 
@@ -70,7 +70,7 @@ def _check_keyless(policy: LintedPolicy, authority: Authority, field: str) -> It
 def _check_identity(policy: LintedPolicy, identity: Identity, field: str) -> Iterator[LintFinding]:
     """Report a keyless identity that matches more signers than its author wants, or none at all.
 
-    A wide subject is no mistake if a claim, such as `sourceRepositoryURI`, limits the owner or the branch.
+    A wide subject is not a mistake if a claim, such as `sourceRepositoryURI`, limits the owner or the branch.
     """
     subject, issuer = _to_identity_pattern(identity.subject), _to_identity_pattern(identity.issuer)
     subject_field = f"{field}.subject.{subject.kind}"

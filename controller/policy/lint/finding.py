@@ -165,7 +165,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "unavailable-passes": LintRule(
             _WARNING,
-            "if a registry or trusted root does not answer, images are admitted without verification, so an attacker who "
+            "if a registry or trusted root does not respond, images are admitted without verification, so an attacker who "
             "can block it can start any image",
             "remove onUnavailable",
         ),
@@ -196,7 +196,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "stored-never-counts": LintRule(
             _ERROR,
-            "OpenVEX and provenance above level 1 count only as an attestation with its own signature",
+            "OpenVEX and provenance above level 1 are accepted only as an attestation with its own signature",
             "remove SignedIndex and SignedManifest from storedAs; for provenance, you can remove level instead",
         ),
         "stored-without-attestation": LintRule(
@@ -205,7 +205,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "add Attestation to the list if some images have attestations",
         ),
         "trust-unavailable": LintRule(
-            _WARNING, "signatures that need this key or trusted root do not count", "create or correct the object"
+            _WARNING, "signatures that need this key or trusted root are not accepted", "create or correct the object"
         ),
         "trust-ended": LintRule(
             _WARNING,
@@ -341,7 +341,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "select-trusts-the-listing": LintRule(
             _INFO,
             "a registry can hide attestations, so an old one may count as the newest, and a failing one may be missing",
-            "set maxAge, so that old attestations do not count; with keys or certificates, first add trustRoot to the "
+            "set maxAge, so that old attestations are not accepted; with keys or certificates, first add trustRoot to the "
             "authority, and sign with a transparency log or timestamp",
         ),
         "unrecognized-licenses-pass": LintRule(
@@ -361,7 +361,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "denied-package-passes": LintRule(
             _WARNING,
-            "the entry has an unknown type, lacks its namespace, or has no @ before its version, so the package probably "
+            "the entry has an unknown type, is missing its namespace, or has no @ before its version, so the package probably "
             "passes",
             "write the package URL as an SBOM has it, or with * for the namespace: pkg:maven/*/log4j-core@<2.17.1",
         ),
@@ -434,7 +434,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "revoked-key-still-counts": LintRule(
             _WARNING,
-            "the revocation misses images of this resource, so the key still counts",
+            "the revocation misses images of this resource, so the key is still trusted",
             "revoke it for */** without selectors",
         ),
         "contradictory-digests": LintRule(

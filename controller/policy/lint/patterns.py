@@ -3,7 +3,7 @@
 In a pattern, `*` matches any text without `/`, and `**` any text. `ghcr.io/**` covers `ghcr.io/acme/*`. `ghcr.io/*/app` and
 `ghcr.io/acme/*` overlap, because both match `ghcr.io/acme/app`.
 
-The answers are exact. A pattern is run as a finite automaton: it is split into *tokens* (a letter, `*` or `**`), and its
+The responses are exact. A pattern is run as a finite automaton: it is split into *tokens* (a letter, `*` or `**`), and its
 *position* is the number of tokens that are matched so far. A name matches if it can lead to the position after the last
 token. Both functions feed every possible next letter to all patterns at once, until no new combination of positions appears.
 `spend` counts this work against the limit of lint.

@@ -51,7 +51,7 @@ def single_segments(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> I
 
 
 def _longer_example(registry: str, path: str) -> str:
-    """Return a valid image name with `team/app` in place of the final `*`, and arbitrary values for further wildcards."""
+    """Return a valid image name with `team/app` in place of the final `*`, and arbitrary values for additional wildcards."""
     host = "registry.example.com" if registry == "*" else registry.replace(":*", ":5000")
     return f"{host}/{path.removesuffix('*')}team/app".replace("*", "x")
 

@@ -13,7 +13,7 @@ _SHA256_NAMES: Final = frozenset({"sha256", "sha-256"})
 def sha256_in_text(value: Any) -> str:
     """Return the hex digits of `sha256:…` or `…@sha256:…`, or an empty text for any other value.
 
-    JFrog Xray writes `sha256__…`, the name of the image's folder in Artifactory.
+    JFrog Xray writes `sha256__…`, the name of the image's directory in Artifactory.
     """
     match = _SHA256_DIGEST.fullmatch(value.strip().rpartition("@")[2].lower()) if isinstance(value, str) else None
     return match[1] if match else ""

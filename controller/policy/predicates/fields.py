@@ -22,7 +22,7 @@ def is_wrapped(predicate: Any) -> bool:
     """Whether a predicate is cosign's wrapper, with the document in `Data`.
 
     cosign writes it for the type `custom`, and until 2.0 for SBOMs (https://github.com/sigstore/cosign/pull/2718). An object
-    with further members is no wrapper: it is a document that happens to have a member `Data`.
+    with additional members is not a wrapper: it is a document that happens to have a member `Data`.
     """
     return isinstance(predicate, dict) and "Data" in predicate and predicate.keys() <= {"Data", "Timestamp"}
 

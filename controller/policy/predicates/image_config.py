@@ -1,8 +1,9 @@
 """The requirement `config`: read the configuration of an image, and evaluate rules in CEL about it.
 
 The members are those of https://github.com/opencontainers/image-spec/blob/006a4a78278692606f9d7ea93790ff6cd8f2373c/config.md
-and Docker's format. Only the labels, the user and the creation time are kept. Further members, such as `Env` and `history`,
-may contain secrets. The author of a TrustPolicy could find them out by writing rules and watching which rules pass.
+and Docker's format. Only the labels, the user and the creation time are kept. Additional members, such as `Env` and
+`history`, may contain secrets. The author of a TrustPolicy could find them out by writing rules and watching which rules
+pass.
 """
 
 import hashlib

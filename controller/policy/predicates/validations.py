@@ -77,7 +77,7 @@ class PathHashes:
     """Hashes of the values that rules read from a request. The value at each path is hashed once for all rules.
 
     Many paths into a large variable would hash the same bytes many times. So after `limits.expression_context` bytes, all
-    further paths share the hash of their whole variable. That is safe, but fewer results come from the cache.
+    additional paths share the hash of their whole variable. That is safe, but fewer results come from the cache.
     """
 
     __slots__ = ("_hashes", "_remaining_bytes")
@@ -331,7 +331,7 @@ def _is_unreadable(data: Any, rule: CompiledValidation) -> bool:
         return False
     if isinstance(data, str) and _OBJECT_START.match(data):  # it begins like a JSON object, but could not be decoded
         return True
-    # `Data` is no object, but for example plain text. Only a rule that contains the word `Data` is written for that.
+    # `Data` is not an object, but for example plain text. Only a rule that contains the word `Data` is written for that.
     return not _DATA_WORD.search(rule.expression.text)
 
 

@@ -74,7 +74,7 @@ class BearerTokens:
 
     Args:
         fetch: Sends a request.
-        limits: `token_bytes` limits the answer of a token service, `tokens` the number of cached tokens.
+        limits: `token_bytes` limits the response of a token service, `tokens` the number of cached tokens.
         refusal_ttl: The seconds for which `replace` leaves the successor of a rejected token alone.
     """
 
@@ -125,7 +125,7 @@ class BearerTokens:
         """Start or join a token request, and wait for it until the deadline of the current lookup."""
         request = self._requests.get(key) or self._start_request(endpoint, key)
         host = host_and_port(key.realm)
-        # `lookup.waiting` lets error messages name the host that has not answered yet.
+        # `lookup.waiting` lets error messages name the host that has not responded yet.
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting(host):
             try:
                 with lookup.requesters.depending_on(request.requesters):
@@ -136,7 +136,9 @@ class BearerTokens:
                 # If Sigward's own queue used up the time, report that: the token service must not count as unreachable.
                 if cause := request.requesters.delay_within(self._limits.lookup_timeout):
                     raise Undecided(Code.BUSY, f"{what}: timed out in the queue for {host}: {cause}", source=host) from None
-                raise lag_error(host, self._limits.lookup_timeout) or unreachable(what, host, "no answer in time") from None
+                raise lag_error(host, self._limits.lookup_timeout) or unreachable(
+                    what, host, "no response in time"
+                ) from None
 
     def _start_request(self, endpoint: Endpoint, key: TokenKey) -> _TokenRequest:
         """Start a token request as a lookup of its own, which outlasts its first caller. Cache its token."""
@@ -183,7 +185,7 @@ def is_trusted(realm: URL, endpoint: Endpoint) -> bool:
 
     It may if its host is the registry's host, if the settings list it, or if both hosts share a registrable domain by the
     Public Suffix List (`auth.docker.io` and `docker.io`, but not `a.co.uk` and `b.co.uk`). IP addresses must be equal.
-    `_KNOWN_SERVICES` lists further pairs.
+    `_KNOWN_SERVICES` lists additional pairs.
     """
     host = realm.raw_host or ""
     if host == endpoint.url.raw_host:

@@ -1,6 +1,6 @@
 """Log in at registries with Basic and Bearer (distribution specification, "Token Authentication"; RFC 6750).
 
-A registry answers a request without a login with 401 and a *challenge*. For Bearer, the challenge names a token service
+A registry responds to a request without a login with 401 and a *challenge*. For Bearer, the challenge names a token service
 (`realm`), which exchanges the credential for a token. `repository_requests.py` calls `prepare` before each request, and
 `answer` after a 401.
 
@@ -141,7 +141,7 @@ class Authenticator:
     ) -> str:
         """Answer the last challenge of the repository again; return an empty header if it never had a challenge.
 
-        A registry may answer 404 or an empty listing to a request without a token, although the content exists. So the
+        A registry may respond with 404 or an empty listing to a request without a token, although the content exists. So the
         caller repeats such a request with this header.
 
         Raises:
@@ -164,7 +164,7 @@ class Authenticator:
     ) -> str:
         """Return an `Authorization` with a new token in place of `sent_header`; empty if there is none.
 
-        Call this if a token may have expired, but there is no new challenge to answer. Some registries answer an expired
+        Call this if a token may have expired, but there is no new challenge to answer. Some registries respond to an expired
         token with 403. The remembered challenge is used.
 
         Raises:
@@ -219,7 +219,7 @@ class Authenticator:
     async def _answer_challenge(
         self, challenge: Challenge, endpoint: Endpoint, repository: Repository, credential: Credential | None
     ) -> str:
-        """Return the header that answers `challenge`."""
+        """Return the header that responds `challenge`."""
         if credential and credential.cloud:
             # A cloud login has no password yet. `authorize` fetches it, and calls this method with an ordinary credential.
             realm = challenge.parameters["realm"] if challenge.scheme == "bearer" else ""

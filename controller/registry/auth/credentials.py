@@ -31,7 +31,7 @@ _log: Final = logging.getLogger("controller.registry.credentials")
 
 
 class Credentials(Protocol):
-    """The credentials of a registry client. `scope` identifies them: only clients with equal scopes share cached answers."""
+    """The credentials of a registry client. `scope` identifies them: only clients with equal scopes share cached responses."""
 
     @property
     def scope(self) -> str:
@@ -54,7 +54,7 @@ class Logins(Struct, frozen=True):
     Attributes:
         candidates: The logins to try, without duplicates.
         left_out: The number of matching logins from pull secrets that are not tried, because their number is limited.
-        read_failure: The error if the API server did not answer for a pull secret. `candidates` then has only the logins
+        read_failure: The error if the API server did not respond for a pull secret. `candidates` then has only the logins
             from the secrets before that secret.
     """
 
@@ -291,7 +291,7 @@ def _read_credential(value: Any, what: str) -> Credential | None:
     if auth:
         username, password = _decode_auth(auth, what)
     if not (registry_token.isascii() and registry_token.isprintable()):
-        raise Invalid(Code.INVALID_SETTINGS, f"{what}.registrytoken is no token")
+        raise Invalid(Code.INVALID_SETTINGS, f"{what}.registrytoken is not a token")
     try:
         (username + password + identity_token).encode()
     except UnicodeEncodeError:  # a lone surrogate

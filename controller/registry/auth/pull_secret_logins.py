@@ -2,7 +2,7 @@
 
 `kube/pull_secrets.py` reads the Secrets and creates a `PullSecrets`, which a registry client uses as its `Credentials`.
 
-If the API server did not answer for a secret, that secret may have the login that is needed. So the logins after it are not
+If the API server did not respond for a secret, that secret may have the login that is needed. So the logins after it are not
 tried, and the result is unknown unless an earlier login can read the repository.
 """
 
@@ -27,7 +27,7 @@ class PullSecret:
             `read_failure`, it names the secret instead. It is empty for a secret that cannot be used.
         config: The logins in the secret.
         note: Why there is no `config`, or else the problem of its first invalid entry. It names the secret.
-        read_failure: Why the API server did not answer for the secret.
+        read_failure: Why the API server did not respond for the secret.
         size: The length of the content in bytes.
     """
 

@@ -130,8 +130,8 @@ class PublicResolver(AbstractResolver):
 class SystemResolver(AbstractResolver):
     """The system's resolver in its own threads. Concurrent requests for a name share one lookup.
 
-    If the DNS servers of a name do not answer, a thread may be blocked for half a minute. An attacker can choose such names.
-    In the threads of asyncio, a few of them would block all other work. So this class has its own threads.
+    If the DNS servers of a name do not respond, a thread may be blocked for half a minute. An attacker can choose such
+    names. In the threads of asyncio, a few of them would block all other work. So this class has its own threads.
 
     A *share* is the most threads that one party can occupy. Every lookup counts towards two shares: that of the Kubernetes
     namespace whose request needs it, and that of the name's registered domain. A host that is listed in the settings or in

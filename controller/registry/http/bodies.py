@@ -1,4 +1,4 @@
-"""Read the body of a registry's answer within the limit of the request."""
+"""Read the body of a registry's response within the limit of the request."""
 
 from typing import Final
 
@@ -13,7 +13,7 @@ from controller.registry.manifests import over_limit
 _OK: Final = 200
 _PLAIN_ENCODINGS: Final = frozenset({"", "identity", "aws-chunked"})
 """Content codings that leave the bytes unchanged. S3-compatible stores keep `aws-chunked` from the upload and repeat it in
-their answers, although the bytes are plain."""
+their responses, although the bytes are plain."""
 
 
 async def read_limited_body(call: Call, response: ClientResponse, limits: Limits) -> bytes:

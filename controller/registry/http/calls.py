@@ -55,7 +55,7 @@ class CloudLogin(Protocol):
     async def repeat_if_expired(
         self, answer: "Response", what: str, repeat: Callable[[], Awaitable["Response | None"]]
     ) -> "Response":
-        """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer.
+        """If the response may mean that the password has expired, renew it and call `repeat`. Return the last response.
 
         `repeat` sends the request again, or returns None if it has no newer header. `what` names the content in errors.
         """
@@ -89,7 +89,7 @@ class Call(Struct, frozen=True):
         for_token: Whether the request goes to a token service that the registry named.
         see_other: Whether to follow a 303, which leads to different content than the requested (RFC 9110, section 15.4.4).
         head: Whether the request is a HEAD.
-        is_long: Whether the answer is known to be long, such as an SBOM. Long and short requests take turns in the queue.
+        is_long: Whether the response is known to be long, such as an SBOM. Long and short requests take turns in the queue.
     """
 
     endpoint: Endpoint
@@ -137,16 +137,16 @@ class SentAs(Struct, frozen=True):
 
 
 class Response(Struct, frozen=True):
-    """A complete HTTP answer.
+    """A complete HTTP response.
 
     Attributes:
         status: The HTTP status.
         headers: The headers.
         body: The body. The body of an error is cut at `error_body_bytes`.
-        url: The address that answered, after redirects.
+        url: The address that responded, after redirects.
         sent_as: The login of the request.
         login_proven: Whether this is a 403 for an image's evidence, although the same login can read the image.
-            Artifactory answers so for a tag that does not exist (`absence.py`).
+            Artifactory responds so for a tag that does not exist (`absence.py`).
         phrase: The text after the status in the status line.
     """
 
@@ -160,7 +160,7 @@ class Response(Struct, frozen=True):
 
     @property
     def good(self) -> bool:
-        """Whether the answer to a read holds the requested content. Not for an `Upload`, which gets 201 or 202."""
+        """Whether the response to a read holds the requested content. Not for an `Upload`, which gets 201 or 202."""
         return self.status == _OK
 
     @property
@@ -170,7 +170,7 @@ class Response(Struct, frozen=True):
 
     @property
     def is_final_for_head(self) -> bool:
-        """Whether this answer to a HEAD is an error that a GET would only repeat.
+        """Whether this response to a HEAD is an error that a GET would only repeat.
 
         A 401 or 404 is final only if it comes from the registry itself. The target of a redirect may be a storage service or
         a second registry, and only the body of a GET shows what its error means. The same holds for a 401 with the headers
@@ -206,12 +206,12 @@ class Response(Struct, frozen=True):
 
     @property
     def host(self) -> str:
-        """The host that answered."""
+        """The host that responded."""
         return host_and_port(self.url)
 
 
 def read_url(text: str, base: URL | None = None) -> URL | None:
-    """Parse a URL from a registry's answer and join it with `base`. None if it is invalid or has a user name or password.
+    """Parse a URL from a registry's response and join it with `base`. None if it is invalid or has a user name or password.
 
     The encoding stays unchanged: a signed storage address is invalid in a different encoding.
     """
@@ -241,22 +241,22 @@ async def read_body(response: ClientResponse, limit: int) -> bytes:
 
 
 class NoResponse(Undecided):
-    """A host gave no answer at all. Other errors with the code `Unreachable`, such as a TLS alert, come from a server."""
+    """A host gave no response at all. Other errors with the code `Unreachable`, such as a TLS alert, come from a server."""
 
 
 def unreachable(what: str, host: str, found: str) -> NoResponse:
-    """Return the error for a host that gave no answer."""
-    return NoResponse(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found).noting(Clue.HOST, host)
+    """Return the error for a host that gave no response."""
+    return NoResponse(Code.UNREACHABLE, f"{what}: {host} did not respond", source=host, found=found).noting(Clue.HOST, host)
 
 
 def undecided(answer: Response, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
-    """Return the error for an answer that is neither good nor "not found".
+    """Return the error for a response that is neither good nor "not found".
 
     Docker Hub and GitHub answer 401 and 403 for repositories that do not exist, so these statuses do not show whether the
     content exists.
 
     Args:
-        answer: The answer.
+        answer: The response.
         what: Names the requested content.
         hint: Says whether a login was sent, and why not.
         refused: Whether the host rejected the login, whatever the status.
@@ -267,7 +267,7 @@ def undecided(answer: Response, what: str, *, hint: str = "", refused: bool = Fa
     elif code is Code.RATE_LIMITED:
         message = f"{what}: {answer.host} limits the rate of requests"
     else:
-        message = f"{what}: {answer.host} answered with an error"
+        message = f"{what}: {answer.host} responded with an error"
     error = Undecided(code, f"{message} ({hint})" if hint else message, source=answer.host, found=describe_error(answer))
     return error.noting(Clue.HOST, answer.host)
 

@@ -1,4 +1,4 @@
-"""Explain why a request to a registry got no answer."""
+"""Explain why a request to a registry got no response."""
 
 import errno
 import os
@@ -22,13 +22,13 @@ _SHORTAGES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.
 _WRONG_NAME_CODES: Final = frozenset({62, 64})
 """OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH."""
 _PLAIN_HTTP_REASONS: Final = frozenset({"WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"})
-"""OpenSSL's reasons for a server that answers in plain HTTP. Which of them it gives depends on its version."""
+"""OpenSSL's reasons for a server that responds in plain HTTP. Which of them it gives depends on its version."""
 
 
 def busy_error(
     call: Call, host: str, error: Exception, requesters: Requesters, *, timeout: float, has_left_queue: bool
 ) -> Undecided | None:
-    """Return the error `Busy` if Sigward itself held the request up; else None. Such a failure is no outage of the host.
+    """Return the error `Busy` if Sigward itself held the request up; else None. Such a failure is not an outage of the host.
 
     Sigward limits its concurrent requests, so a request first waits in a queue for its host.
 
@@ -66,7 +66,7 @@ def _not_sent(host: str) -> str:
 def may_be_impatience(error: Exception, waited: float, limits: Limits) -> bool:
     """Whether a slow replica could have caused the error: one side has timed out, or the host has closed the connection.
 
-    The answers of the resolver and of the network do not depend on the replica's speed. But aiohttp tries the addresses of
+    The responses of the resolver and of the network do not depend on the replica's speed. But aiohttp tries the addresses of
     a host in turn, and reports only the last error. So after `limits.connectTimeout`, an earlier address may have timed out.
     """
     if any(_find_cause(error, kind) for kind in (socket.gaierror, BlockedAddressError, ssl.SSLCertVerificationError)):
@@ -93,7 +93,7 @@ def final_error(call: Call, host: str, error: Exception, proxy_hint: str) -> Und
             found=blocked.address,
         ).keeping(clues)
     if isinstance(error, TimeoutError):
-        return unreachable(call.what, host, f"no answer in time{proxy_hint}")
+        return unreachable(call.what, host, f"no response in time{proxy_hint}")
     if isinstance(error, ClientSSLError):
         return _tls_error(call, host, error)
     if isinstance(error, ClientConnectorDNSError):
@@ -119,7 +119,7 @@ def _tls_error(call: Call, host: str, error: ClientSSLError) -> Undecided:
             clues = ((Clue.NEEDS_CA_FILE, host),)
     elif isinstance(tls_failure, ssl.SSLError) and tls_failure.reason in _PLAIN_HTTP_REASONS:
         expected = f"TLS, or insecure: true for {host} in the settings (--insecure-registry)"
-        found = "an answer without TLS"
+        found = "a response without TLS"
         clues = ((Clue.NEEDS_PLAIN_HTTP, host),)
     message = f"{call.what}: the TLS handshake with {host} failed"
     error_class = Undecided if _tls_answer(tls_failure) else NoResponse

@@ -47,7 +47,7 @@ class Quotas:
         self._report = report
 
     def record_quota(self, registry: str, answer: Response) -> None:
-        """Remember that the registry has a quota, and report the numbers in the headers of its answer."""
+        """Remember that the registry has a quota, and report the numbers in the headers of its response."""
         for part in ("limit", "remaining"):
             if (number := quota_header(answer.headers, part)) is not None:
                 self.registries[registry] = True
@@ -69,9 +69,9 @@ class Quotas:
         return True  # the tag may be absent or name a cached manifest, which only the `HEAD` can show
 
     def complete_head_response(self, repository: Repository, head_answer: Response) -> Response | None:
-        """Return the answer that a `GET` of the manifest would give; None if the `GET` is needed.
+        """Return the response that a `GET` of the manifest would give; None if the `GET` is needed.
 
-        If the `HEAD` announces the digest of a cached manifest, that manifest becomes the body of the answer.
+        If the `HEAD` announces the digest of a cached manifest, that manifest becomes the body of the response.
         """
         if head_answer.status == HTTPStatus.OK:
             cached = self._manifests.get((repository, head_answer.headers.get("Docker-Content-Digest", "")))

@@ -38,12 +38,13 @@ class KmsClient:
         self._queue = asyncio.Semaphore(_MAX_CONCURRENT_FETCHES)
 
     async def fetch(self, name: KmsKeyName) -> KmsAnswer:
-        """Return the answer of the key's service: the key as PEM, `DisabledKey`, or the reason why there is no usable key.
+        """Return the response of the key's service: the key as PEM, `DisabledKey`, or the reason why there is no usable key.
 
-        The caller replaces its cached key with any of these answers. After an exception, it may keep the cached key.
+        The caller replaces its cached key with any of these responses. After an exception, it may keep the cached key.
 
         Raises:
-            Undecided: `KeyUnavailable` if the service said nothing about the key. `LimitExceeded` if its answer is too long.
+            Undecided: `KeyUnavailable` if the service said nothing about the key. `LimitExceeded` if its response is too
+                long.
         """
         try:
             async with self._queue:
@@ -57,8 +58,8 @@ class KmsClient:
                 Remedy.ALLOW_READING_KEY if reason.code is Code.UNAUTHORIZED else Remedy.REACH_KEY_SERVICE
             ) from None
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError, UnsupportedAlgorithm):
-            # The functions in `_FETCHERS_BY_SCHEME` read the JSON of an answer without checking its form.
-            failure = Undecided(Code.KEY_UNAVAILABLE, "the answer of its service has no valid key")
+            # The functions in `_FETCHERS_BY_SCHEME` read the JSON of a response without checking its form.
+            failure = Undecided(Code.KEY_UNAVAILABLE, "the response of its service has no valid key")
             raise failure.noting(Remedy.REACH_KEY_SERVICE) from None
 
     async def close(self) -> None:

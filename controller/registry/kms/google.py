@@ -34,7 +34,7 @@ async def fetch_from_google(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
         enabled_versions = listing.get("cryptoKeyVersions")
         if not enabled_versions and not listing.get("nextPageToken"):
             return DisabledKey()
-        # An empty page that has a next page raises a `LookupError` here, which `KmsClient` reports as an invalid answer.
+        # An empty page that has a next page raises a `LookupError` here, which `KmsClient` reports as an invalid response.
         newest_name = listing["cryptoKeyVersions"][0]["name"]  # ends with `/cryptoKeyVersions/NUMBER`
         version = str(int(newest_name.rpartition("/")[2]))
 

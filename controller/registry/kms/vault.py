@@ -106,7 +106,7 @@ async def _log_in(server: _VaultServer, settings: VaultSettings, service_account
 async def _fetch_key(name: KmsKeyName, server: _VaultServer, mount: str, token: str, max_bytes: int) -> KmsAnswer:
     """Read a key of the transit engine at `mount`, and return the public key of the wanted version as PEM."""
     path = f"{mount}/keys/{name.key}"
-    answer = await server.ask(path, token, max_bytes=max_bytes)  # the answer lists all versions, whichever is wanted
+    answer = await server.ask(path, token, max_bytes=max_bytes)  # the response lists all versions, whichever is wanted
     if len(answer.body) > max_bytes:
         expected = f"at most {max_bytes} bytes (limits.vaultKeyBytes)"
         raise Undecided(Code.LIMIT_EXCEEDED, "Vault lists too many versions of the key", expected=expected).noting(

@@ -29,10 +29,10 @@ class MirroredListing(Struct, frozen=True):
 def mirrored_listing(
     lists: Sequence[ReferrerList], stored: Sequence[Descriptor], remembered: Mapping[bool, Entries]
 ) -> MirroredListing:
-    """Join the listings that have answered with the last answers of those of the registry that have failed.
+    """Join the listings that have responded with the last answers of those of the registry that have failed.
 
     Args:
-        lists: The listings that have answered. If no mirror is among them, an entry goes only if the registry has
+        lists: The listings that have responded. If no mirror is among them, an entry goes only if the registry has
             removed it.
         stored: The stored listing. Its entries keep their order and form, because a replica that has seen the registry's
             answer ignores a stored one that differs and is not newer.

@@ -57,11 +57,11 @@ class LayoutSource:
 
     @property
     def scope(self) -> str:
-        """Identifies the folder. Only sources with equal scopes share cached answers."""
+        """Identifies the directory. Only sources with equal scopes share cached answers."""
         return f"layout:{self._root}"
 
     def scope_of(self, repository: Repository) -> str:  # noqa: ARG002 - of `Source`
-        """Return `scope`: a folder has no logins."""
+        """Return `scope`: a directory has no logins."""
         return self.scope
 
     async def resolve(self, reference: Reference) -> Manifest:
@@ -82,7 +82,7 @@ class LayoutSource:
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
-        del repository  # all repositories of a layout share the folder `blobs/`
+        del repository  # all repositories of a layout share the directory `blobs/`
         return await asyncio.to_thread(self._blob, descriptor, limit)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
@@ -213,7 +213,7 @@ def _read_below(root: Path, parts: tuple[str, ...], count: int) -> bytes:
 
 
 def _open_below(root: Path, parts: tuple[str, ...]) -> int:
-    """Open a file folder by folder. So no part of the path below `root` can be a link, even if it is replaced meanwhile."""
+    """Open a file directory by directory. So no part of the path below `root` can be a link, even if it is replaced meanwhile."""
     *folders, name = parts
     folder_handle = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

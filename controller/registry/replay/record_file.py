@@ -73,7 +73,7 @@ class RefusedAnswer(_Model):
     def error(self) -> Refused:
         """Return the recorded error."""
         error = Refused(self.code, self.message, expected=self.expected, found=self.found)
-        # The format of a record has no traits. It marks an answer that is no listing by this media type.
+        # The format of a record has no traits. It marks an answer that is not a listing by this media type.
         return error.having(Trait.NO_LISTING) if self.expected == media_types.OCI_INDEX else error
 
 

@@ -2,7 +2,7 @@
 
 Content that was not requested while recording is undecided, and not absent: the registry may have had it.
 
-`sigward test` uses it to evaluate policies against a folder that `sigward record` wrote. The content is in an OCI layout,
+`sigward test` uses it to evaluate policies against a directory that `sigward record` wrote. The content is in an OCI layout,
 and `record.json` has the answer to every request.
 """
 
@@ -20,7 +20,7 @@ from controller.registry.replay.record_file import RecordedAnswer, RecordedStore
 
 
 class RecordedSource(LayoutSource):
-    """Repeats the answers in a folder that `Recorder` wrote.
+    """Repeats the answers in a directory that `Recorder` wrote.
 
     Attributes:
         record: The content of its `record.json`.
@@ -58,7 +58,7 @@ class RecordedSource(LayoutSource):
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository.
 
-        If none was recorded, return an empty store, which always answers "not recorded". With no store at all, the image
+        If none was recorded, return an empty store, which always responds "not recorded". With no store at all, the image
         would seem to have no OpenPGP signatures.
         """
         answers_by_store: dict[str, list[RecordedStore]] = {}
@@ -80,7 +80,7 @@ class RecordedSource(LayoutSource):
                 raise self._not_recorded(what)
             return manifest
         answer = self._recorded_answer("manifest", repository, name, what)
-        if not answer.digest:  # the registry answered that the manifest does not exist
+        if not answer.digest:  # the registry responded that the manifest does not exist
             return None
         digest = Digest.parse(answer.digest)
         # index.json has the media type that the registry sent, which is needed for a manifest without `mediaType`.

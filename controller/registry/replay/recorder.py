@@ -33,7 +33,7 @@ from controller.registry.replay.record_file import (
 )
 
 _LAYOUT_MARKER: Final = '{"imageLayoutVersion":"1.0.0"}'
-"""The content of the file `oci-layout`, which marks a folder as a layout."""
+"""The content of the file `oci-layout`, which marks a directory as a layout."""
 
 
 class Recorder:
@@ -61,7 +61,7 @@ class Recorder:
 
     @property
     def scope(self) -> str:
-        """The scope of the wrapped source, which identifies its credentials or its folder."""
+        """The scope of the wrapped source, which identifies its credentials or its directory."""
         return self._source.scope
 
     def scope_of(self, repository: Repository) -> str:
@@ -137,7 +137,7 @@ class Recorder:
         """Write the layout into `folder`, which must be new or empty. `time` is in POSIX seconds.
 
         Raises:
-            Invalid: `InvalidFile` if the folder is not empty or cannot be written.
+            Invalid: `InvalidFile` if the directory is not empty or cannot be written.
         """
         record = RecordFile(
             version=1,
@@ -204,7 +204,7 @@ def check_empty(folder: Path) -> None:
     """Check that `folder` is new or empty, so that no earlier record or other file is overwritten.
 
     Raises:
-        Invalid: `InvalidFile` if it is not empty, or not a folder.
+        Invalid: `InvalidFile` if it is not empty, or not a directory.
     """
     try:
         is_empty = not folder.exists() or not any(folder.iterdir())
@@ -212,8 +212,8 @@ def check_empty(folder: Path) -> None:
         found = error.strerror or str(error)
         raise Invalid(Code.INVALID_FILE, f"{folder} cannot be written", found=found) from None
     if not is_empty:
-        found = "a record: to record again, remove the folder first" if (folder / FILE).is_file() else ""
-        raise Invalid(Code.INVALID_FILE, f"{folder} is not empty", expected="a new or empty folder", found=found)
+        found = "a record: to record again, remove the directory first" if (folder / FILE).is_file() else ""
+        raise Invalid(Code.INVALID_FILE, f"{folder} is not empty", expected="a new or empty directory", found=found)
 
 
 class _RecordingStore:

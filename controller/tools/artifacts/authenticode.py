@@ -94,7 +94,7 @@ def _table_entries(table: bytes) -> list[bytes]:
         length = int.from_bytes(table[start : start + 4], "little")
         is_signature = table[start + 4 : start + _ENTRY_HEADER_SIZE] in _REVISION_AND_TYPE
         if not is_signature or not _ENTRY_HEADER_SIZE < length <= len(table) - start:
-            message = "the certificate table has data that is no Authenticode signature"
+            message = "the certificate table has data that is not an Authenticode signature"
             raise Refused(Code.MALFORMED, message, found=f"entry {len(entries) + 1}")
         padding = -length % _ALIGNMENT  # up to the next multiple of 8
         end = start + length + padding
@@ -104,7 +104,7 @@ def _table_entries(table: bytes) -> list[bytes]:
 
 
 def _parse_signatures(entry: bytes) -> list[cms.CmsSignature]:
-    """Return the outer and the nested signatures of an entry. Any further data refuses the whole file (CVE-2013-3900)."""
+    """Return the outer and the nested signatures of an entry. Any additional data refuses the whole file (CVE-2013-3900)."""
     raw, padding = ber.split(entry, _DOCUMENT_NAME)
     if padding.strip(b"\0"):
         raise Refused(Code.MALFORMED, "unsigned data follows the signature", found=f"{len(padding)} bytes")

@@ -65,7 +65,7 @@ class _Rewriter:
 
     def _read_header(self, data: memoryview) -> tuple[int, int | None, memoryview]:
         """Return the tag, the length (None if it is indefinite), and the bytes after them."""
-        # If the five low bits of the tag are all set, the tag continues in further bytes.
+        # If the five low bits of the tag are all set, the tag continues in additional bytes.
         if len(data) < _MIN_HEADER_SIZE or (data[0] & _HIGH_TAG) == _HIGH_TAG:
             raise self._malformed("an element that is cut short or has a high tag number")
         tag, length = data[0], data[1]

@@ -18,7 +18,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing.text_files import as_utf8
 
 HASHES: Final = ("sha256", "sha384", "sha512")
-"""The strong hash algorithms. A line with any further algorithm, such as MD5, proves nothing."""
+"""The strong hash algorithms. A line with any additional algorithm, such as MD5, proves nothing."""
 _ALGORITHM_BY_HEX_LENGTH: Final = {32: "md5", 40: "sha1", 56: "sha224", 64: "sha256", 96: "sha384", 128: "sha512"}
 _HEX: Final = "(?P<hash>[0-9a-fA-F]{32,128})"
 _ONLY_HASH: Final = re.compile(_HEX)
@@ -137,9 +137,9 @@ def _not_listed_error(entries: Sequence[_ListedHash], lines: Sequence[str], name
     base_name = PurePosixPath(name).name
     no_hash_message = f"the signed list has no hash for {name}"
     for entry in entries:
-        # The list has a file of the same name in another folder.
+        # The list has a file of the same name in another directory.
         if PurePosixPath(entry.name).name == base_name:
-            expected = "the file at its listed path, seen from the folder of the list"
+            expected = "the file at its listed path, seen from the directory of the list"
             found = repr(entry.name[:_MAX_QUOTED_LENGTH])
             return Refused(Code.DIGEST_NOT_LISTED, no_hash_message, expected=expected, found=found)
     for line in lines:

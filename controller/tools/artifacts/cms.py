@@ -126,7 +126,7 @@ class CmsSignature(Struct, frozen=True):
     def _read_timestamps(self, certificate: Certificate, limits: Limits) -> tuple[list[bytes], list[str]]:
         """Return the timestamps that may prove a time, and the problems of the unusable timestamps.
 
-        No signature covers a timestamp, so it can be removed. The certificates must then be valid at the present time.
+        No signature covers a timestamp, so it can be removed. The certificates must then be valid at the current time.
         """
         if _LIFETIME_SIGNING in (certificate.usages or ()):
             return [], ["the certificate is for lifetime signing, so no timestamp extends it"]
@@ -138,7 +138,7 @@ class CmsSignature(Struct, frozen=True):
                 try:
                     tokens.append(timestamps.usable_token(token, limits))
                 except Refused as error:
-                    problems.append(f"a timestamp does not count: {error}")
+                    problems.append(f"a timestamp is not accepted: {error}")
         return tokens, problems
 
 
@@ -238,7 +238,7 @@ def _inner_elements(parent: Element | None) -> tuple[Element, ...]:
     elements: list[Element] = []
     while reader.has_more and len(elements) < _MAX_ELEMENTS:
         elements.append(reader.next())
-    reader.end()  # refuses any further element
+    reader.end()  # refuses any additional element
     return tuple(elements)
 
 

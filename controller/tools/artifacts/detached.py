@@ -33,7 +33,7 @@ class _UnsupportedForm(NamedTuple):
 _UNSUPPORTED_FORMS: Final = (
     _UnsupportedForm(
         prefix=openpgp.CLEAR_SIGNED,
-        found="a clear-signed text",
+        found="a clear-signed message",
         expected="for a list of checksums, this file as both checksums and signature",
     ),
     _UnsupportedForm(
@@ -69,7 +69,7 @@ def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
     if not text:
         if is_binary_openpgp(signature):
             return openpgp.detached(content, signature)
-        # `by_file_tool` lets the verifier accept the further hash algorithms that tools such as openssl use with ECDSA.
+        # `by_file_tool` lets the verifier accept the additional hash algorithms that tools such as openssl use with ECDSA.
         return [wrap_signature(content, decoded, by_file_tool=True)]
 
     if text.startswith(b"{"):
@@ -144,7 +144,7 @@ def _as_text(data: bytes) -> bytes:
 
 
 def _unsupported_form_error(text: bytes) -> Refused:
-    found = f"a text that begins with {text[:40].decode(errors='replace')!r}"
+    found = f"a string that begins with {text[:40].decode(errors='replace')!r}"
     expected = _SUPPORTED_FORMATS
     if _HEXADECIMAL.fullmatch(text):
         found = "hexadecimal digits"

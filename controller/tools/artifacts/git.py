@@ -17,9 +17,9 @@ _SIGNATURE_BEGIN: Final = re.compile(
     rb"^-----BEGIN (?:PGP SIGNATURE|PGP MESSAGE|SSH SIGNATURE|SIGNED MESSAGE)-----", re.MULTILINE
 )
 _SIGNATURE_HEADER: Final = re.compile(rb"^(gpgsig|gpgsig-sha256) (.*\n(?: .*\n)*)", re.MULTILINE)
-"""A signature header of a commit: its name, and its value with the indented further lines."""
+"""A signature header of a commit: its name, and its value with the indented additional lines."""
 _COMMIT_HEADERS: Final = re.compile(rb"tree .*\n(?:parent .*\n)*author .*\ncommitter [^\0]*")
-"""The headers of a commit in git's order. Further headers, such as the signature, can only follow the committer."""
+"""The headers of a commit in git's order. Additional headers, such as the signature, can only follow the committer."""
 _TAG_HEADERS: Final = re.compile(rb"object [0-9a-f]+\ntype \w+\ntag (?P<name>.*)\n")
 _CMS_ARMOR: Final = re.compile(rb"-----BEGIN SIGNED MESSAGE-----([A-Za-z0-9+/=\s]+)-----END SIGNED MESSAGE-----\s*")
 

@@ -87,7 +87,7 @@ class _ProtobufMessage:
 
 
 def _read_varint(stream: io.BytesIO) -> int:
-    """Read a number of up to 63 bits. A byte holds 7 bits, and its highest bit says that a further byte follows."""
+    """Read a number of up to 63 bits. A byte holds 7 bits, and its highest bit says that an additional byte follows."""
     value = 0
     for shift in range(0, 63, 7):
         next_byte = stream.read(1)

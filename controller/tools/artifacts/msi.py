@@ -2,7 +2,7 @@
 
 Microsoft does not specify this hash. The interop suite compares it with that of osslsigncode.
 
-A compound file is a small file system: *storages* are its folders, and *streams* its files. Their data lies in sectors.
+A compound file is a small file system: *storages* are its directories, and *streams* its files. Their data lies in sectors.
 An allocation table (FAT) chains the sectors of a stream, and DIFAT sectors list the sectors of this table. The signature
 is a stream. The hash covers the contents of the remaining streams, and optionally their metadata.
 """

@@ -19,7 +19,7 @@ CLEAR_SIGNED: Final = b"-----BEGIN PGP SIGNED MESSAGE-----"
 _ARMOR: Final = re.compile(rb"\n(?:\w+: [^\n]*\n)*\n([A-Za-z0-9+/\n]+={0,2})\n(?:=\S{4}\n)?-----END PGP SIGNATURE-----\s*")
 """An armored signature after its first line: headers, an empty line, base64 (the group), an optional checksum, the end."""
 _CLEAR_SIGNED_HEADER: Final = re.compile(CLEAR_SIGNED + rb"\n(?:Hash: [\w, -]+\n)*\n")
-"""The start of a clear-signed text: the first line, any `Hash:` headers, and an empty line."""
+"""The start of a clear-signed message: the first line, any `Hash:` headers, and an empty line."""
 
 
 def detached(content: bytes, signatures: bytes) -> list[Piece]:
@@ -49,7 +49,7 @@ def clear_signed(document: bytes) -> tuple[bytes, list[Piece]]:
 
 
 def _not_clear_signed_error() -> Refused:
-    return Refused(Code.MALFORMED, "not a clear-signed OpenPGP text", expected="a text as gpg --clearsign writes it")
+    return Refused(Code.MALFORMED, "not a clear-signed OpenPGP message", expected="a message as gpg --clearsign writes it")
 
 
 def _decode_armor(block: bytes) -> bytes:

@@ -103,7 +103,7 @@ def read_npm_evidence(document: Mapping[str, Any], package: str, sha512: Digest,
 
 
 def registry_keys(document: Mapping[str, Any]) -> list[NamedKey]:
-    """Read the answer of an npm registry at `/-/npm/v1/keys`."""
+    """Read the response of an npm registry at `/-/npm/v1/keys`."""
     field = "registry_keys"
     named_keys = []
     try:

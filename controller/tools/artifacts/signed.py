@@ -25,7 +25,7 @@ class Piece(Struct, frozen=True):
         subject: The digest for which the evidence must be verified. It is the digest of the artifact, or of signed bytes
             that contain the artifact's hash, such as a list of checksums.
         is_ssh: Whether it is an SSH signature. The reader has then checked its namespace (its purpose, such as `git`).
-        hints: Remarks of the reader, such as "a timestamp does not count". If the verification fails with the code of a
+        hints: Remarks of the reader, such as "a timestamp is not accepted". If the verification fails with the code of a
             hint, the text of the hint is added to the error message.
     """
 

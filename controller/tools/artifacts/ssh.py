@@ -162,7 +162,7 @@ def _parse_options(text: str) -> dict[str, str]:
 
 def _matches_pattern_list(namespace: str, pattern_list: str) -> bool:
     """Whether a list such as `git,file*,!file-x` allows a namespace: a pattern matches, and no pattern with `!` does."""
-    # `[` is no wildcard in OpenSSH, so it is escaped for `fnmatchcase`.
+    # `[` is not a wildcard in OpenSSH, so it is escaped for `fnmatchcase`.
     patterns = pattern_list.replace("[", "[[]").split(",")
     matching_patterns = [pattern for pattern in patterns if fnmatchcase(namespace, pattern.removeprefix("!"))]
     is_excluded = any(pattern.startswith("!") for pattern in matching_patterns)

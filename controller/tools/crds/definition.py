@@ -149,7 +149,7 @@ _OTHER_MODES: Final = PrinterColumn("Other-Modes", "string", ".status.otherModes
 _WARNING: Final = PrinterColumn(
     "Warning", "string", f'.status.conditions[?(@.type=="{WARNING}")].reason', "A name that does not exist."
 )
-_EXPIRES: Final = PrinterColumn("Expires", "string", ".spec.expiresAt", "Time at which the exception ends.")
+_EXPIRES: Final = PrinterColumn("Expires", "string", ".spec.expiresAt", "Time at which the exception expires.")
 _OWNER: Final = PrinterColumn("Owner", "string", ".spec.owner", "Person or team that is responsible for the exception.")
 _BUILT: Final = PrinterColumn("Built", "date", ".status.builtAt", "Age of the feed in use, from its build time.")
 _ENTRIES: Final = PrinterColumn("Entries", "integer", ".status.entries", "Number of entries in the feed in use.")
@@ -172,7 +172,7 @@ DEFINITIONS: Final = (
         short_name="tp",
         is_cluster_scoped=False,
         description=(
-            "Further signatures and attestations that images need in this namespace. It can only make the rules stricter."
+            "Additional signatures and attestations that images need in this namespace. It can only make the rules stricter."
         ),
         spec=Spec,
         status=PolicyStatus,

@@ -77,7 +77,7 @@ class ExtensionRegistry(EmbeddedRegistry):
         for message in messages:
             entry = {
                 "schemaVersion": 2,
-                # The API names a signature by the digest and 32 further characters. Sigward needs no particular value.
+                # The API names a signature by the digest and 32 additional characters. Sigward needs no particular value.
                 "name": f"{image.digest}@{len(self.entries):032x}",
                 "type": "atomic",
                 "content": base64.b64encode(message).decode(),
@@ -88,7 +88,7 @@ class ExtensionRegistry(EmbeddedRegistry):
         """Answer as `EmbeddedRegistry.serve`, and list signatures."""
         if request.path.startswith(_EXTENSION_PATH):
             return self._list_signatures(request)
-        # Clients look for the header in every answer of the registry, including errors such as 401.
+        # Clients look for the header in every response of the registry, including errors such as 401.
         try:
             response = await super().serve(request, handler)
         except web.HTTPException as error:

@@ -71,7 +71,7 @@ def pre_authentication_encoding(payload_type: str, payload: bytes) -> bytes:
 def envelope(payload: bytes, *keys: SigningKey, payload_type: str = IN_TOTO, key_ids: Sequence[str] = ()) -> dict[str, Any]:
     """Return a DSSE envelope with a signature by each key (DSSE envelope v1).
 
-    `key_ids` are the key IDs of the signatures, in order. Further signatures have an empty key ID, as with cosign 2.
+    `key_ids` are the key IDs of the signatures, in order. Additional signatures have an empty key ID, as with cosign 2.
     """
     encoding = pre_authentication_encoding(payload_type, payload)
     signatures = []
@@ -88,7 +88,7 @@ def bundle(content: Mapping[str, Any], hint: str, *, media_type: str = SIGSTORE_
         content: A mapping with `dsseEnvelope` or `messageSignature`.
         hint: The hint to the key. It is not signed.
         media_type: The media type, which contains the version.
-        material: Further members of `verificationMaterial` (`tlogEntries`, `certificate`).
+        material: Additional members of `verificationMaterial` (`tlogEntries`, `certificate`).
     """
     return encode(
         {"mediaType": media_type, "verificationMaterial": {"publicKey": {"hint": hint}, **material}, **content},

@@ -103,7 +103,7 @@ class EmbeddedRegistry(Store):
             await runner.cleanup()
             raise
         self._runner = runner
-        _, self._port, *_ = runner.addresses[0]  # the host and the port; IPv6 has two further items
+        _, self._port, *_ = runner.addresses[0]  # the host and the port; IPv6 has two additional items
 
     async def stop(self) -> None:
         """Close the port and all connections. The content is kept."""
@@ -162,7 +162,7 @@ class EmbeddedRegistry(Store):
 
     @web.middleware
     async def _serve_and_record(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Serve a request, and add it to `requests` with its status: 0 if it was canceled before an answer."""
+        """Serve a request, and add it to `requests` with its status: 0 if it was canceled before a response."""
         status = 0
         try:
             response = await self.serve(request, handler)

@@ -22,7 +22,7 @@ def failure(status: int, code: str, message: str, headers: dict[str, str] | None
         status: One of 400, 401, 404, 416, 429, 503.
         code: A code of the specification, such as `MANIFEST_UNKNOWN`.
         message: The message for people.
-        headers: Further response headers.
+        headers: Additional response headers.
     """
     body = json.dumps({"errors": [{"code": code, "message": message, "detail": None}]})
     return _STATUSES[status](text=body, content_type="application/json", headers=headers)

@@ -214,7 +214,7 @@ def moved_tag(stage: Stage) -> Document:
 
 
 def unavailable_registry(stage: Stage) -> Document:
-    """An image in a registry that does not answer."""
+    """An image in a registry that does not respond."""
     return pod(f"{stage.stopped_registry.host}/partner/api:1.0")
 
 

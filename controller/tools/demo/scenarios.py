@@ -76,7 +76,7 @@ SCENARIOS: Final = (
     Scenario(
         name="signed with the wrong key",
         story="An intern signed shop/web:4.0 with their own key.",
-        lesson="A valid signature by an untrusted key does not count.",
+        lesson="A valid signature by an untrusted key is ignored.",
         arrange=scenario_steps.signed_with_wrong_key,
         verdict=Verdict.DENY,
         code=Code.WRONG_KEY,
@@ -118,7 +118,7 @@ SCENARIOS: Final = (
         name="a new signer",
         story="release.yml@main signed billing/api:1.0, and try.yml@experiment signed 2.0. "
         "The authority trusts both workflows.",
-        lesson="With newSigners: Deny, a signer counts only after the policy has confirmed it in knownSigners.",
+        lesson="With newSigners: Deny, a signer is trusted only after the policy has confirmed it in knownSigners.",
         arrange=scenario_steps.new_signer,
         verdict=Verdict.DENY,
         code=Code.NEW_SIGNER,
@@ -245,7 +245,7 @@ SCENARIOS: Final = (
     Scenario(
         name="a VEX statement by an untrusted signer",
         story="The same with edge/proxy:2.0. An intern signed an OpenVEX statement: the image is not affected.",
-        lesson="The policy names the trusted signers of OpenVEX statements. Other statements do not count.",
+        lesson="The policy names the trusted signers of OpenVEX statements. Other statements are ignored.",
         arrange=scenario_steps.untrusted_vex,
         verdict=Verdict.DENY,
         code=Code.VULNERABLE,
@@ -271,7 +271,7 @@ SCENARIOS: Final = (
     Scenario(
         name="registry unavailable",
         story="The partner's registry is down.",
-        lesson="An image whose signatures cannot be read is denied. The answer arrives in time and names the registry.",
+        lesson="An image whose signatures cannot be read is denied. The response arrives in time and names the registry.",
         arrange=scenario_steps.unavailable_registry,
         verdict=Verdict.DENY,
         code=Code.UNREACHABLE,

@@ -1,6 +1,6 @@
 """Signs and attests images, and stores the result as cosign does.
 
-- `Style.TAG`, as cosign 2: a manifest with the tag `sha256-<hex>.sig` (`.att`). Every signature is a further layer.
+- `Style.TAG`, as cosign 2: a manifest with the tag `sha256-<hex>.sig` (`.att`). Every signature is an additional layer.
 - `Style.BUNDLE`, as cosign 3 and GitHub: a Sigstore bundle in a manifest whose `subject` is the image. Without a
   referrers API, the signer updates the fallback tag, as clients must (distribution specification, "Referrers Tag Schema").
 - `Style.MESSAGE`: a bundle with a signature over the manifest's bytes.

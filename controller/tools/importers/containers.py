@@ -82,7 +82,7 @@ def read_scope(run: Translation, node: Node, name: str) -> scopes.ImportedScope:
     if has_tag_or_digest:
         scope = scopes.glob_scope(run, node, canonical, scopes.Naming())
     else:
-        # The scope covers the repository of this name and all below it. A bare registry is no repository, and is filtered
+        # The scope covers the repository of this name and all below it. A bare registry is not a repository, and is filtered
         # out.
         scope = scopes.ImportedScope.exactly(*filter(scopes.is_pattern, (canonical, f"{canonical}/**")))
     if registry == host:

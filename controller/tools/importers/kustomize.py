@@ -22,10 +22,10 @@ _BUILD_ADVICE: Final = "import the rendered objects: kustomize build DIR | sigwa
 
 def apply(run: Translation, documents: Sequence[Node]) -> list[Node]:
     """Return the documents without kustomizations and their patches, and set the namespaces of the returned documents."""
-    kustomizations = {_path(node).parent: node for node in documents if _is_kustomization(node)}  # by folder
+    kustomizations = {_path(node).parent: node for node in documents if _is_kustomization(node)}  # by directory
     namespaces = _namespaces_by_file(kustomizations)
 
-    # A resource of a kustomization is a file, or the folder of another kustomization.
+    # A resource of a kustomization is a file, or the directory of another kustomization.
     imported = {_path(node) for node in documents} | kustomizations.keys()
     for kustomization in kustomizations.values():
         _report(run, kustomization, imported)
@@ -63,7 +63,7 @@ def _path(document: Node) -> Path:
 
 
 def _resolve_path(document: Node, name: Node) -> Path:
-    """Return the path that the field `name` gives, relative to the folder of the document."""
+    """Return the path that the field `name` gives, relative to the directory of the document."""
     # A NUL character would make `resolve` raise an error.
     return (Path(document.file).parent / name.required().text().replace("\0", "")).resolve()
 
@@ -104,7 +104,7 @@ def _included_files(kustomizations: Mapping[Path, Node], folders: list[Path], na
 
 def _report(run: Translation, kustomization: Node, imported: set[Path]) -> None:
     """Report the fields of a kustomization that are not applied, and its resources that are not `imported`."""
-    run.note(kustomization, "a kustomization is no policy", "its namespace is given to the policies that it lists")
+    run.note(kustomization, "a kustomization is not a policy", "its namespace is given to the policies that it lists")
     for name, field in kustomization.fields().items():
         if field.value and name not in {*_APPLIED_FIELDS, *_HARMLESS_FIELDS}:
             run.untranslated(field, "this is not applied, and may add or change policies", _BUILD_ADVICE)

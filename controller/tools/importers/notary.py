@@ -75,7 +75,7 @@ def add_scoped_draft(
 
 
 def read_certificates(run: Translation, node: Node, path: Path) -> list[x509.Certificate]:
-    """Read a file with certificates, or the files of a folder."""
+    """Read a file with certificates, or the files of a directory."""
     files = [path]
     if path.is_dir():
         files = sorted(file for file in path.iterdir() if not file.name.startswith("."))
@@ -88,7 +88,7 @@ def read_certificates(run: Translation, node: Node, path: Path) -> list[x509.Cer
 def _read_store(run: Translation, node: Node, kind: str, name: str) -> list[x509.Certificate]:
     folder = (run.trust_store or Path(node.file).parent / "truststore") / "x509" / kind / name
     if not folder.is_dir():
-        raise UntranslatableError(node, f"the folder {folder} is missing", "name the trust store with --trust-store")
+        raise UntranslatableError(node, f"the directory {folder} is missing", "name the trust store with --trust-store")
     return read_certificates(run, node, folder)
 
 
@@ -107,7 +107,7 @@ def _require_signature(run: Translation, draft: Draft, node: Node, read_store: R
     stores: dict[str, list[x509.Certificate]] = {}
     for store in node["trustStores"].required():
         kind, _, name = store.text().partition(":")
-        # The name becomes a folder, so it must not be empty, `.` or `..`, or contain a slash.
+        # The name becomes a directory, so it must not be empty, `.` or `..`, or contain a slash.
         if kind not in {"ca", "signingAuthority", "tsa"} or not name.strip(".") or "/" in name:
             raise store.invalid("ca:NAME, signingAuthority:NAME or tsa:NAME", repr(store.text()[:80]))
         stores.setdefault(kind, []).extend(read_store(store, kind, name))

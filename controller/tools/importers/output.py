@@ -118,7 +118,7 @@ def _is_ambiguous(draft: Draft, number: int) -> bool:
     if draft.name.endswith("-unmatched"):
         return True
     # `a-b-c` may be the rule `b-c` of the policy `a`, or the rule `c` of `a-b`. If neither name has a hyphen, the first two
-    # words are the original, and any further word or number was added.
+    # words are the original, and any additional word or number was added.
     if draft.joined_names:
         return any("-" in name for name in draft.joined_names)
     # `web-2` and `web-digest` may be the names of originals, which keep them.
@@ -147,7 +147,7 @@ def _valid_policy(run: Translation, draft: Draft, name: str, images: ImageSet) -
 
     1. The translation.
     2. A policy with the same match that refuses all its images.
-    3. If the match is invalid too: a policy that refuses all images of the patterns, without further conditions.
+    3. If the match is invalid too: a policy that refuses all images of the patterns, without additional conditions.
     """
     kind = "TrustPolicy" if draft.namespace else "ClusterTrustPolicy"
     spec, problem = _spec(draft, images), ""

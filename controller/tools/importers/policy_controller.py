@@ -183,7 +183,9 @@ def _attestation(run: Translation, draft: Draft, item: Node) -> Json:
             attestation["validations"] = [{"expression": expression} for expression in expressions]
             # CUE accepts a missing field, and CEL does not. Only fields below `predicate` can be missing.
             if any(expression.startswith("predicate") for expression in expressions):
-                run.stricter(item["policy"], "a field that the attestation lacks fails", "use has() for optional fields")
+                run.stricter(
+                    item["policy"], "a field that the attestation does not have fails", "use has() for optional fields"
+                )
     return attestation
 
 
@@ -236,7 +238,7 @@ def _keyless(run: Translation, draft: Draft, authority: Node, log_root: str, roo
     """
     node, timestamp = authority["keyless"], authority["rfc3161timestamp"]["trustRootRef"]
     if node["ca-cert"]:
-        raise UntranslatableError(node["ca-cert"], "a CA alone is no trusted root", sigstore.TRUST_ROOT_ADVICE)
+        raise UntranslatableError(node["ca-cert"], "a CA alone is not a trusted root", sigstore.TRUST_ROOT_ADVICE)
     reference = node["trustRootRef"]
     root = _resolve_root(run, reference, node["url"], "fulcio", roots)
     if log_root not in {"", root} or timestamp.text() not in {"", reference.text()}:

@@ -232,7 +232,7 @@ def _without_unused(run: Translation, verifiers: list[_RatifyVerifier]) -> list[
         node = verifier.node.mark_read()
         if verifier.parameters["key"]:
             problem = f"this verifier is left out, because {_CHART_KEY} is missing"
-            run.stricter(node, problem, "if you sign with this key, name the folder with its copy with --root")
+            run.stricter(node, problem, "if you sign with this key, name the directory with its copy with --root")
         else:
             run.note(node, "this verifier is left out, because it has no certificates", "it admits no image")
     return [verifier for verifier in verifiers if verifier not in unused]

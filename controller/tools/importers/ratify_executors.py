@@ -46,7 +46,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
         executors = _by_scope((node, node["scopes"].required()) for node in names)
         for executor, name in names.items():
             _add_drafts(run, executor, name, executors)
-        # Ratify refuses an image that is in no executor's scope. A further draft does the same.
+        # Ratify refuses an image that is in no executor's scope. An additional draft does the same.
         scopes.reject_others(run, documents[0], "Ratify", [_images(scope) for scope in executors])
         ratify.report_namespaces(run, documents[0])
 

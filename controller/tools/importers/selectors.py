@@ -54,7 +54,7 @@ def _parse_term(text: str, field: str) -> Json:
             values = match.groupdict().get("values", "")
             return term(match["key"], values.replace(",", " ").split(), operator)
     expected = "KEY=VALUE, KEY!=VALUE, KEY in (A,B), KEY notin (A,B), KEY or !KEY"
-    raise Invalid(Code.INVALID_FILE, "is no label selector", field=field, expected=expected, found=ascii(text[:80]))
+    raise Invalid(Code.INVALID_FILE, "is not a label selector", field=field, expected=expected, found=ascii(text[:80]))
 
 
 def negated(item: Json) -> Json:

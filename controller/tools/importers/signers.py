@@ -53,7 +53,7 @@ def public_keys(run: Translation, node: Node, text: str) -> list[Json]:
         return [secret_key(run, node, match[1], match[2])]
     blocks = re.findall(r"-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----", text)
     if not blocks or len(blocks) != text.count("-----BEGIN"):
-        raise UntranslatableError(node, "this is no public key in PEM", EXPORT_KEY_ADVICE)
+        raise UntranslatableError(node, "this is not a public key in PEM", EXPORT_KEY_ADVICE)
     _check_markers(run, node, text)
     keys = []
     for block in blocks:
@@ -192,14 +192,14 @@ def x509_authority(
     Without `subjects`, the original trusts every subject under its CAs. Sigward does not allow that, so the authority trusts
     only subjects with the country and organization of one of the CAs.
 
-    `more` has further fields of `x509`, such as `revocation`.
+    `more` has additional fields of `x509`, such as `revocation`.
     """
     if not subjects:
         anchors = [anchor for name, store in stores.items() if name != "tsa" for anchor in store]
         subjects = sorted({_organization(anchor) for anchor in anchors} - {""})
         problem, advice = "Sigward cannot trust every subject under a CA", "list your signers in x509.identities"
         if not subjects:
-            raise UntranslatableError(node, f"{problem}, and the CA's own subject lacks C or O", advice)
+            raise UntranslatableError(node, f"{problem}, and the CA's own subject is missing C or O", advice)
         run.stricter(node, f"{problem}, and trusts only {' and '.join(subjects)}", advice)
     uses_aws = all(subject.startswith("arn:") for subject in subjects)
     if more.get("revocation") != "Skip":

@@ -48,7 +48,7 @@ _KEY_TYPES: Final = (
 def log_entries(run: Translation, node: Node, pem: str, url: str = "") -> list[Json]:
     """Return a list for `tlogs` or `ctlogs` of a trusted root. Its only item is the log with the first key in `pem`.
 
-    The original tools ignore further PEM blocks, too (cosign, pkg/cosign/tlog.go, `AddTransparencyLogPubKey`).
+    The original tools ignore additional PEM blocks, too (cosign, pkg/cosign/tlog.go, `AddTransparencyLogPubKey`).
     """
     entries = []
     for translated_key in signers.first_key(run, node, pem):  # a list with exactly one key
@@ -139,7 +139,7 @@ class Instance(Struct, frozen=True):
         log: Whether the original demands an entry in Rekor.
         sct: Whether it demands that a certificate is in a certificate transparency log.
         rekor: The key of Rekor.
-        further_rekor: The keys of further logs.
+        further_rekor: The keys of additional logs.
         fulcio: The certificates of the CA.
         ct_log: The key of the certificate transparency log.
         tsa: The certificates of a timestamp authority, if the original demands a timestamp.

@@ -67,7 +67,7 @@ class Node:
         return self._typed(str, default)
 
     def texts(self) -> list[str]:
-        """Return a list of texts."""
+        """Return a list of strings."""
         return [item.required().text() for item in self]
 
     def flag(self, *, default: bool = False) -> bool:
@@ -87,7 +87,7 @@ class Node:
         return word
 
     def decoded(self) -> bytes:
-        """Decode the value, which must be text in base64."""
+        """Decode the value, which must be a string in base64."""
         try:
             return base64.b64decode("".join(self.text().split()), validate=True)
         except ValueError:

@@ -96,7 +96,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> list[output.Import
 def _leave_out(run: Translation, document: Node) -> None:
     """Report a document of no known tool. It may contain a check, unless its kind is known to have none."""
     if _group(document) in _GROUPS_WITHOUT_RULES or document["kind"].text().endswith("WebhookConfiguration"):
-        run.note(document, "this object is no policy", "keep it if a policy refers to it")
+        run.note(document, "this object is not a policy", "keep it if a policy refers to it")
     elif document["kind"].text() == "PolicyException":
         run.stricter(document, "the exception is left out", "narrow the policy's match, or write a TrustException")
     else:

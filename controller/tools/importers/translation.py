@@ -104,10 +104,10 @@ class Draft:
         conditions: Match conditions in CEL.
         authorities: The trusted signers, by name.
         requirements: The items of `require`, by name.
-        repositories: Further repositories of signatures.
+        repositories: Additional repositories of signatures.
         message: The text that users see when the policy refuses an image.
         blockers: The untranslated checks. If there are any, the policy refuses every image that it matches.
-        origin: Further texts that identify the original, such as its kind: `("ClusterImagePolicy",)`. Two originals may
+        origin: Additional texts that identify the original, such as its kind: `("ClusterImagePolicy",)`. Two originals may
             have the same `name`.
         joined_names: The names that `name` joins with a hyphen, such as those of a policy and its rule; otherwise empty.
         is_addition: Whether `name` ends in a word that the import has added (`addition`).
@@ -141,7 +141,7 @@ class Draft:
         return {self.mode, *self.namespace_modes.values()}
 
     def addition(self, word: str) -> "Draft":
-        """Return a further draft of the same original, named `NAME-word`, with the same match and without checks."""
+        """Return an additional draft of the same original, named `NAME-word`, with the same match and without checks."""
         origin = self.origin if self.joined_names else (*self.origin, word)  # another original may be called `NAME-word`
         named = replace(self, name=f"{self.name}-{word}", origin=origin, is_addition=True)
         return replace(named, authorities={}, requirements={}, repositories=[], blockers=[])
@@ -158,7 +158,7 @@ class Draft:
         self.requirements[unique_name(name, self.requirements)] = requirement
 
     def require_signature(self, node: Node, names: Iterable[str], threshold: int = 1, **more: Any) -> None:
-        """Require signatures by `threshold` of the named authorities. `more` has further fields of `signature`."""
+        """Require signatures by `threshold` of the named authorities. `more` has additional fields of `signature`."""
         signature: Json = {"of": enough_signers(node, names, threshold)}
         signature |= {key: value for key, value in more.items() if value}
         if threshold > 1:
@@ -182,7 +182,7 @@ class Translation:
     Attributes:
         limits: Bounds for files and policies.
         without: The names of `CHECKS` that the user gives up.
-        file_root: The folder in which absolute paths of documents start.
+        file_root: The directory in which absolute paths of documents start.
         trust_store: The trust store of notation; by default `truststore` beside the trust policy.
         namespaces: The `matchExpressions` that limit every ClusterTrustPolicy to some namespaces.
         drafts: The policies.
@@ -291,13 +291,13 @@ class Translation:
         """Read a file with keys or certificates: `path`, or by default the file that the field `node` names."""
         path = path or self.path(node)
         limit = self.limits.policy_file_bytes
-        advice = "copy the file there, or name the folder with your copies with --root"
+        advice = "copy the file there, or name the directory with your copies with --root"
         try:
             if path.is_file() and path.stat().st_size <= limit:
                 return path.read_bytes()
         except OSError as error:
             raise UntranslatableError(node, f"{path} cannot be read: {error.strerror}", advice) from None
-        raise UntranslatableError(node, f"{path} is missing, or is no file of at most {limit} bytes", advice)
+        raise UntranslatableError(node, f"{path} is missing, or is not a file of at most {limit} bytes", advice)
 
 
 def enough_signers(node: Node, names: Iterable[str], needed: int) -> list[str]:

@@ -78,12 +78,12 @@ class Publisher(Struct, frozen=True, forbid_unknown_fields=True, rename="camel")
         identities: Keyless signers.
         keys: Public keys as PEM text.
         trust_root: The trusted root of `identities`.
-        signature_repositories: Further repositories that hold its signatures.
+        signature_repositories: Additional repositories that hold its signatures.
         unsigned: Images that are installed together with `images`, but have no known signature.
         companions: The other images that a default installation runs. They belong to another entry, or their signer has
             not been read.
         revoked_digests: Digests of images that the publisher has declared malicious, with the advisory in `note`.
-        note: Further advice for users of the policy.
+        note: Additional advice for users of the policy.
         samples: Real images that `make check-publishers` verifies, because it cannot fetch a pattern with `*`. For a
             sample without a tag, it takes the newest version.
     """
@@ -140,7 +140,7 @@ def read_publishers(path: Path | None = None) -> dict[str, Publisher]:
     try:
         entries = msgspec.convert(yaml.safe_load(path.read_text(encoding="utf-8")), list[Publisher])
     except (OSError, yaml.YAMLError, msgspec.ValidationError) as error:
-        raise Invalid(Code.INVALID_FILE, f"{path} is no list of publishers", found=str(error)) from None
+        raise Invalid(Code.INVALID_FILE, f"{path} is not a list of publishers", found=str(error)) from None
     by_name: dict[str, Publisher] = {}
     for entry in entries:
         if entry.name in by_name:

@@ -94,7 +94,7 @@ class _RecognizesSigners(Protocol):
 
 
 def lists_signer(verifier: EvidenceVerifier, fact: Verified) -> bool:
-    """Whether an authority lists the key or subject of a signature, regardless of its further conditions."""
+    """Whether an authority lists the key or subject of a signature, regardless of its additional conditions."""
     keys = {fact.signer.key, *fact.signer.other_keys}
     if isinstance(verifier, HasTrustedKeys) and any(trusted.sha256 in keys for trusted in verifier.trusted):
         return True
@@ -187,7 +187,7 @@ class ApprovalRule:
         return not is_attestation
 
     def _why_no_approval(self, fact: Verified, evidence: Evidence) -> str:
-        """Return why a verified signature is no approval of the request; empty for an approval."""
+        """Return why a verified signature is not an approval of the request; empty for an approval."""
         request = self._request
         # `signed_at` comes from a timestamp or log entry, and anybody can get a new one for an old signature. So it is
         # trusted only for keyless signatures, where it must lie within the few minutes of the certificate.

@@ -55,7 +55,7 @@ class RequestEvaluator(Struct, frozen=True):
     clock: Callable[[], float]
 
     async def report(self, request: ParsedRequest, snapshot: Snapshot) -> Report:
-        """Return the report of a new gate. Its caches are empty, so no earlier answer of a registry can count."""
+        """Return the report of a new gate. Its caches are empty, so no earlier response of a registry can count."""
         gate = Gate(self.settings, self.clock)
         # The image belongs to no Pod, so only the namespace is known.
         subject = Subject(request.image, "", Workload(namespace=request.namespace))

@@ -68,7 +68,7 @@ class Pusher:
         self._endpoint = transport.endpoints.of(repository.registry)[-1]
         self._repository_url = self._endpoint.url / "v2" / repository.path
         # Empty until the registry has challenged a push. The token with which `source` pulls is not reused, because some
-        # registries answer a push with a pull token by 403, and not by a challenge.
+        # registries respond to a push with a pull token by 403, and not by a challenge.
         self._last_push_authorization = ""
 
     async def check_access(self) -> None:

@@ -122,7 +122,7 @@ class SignerStatuses:
             # `check` handles its own errors, so this one comes from reading the objects that the authorities name.
             return Readiness("AuthorityUnavailable", str(error))
         except TimeoutError:
-            return Readiness("KeyUnavailable", "the signing key did not answer in time")
+            return Readiness("KeyUnavailable", "the signing key did not respond in time")
 
     async def _write_condition(self, value: Object, readiness: Readiness) -> None:
         """Write the condition Ready if it has changed. Its time of transition changes only between True and False."""

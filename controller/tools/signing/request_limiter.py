@@ -18,6 +18,6 @@ class RequestLimiter:
 
     @asynccontextmanager
     async def slot(self, namespace: str) -> AsyncIterator[None]:
-        """Wait until both limits allow a further request of the namespace, and hold the slot during the block."""
+        """Wait until both limits allow an additional request of the namespace, and hold the slot during the block."""
         async with self._namespaces.setdefault(namespace, asyncio.Semaphore(self._per_namespace)), self._all:
             yield

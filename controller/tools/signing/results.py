@@ -61,7 +61,7 @@ async def find_published(
 
     Raises:
         Refused: The signing key is among the IDs `revoked`. Its signatures prove nothing, and new ones would not count.
-        Undecided: The registry did not answer.
+        Undecided: The registry did not respond.
     """
     published = PublishedParts({_SUMMARY_BUNDLE, _SUMMARY_LAYER, _SIGNATURE_BUNDLE, _SIGNATURE_LAYER})
 

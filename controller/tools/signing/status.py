@@ -31,7 +31,7 @@ _REMINDER_FRACTION: Final = 0.75
 """The part of a request's time after which a reminder is sent."""
 _MAX_IGNORED: Final = 256
 """How many ignored approvals the status keeps, so that each is announced once."""
-_LIFETIME_ENDED: Final = "approvals by keys count only for approvalLifetime after the request; create a new request"
+_LIFETIME_ENDED: Final = "approvals by keys are valid only for approvalLifetime after the request; create a new request"
 _FAILURE_REASONS: Final = {Phase.REFUSED: "SigningRefused", Phase.EXPIRED: "SigningExpired"}
 
 Announce = Callable[[Object, str, str], None]
@@ -39,7 +39,7 @@ Announce = Callable[[Object, str, str], None]
 
 
 class SigningObjects(Protocol):
-    """The objects that the workflow needs. No answer comes from a cache. A failed request raises `Undecided`."""
+    """The objects that the workflow needs. No response comes from a cache. A failed request raises `Undecided`."""
 
     async def request(self, namespace: str, name: str) -> Object | None:
         """Return a SigningRequest; None if it does not exist."""
@@ -54,7 +54,7 @@ class SigningObjects(Protocol):
         """Return since when the admission webhook records the requester of every new request (POSIX seconds)."""
 
     def compile(self, documents: Sequence[Document]) -> Snapshot:
-        """Compile policies with the present trusted roots."""
+        """Compile policies with the current trusted roots."""
 
 
 class StatusChanges:
@@ -185,7 +185,7 @@ def _approval_announcements(before: Object, after: Object) -> Iterator[tuple[str
     lost_authors = {_author(approval) for approval in old_approvals} - {_author(approval) for approval in new_approvals}
     for author in sorted(lost_authors):
         why = reasons_by_author.get(author, "it was deleted from the registry, or its verification fails")
-        yield "SigningApprovalLost", f"the approval by {author} does not count any more: {why}"
+        yield "SigningApprovalLost", f"the approval by {author} is no longer accepted: {why}"
 
     for signature in new_ignored:
         if signature in old_ignored or _author(signature) in lost_authors:

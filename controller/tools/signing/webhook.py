@@ -36,7 +36,7 @@ _MAX_WARNINGS: Final = 8
 def application(workflow: Workflow, cluster: ApiCluster, service_account: str, limits: Limits) -> web.Application:
     """Return the routes. Only `service_account`, the user name of this service, may write the status of a request.
 
-    A handler receives the `request` of an AdmissionReview. It raises an error to deny, or returns further fields for a
+    A handler receives the `request` of an AdmissionReview. It raises an error to deny, or returns additional fields for a
     response that allows.
     """
     # Limits how many reviews are worked on at once, in total and for each namespace.
@@ -88,6 +88,6 @@ async def _answer(handler: Callable[[Object], Awaitable[Object]], request: web.R
             response = {"allowed": True, **await handler(review)}
     except (SigwardError, TimeoutError) as error:
         code = HTTPStatus.SERVICE_UNAVAILABLE if isinstance(error, Undecided | TimeoutError) else HTTPStatus.FORBIDDEN
-        response = {"allowed": False, "status": {"code": code, "message": str(error) or "no answer in time; try again"}}
+        response = {"allowed": False, "status": {"code": code, "message": str(error) or "no response in time; try again"}}
     head = {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview"}
     return web.json_response({**head, "response": {"uid": uid, **response}})

@@ -5,7 +5,7 @@ approvals that an image needs. The *result* is pushed to the registry in four *p
 approvals, each in the formats of cosign 2 and cosign 3.
 
     1. Record    at the creation: the requester, the digest and the version of the Signer
-    2. Evaluate  the approvals and further requirements                                        approvals.py
+    2. Evaluate  the approvals and additional requirements                                        approvals.py
     3. Look      for parts of the result that an interrupted attempt has pushed                results.py
     4. Claim     the request by a status update with its resourceVersion
     5. Evaluate  again, with the Signer and the evidence of this moment
@@ -133,7 +133,7 @@ class Workflow:
         except (Refused, Undecided) as error:
             status.set(message=str(error))
         except TimeoutError:
-            status.set(message="the registry or the signing key did not answer in time")
+            status.set(message="the registry or the signing key did not respond in time")
         status.check_expiry(request)
 
     async def _sign_if_approved(
@@ -196,7 +196,7 @@ class Workflow:
                 predicate = results.summary_predicate(request, status.get("approvals"), self._clock())
                 await results.publish(request, predicate, key, pusher, parts)
         except BaseException:  # also a cancellation
-            # A push may have reached the registry although its answer did not arrive.
+            # A push may have reached the registry although its response did not arrive.
             registry_state = "has a signature" if parts.has_signature else "may have parts of the result"
             status.announce("SigningInterrupted", f"signing with {key.name} did not finish; the registry {registry_state}")
             raise
@@ -208,7 +208,7 @@ class Workflow:
 
         Raises:
             Invalid: The image is revoked, which refuses the request for good.
-            Undecided: The result is unknown, for example because the registry did not answer.
+            Undecided: The result is unknown, for example because the registry did not respond.
         """
         progress = await evaluate(request, signer, evaluator)
         for policy in progress.report.policies:

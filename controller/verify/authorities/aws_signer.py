@@ -5,7 +5,7 @@ service itself reports revocations. The plugin's checks are in
 https://github.com/aws/aws-signer-notation-plugin/blob/d83ff921/internal/verifier/verifier.go.
 
 `notation.py` calls `read_job` and `check_profile` while it verifies a signature. `x509.py` then calls `examine`, first to
-learn which request must be sent to AWS Signer, and again with the answer.
+learn which request must be sent to AWS Signer, and again with the response.
 """
 
 import hashlib
@@ -56,7 +56,7 @@ def read_job(headers: SignedHeaders) -> SigningJob:
         raise Refused(Code.WRONG_SUBJECT, "not signed by AWS Signer", expected=f"plugin {AWS_SIGNER_PLUGIN}", found=found)
     for name in (_JOB, _PROFILE_VERSION):
         if not headers.texts.get(name):
-            raise malformed("lacks a header of AWS Signer", expected=f"{name} as text")
+            raise malformed("is missing a header of AWS Signer", expected=f"{name} as text")
     return SigningJob(headers.texts[_JOB], headers.texts[_PROFILE_VERSION], headers.authentic_time)
 
 
@@ -81,10 +81,10 @@ def check_profile(job: SigningJob, trusted_arns: tuple[str, ...]) -> None:
 def examine(job: SigningJob, chain: Chain, inquiry: Inquiry) -> ChainStatus:
     """Return the revocation status of the job, its profile and its certificates. As in notation, it replaces OCSP and CRLs.
 
-    `inquiry` holds the answers that the caller has fetched so far. The result has one of three forms:
+    `inquiry` holds the responses that the caller has fetched so far. The result has one of three forms:
 
     - `requests` has the request that the caller must send before it calls again.
-    - `unknown` has the error, if the request got no usable answer.
+    - `unknown` has the error, if the request got no usable response.
     - Both are empty: nothing is revoked. Only in this form does `until` set a time for the next check.
 
     Call this only for a trusted chain and profile: the request is sent with Sigward's identity.
@@ -126,11 +126,11 @@ def status_request(job: SigningJob, chain: Chain) -> AwsSignerRequest:
 
 
 def _read_answer(answer: bytes, limit: int) -> list[str]:
-    """Return the revoked entities. An answer without the list revokes nothing, as in AWS's plugin."""
+    """Return the revoked entities. A response without the list revokes nothing, as in AWS's plugin."""
     try:
-        entities = read_object(answer, "the answer of AWS Signer", limit=limit).get("revokedEntities")
+        entities = read_object(answer, "the response of AWS Signer", limit=limit).get("revokedEntities")
     except Refused as error:
         raise Undecided(Code.REVOCATION_UNKNOWN, error.reason.message, source="AWS Signer") from None
     if entities is not None and not isinstance(entities, list):
-        raise Undecided(Code.REVOCATION_UNKNOWN, "the answer of AWS Signer has no valid list", source="AWS Signer")
+        raise Undecided(Code.REVOCATION_UNKNOWN, "the response of AWS Signer has no valid list", source="AWS Signer")
     return [str(entity) for entity in entities or ()]

@@ -39,7 +39,7 @@ from controller.verify.transparency.proofs import Proofs
 def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, log_required: bool) -> TrustResult:
     """Verify a signature or an attestation about the image `digest` at `now`. The caller checks OCSP and CRLs afterwards.
 
-        1. Certificate  read the signing certificate (`leaf`), and further certificates that come with it (`supplied`)
+        1. Certificate  read the signing certificate (`leaf`), and additional certificates that come with it (`supplied`)
         2. Signature    verify the signature with the key of the certificate
         3. Chain        find chains to an anchor of store `ca` that allow code signing, and that the policy does not revoke
         4. Identity     compare the subject of the certificate

@@ -68,7 +68,7 @@ class IdentityPattern:
         self._expression = None if kind == "exact" else _compile(kind, text)
 
     def matches(self, value: str) -> bool:
-        """Return whether the pattern matches all of `value`. It never matches the empty string, which is no identity."""
+        """Return whether the pattern matches all of `value`. It never matches the empty string, which is not an identity."""
         if not value:
             return False
         if self._expression is None:

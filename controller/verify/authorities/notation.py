@@ -96,7 +96,7 @@ def verify(envelope: NotationEnvelope, digest: Digest, now: float, trust: X509Tr
             raise Refused(Code.SIGNATURE_EXPIRED, "the signature has expired", found=validity.format_time(expiry))
         until = math.inf if expiry is None else expiry
 
-    # 5. Time. Without a proven time, the signature counts only until a certificate expires.
+    # 5. Time. Without a proven time, the signature is valid only until a certificate expires.
     proven_time = _ProvenTime()
     with warn_unless(is_strict, warnings):
         proven_time = _check_time(parsed, chain, now, trust)

@@ -1,6 +1,6 @@
 """The certificates and algorithms that Notary Project signatures may use (signature-specification.md).
 
-Only basic constraints, key usage and extended key usage are checked. Further extensions are ignored, even if critical,
+Only basic constraints, key usage and extended key usage are checked. Additional extensions are ignored, even if critical,
 as the specification demands ("Other requirements", 2). The validity periods are checked elsewhere.
 
 `notation.py` is the caller. A chain starts with the `leaf`, the signer's certificate, and ends with the root.
@@ -82,7 +82,7 @@ def check_tsa(chain: Chain) -> None:
 
 
 def _check_leaf_usage(leaf: Certificate) -> None:
-    """Check that the end-entity certificate is no CA, and that its key is for digital signatures only."""
+    """Check that the end-entity certificate is not a CA, and that its key is for digital signatures only."""
     constraints, usage = leaf.extension(x509.BasicConstraints), leaf.extension(x509.KeyUsage)
     if constraints is not None and constraints.value.ca:
         raise _invalid(leaf, "is a CA certificate and must not sign", expected="basic constraints CA:FALSE or none")

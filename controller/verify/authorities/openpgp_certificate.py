@@ -9,7 +9,7 @@ the expiry changes, so the earlier state of a key is not known.
     UserID         followed by self-signatures, which state the expiry and the usage of the primary key
     PublicSubkey   followed by a binding: the primary key's signature over both keys, with the subkey's expiry and usage
 
-A revocation is a further signature. `key.framed` is a key in the form in which signatures cover it. So `primary.framed`
+A revocation is an additional signature. `key.framed` is a key in the form in which signatures cover it. So `primary.framed`
 identifies a primary key as the target of a revocation, and `primary.framed + subkey.framed` identifies a subkey.
 Post-quantum signatures are verified by the library `pysequoia`.
 """
@@ -36,7 +36,7 @@ _UNSUPPORTED_KEY: Final = f"is too weak or has an unsupported algorithm; the sig
 _NO_SELF_SIGNATURE: Final = (
     "has no valid self-signature; its owner must renew that (gpg --quick-set-expire) and export the key again"
 )
-_NO_BACK_SIGNATURE: Final = "lacks the subkey's own signature; its owner must add that (gpg --edit-key, cross-certify)"
+_NO_BACK_SIGNATURE: Final = "is missing the subkey's own signature; its owner must add that (gpg --edit-key, cross-certify)"
 
 
 class KeyState(Struct, frozen=True):

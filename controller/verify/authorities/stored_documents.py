@@ -107,7 +107,7 @@ class DocumentAuthority:
 
     def _check_storage(self, stored_as: StoredAs) -> None:
         if stored_as not in self._stored_as:
-            raise Refused(Code.WRONG_FORMAT, f"it counts only with storedAs: {stored_as}")
+            raise Refused(Code.WRONG_FORMAT, f"it is accepted only with storedAs: {stored_as}")
 
     def _verify_document(
         self, evidence: Evidence, holder: Holder, payload: bytes, verify_holder: Callable[[], Facts]
@@ -272,7 +272,7 @@ def _check_type(document: SignedContent) -> None:
     # OpenVEX can dismiss vulnerabilities, so a file that a build happens to store must not count. A statement with
     # `COSIGN_SIGN_PREDICATE` is how cosign 3 writes an image signature, and is not a document.
     if predicate_type.startswith(_OPENVEX_TYPE_PREFIX) or predicate_type == COSIGN_SIGN_PREDICATE:
-        raise Refused(Code.WRONG_FORMAT, "a statement of this type counts only with a signature of its own")
+        raise Refused(Code.WRONG_FORMAT, "a statement of this type is accepted only with a signature of its own")
 
 
 def _document_fact(

@@ -2,7 +2,7 @@
 
 `X509Authority.verify` has two steps. First `notation.py` or `cosign_x509.py` verifies the signature and its chain. Then the
 chain is checked for revocation. This package does no I/O, so the second step raises `NeedsStatus` with the OCSP and CRL
-requests, and the caller resumes it with the answers.
+requests, and the caller resumes it with the responses.
 
 The `fingerprint` of an authority is a hash of everything that it trusts. Results are cached by it.
 """
@@ -277,8 +277,8 @@ def _check_statuses(result: TrustResult, inquiry: Inquiry, mode: Revocation | No
     Mode `Strict` raises for a revoked certificate and for an unknown status. Mode `Soft` raises for a revoked certificate,
     and warns about an unknown status. With `mode` None, both are warnings.
 
-    A status that is unknown because Sigward was too busy to read an answer raises `Busy` in both modes. A tenant can cause
-    that, and the answer may say "revoked".
+    A status that is unknown because Sigward was too busy to read a response raises `Busy` in both modes. A tenant can cause
+    that, and the response may say "revoked".
     """
     try:
         statuses = _examine_chains(result, inquiry)

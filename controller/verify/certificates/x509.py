@@ -127,7 +127,7 @@ class Certificate:
         window: The validity period.
         names: The subject alternative names.
         oidc_issuers: The OIDC issuers in Fulcio's extensions .1.8 and .1.1, as far as they exist.
-        claims: The further Fulcio extensions, by their documented names.
+        claims: The additional Fulcio extensions, by their documented names.
         subject: The subject for messages (RFC 4514).
         issuer: The name of the issuing CA for messages (RFC 4514).
         self_issued: Whether subject and issuer have the same name, as in a root certificate.

@@ -44,8 +44,8 @@ class Checkpoint(Struct, frozen=True):
         origin: The name of the log.
         size: The number of leaves of the tree.
         root_hash: The root hash of the tree.
-        signed: The bytes that the signatures cover, with the last newline. Further lines after the root hash (`Timestamp: …`
-            in Rekor v1) are signed but have no meaning here.
+        signed: The bytes that the signatures cover, with the last newline. Additional lines after the root hash (`Timestamp:
+            …` in Rekor v1) are signed but have no meaning here.
         signatures: The signatures.
     """
 

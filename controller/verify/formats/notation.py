@@ -151,7 +151,7 @@ def _refuse_plugin(headers: SignedHeaders, plugin_headers: frozenset[str]) -> No
         # The caller puts the headers of AWS Signer into `plugin_headers` if the policy has `x509.signingProfiles`.
         # If AWS Signer's plugin header gets here, the policy lacks that field, so the error advises to add it.
         if label == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN:
-            message = "a signature of AWS Signer counts only by its signing profile"
+            message = "a signature of AWS Signer is trusted only by its signing profile"
             error = Refused(Code.PLUGIN_REQUIRED, message, found=label)
             raise error.noting(Remedy.TRUST_SIGNING_PROFILE)
         message = f"{WHAT} needs a verification plugin, and plugins are not supported"
@@ -168,7 +168,7 @@ def _check_critical(headers: SignedHeaders, plugin_headers: frozenset[str]) -> N
             raise Refused(Code.UNKNOWN_CRITICAL, f"{WHAT} has an unknown critical header", expected=expected, found=found)
     for label in headers.critical:
         if label not in headers.labels:
-            raise malformed("lacks a header that it lists as critical", found=label)
+            raise malformed("is missing a header that it lists as critical", found=label)
     for label in _PROCESSED_HEADERS & headers.labels:
         if label not in headers.critical:
             raise malformed("has a header that must be listed as critical", expected=label)
@@ -189,7 +189,7 @@ def _check_times(headers: SignedHeaders) -> None:
         label, signed_at = SIGNING_TIME, headers.signing_time
         other_scheme_time = headers.authentic_time
     if signed_at is None:
-        raise malformed("lacks the signing time of its scheme", expected=label)
+        raise malformed("is missing the signing time of its scheme", expected=label)
     if other_scheme_time is not None:
         raise malformed("has the signing time of another scheme", expected=f"only {label}")
     if headers.expiry is not None and headers.expiry <= signed_at:

@@ -57,7 +57,7 @@ def read(attachment: Attachment, limits: Limits) -> Evidence:
     message = attachment.payload
     _check_length(len(message), limits.signature_bytes)
     if message.lstrip().startswith(b"-----"):
-        raise _malformed("an armored or clear-signed text", expected="a binary signed message, as gpg --sign writes it")
+        raise _malformed("an armored or clear-signed message", expected="a binary signed message, as gpg --sign writes it")
     packets = tuple(_read_packets(message))
     if [packet.tag for packet in packets] == [_COMPRESSED]:
         message = _decompress(packets[0].body, limits.signature_bytes)

@@ -260,7 +260,7 @@ def _read_attributes(element: Element) -> _Attributes:
 def _required_value(attributes: _Attributes, oid: str, name: str) -> bytes:
     """Return the encoded value of a signed attribute that must be present."""
     if oid not in attributes:
-        raise _invalid(f"lacks the signed attribute {name} (RFC 5652 section 5.3)")
+        raise _invalid(f"is missing the signed attribute {name} (RFC 5652 section 5.3)")
     return attributes[oid].encoded_value
 
 

@@ -111,7 +111,7 @@ def _remove_null_parameters(raw: bytes) -> bytes:
     outer_algorithm = list_fields.take(der.SEQUENCE)
     signature = list_fields.next()
 
-    # The signed part is SEQUENCE { optional version, algorithm, further fields }.
+    # The signed part is SEQUENCE { optional version, algorithm, additional fields }.
     version = signed_fields.take_optional(der.INTEGER)
     inner_algorithm = signed_fields.take(der.SEQUENCE)
     further_fields = []

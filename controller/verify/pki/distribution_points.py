@@ -87,7 +87,7 @@ def normalize_names(
 
 
 def _normalize_name(name: x509.GeneralName) -> x509.GeneralName:
-    """Return a URL with its host in lower case and without port 80. A name that is no URL is returned unchanged."""
+    """Return a URL with its host in lower case and without port 80. A name that is not a URL is returned unchanged."""
     if not isinstance(name, x509.UniformResourceIdentifier) or not name.value.isascii():
         return name
     try:
@@ -137,7 +137,7 @@ def is_usable(url: str) -> bool:
             and parts.scheme == "http"
             and bool(parts.hostname)
             and "@" not in parts.netloc
-            # Reading `port` also raises ValueError for a port that is no number or is too large.
+            # Reading `port` also raises ValueError for a port that is not a number or is too large.
             and parts.port != 0
         )
     except ValueError:

@@ -1,7 +1,7 @@
 """OCSP responses (RFC 6960 sections 3.2 and 4.2.2).
 
-The status "revoked" applies as soon as the issuer, or a responder of the issuer, has signed the response. Further faults of
-a response (its age, a weak hash, an unknown critical extension, an expired responder) only invalidate the status "good".
+The status "revoked" applies as soon as the issuer, or a responder of the issuer, has signed the response. Additional faults
+of a response (its age, a weak hash, an unknown critical extension, an expired responder) only invalidate the status "good".
 
 `revocation.py` sends the result of `build_request`, and passes the response to `check`. A response contains a *single
 response* (`single`) per certificate. The response is signed by the CA itself, or by a *responder*: a certificate that the CA
@@ -71,8 +71,8 @@ class _ResponseFields(Struct, frozen=True):
 def build_request(certificate: Certificate, issuer: Certificate) -> bytes:
     """Return an OCSP request for the status of a certificate.
 
-    SHA-1 only identifies the issuer here, and many responders support no further hash (RFC 5019 section 2.1.1). The request
-    has no nonce, so that the response serves every image that was signed under the certificate.
+    SHA-1 only identifies the issuer here, and many responders support no additional hash (RFC 5019 section 2.1.1). The
+    request has no nonce, so that the response serves every image that was signed under the certificate.
     """
     builder = ocsp.OCSPRequestBuilder().add_certificate(certificate.parsed, issuer.parsed, hashes.SHA1())  # noqa: S303
     return builder.build().public_bytes(Encoding.DER)
@@ -127,11 +127,11 @@ def _load(raw: bytes) -> ocsp.OCSPResponse:
 
 def _split_response(raw: bytes) -> _ResponseFields:
     """Read the fields without the library, which does not return the parameters of the algorithm."""
-    response = der.read(raw, "OCSP answer").inside()
+    response = der.read(raw, "OCSP response").inside()
     status = response.take(_ENUMERATED).raw
     response_bytes = response.take(der.explicit(0)).inside().take(der.SEQUENCE).inside()
     response_type = response_bytes.take(der.OBJECT_IDENTIFIER).raw
-    basic_response = der.read(response_bytes.take(der.OCTET_STRING).content, "OCSP answer").inside()
+    basic_response = der.read(response_bytes.take(der.OCTET_STRING).content, "OCSP response").inside()
     signed_data = basic_response.take(der.SEQUENCE).raw
     algorithm = basic_response.take(der.SEQUENCE)
     signature_and_certificates = b""

@@ -1,4 +1,4 @@
-"""Verify the signatures of answers (OCSP responses and revocation lists) with the algorithm that the answer names.
+"""Verify the signatures of responses (OCSP responses and revocation lists) with the algorithm that the response names.
 
 The key of a certificate does not determine the hash: `ecdsa-with-SHA512` by a P-256 key is as valid as `ecdsa-with-SHA256`
 (RFC 5758 section 3.2). Parameters of ECDSA and PKCS #1 v1.5 algorithms are ignored. Some signers write NULL where parameters
@@ -52,12 +52,12 @@ _HASHES: Final[dict[str, hashes.HashAlgorithm]] = {
 def verify(signer: Certificate, algorithm: der.Element, signature: bytes, signed: bytes) -> hashes.HashAlgorithm | None:
     """Verify a signature by `signer` over `signed`.
 
-    SHA-1 is accepted here, but the caller lets such an answer only revoke a certificate, never clear it (`is_weak`). With a
+    SHA-1 is accepted here, but the caller lets such a response only revoke a certificate, never clear it (`is_weak`). With a
     collision, an attacker could have the signer sign one answer, and use the signature for a forged answer "good".
 
     Args:
         signer: The certificate whose key signed.
-        algorithm: The AlgorithmIdentifier of the answer.
+        algorithm: The AlgorithmIdentifier of the response.
         signature: The contents of the BIT STRING.
         signed: The signed bytes.
 
@@ -100,7 +100,7 @@ def verify(signer: Certificate, algorithm: der.Element, signature: bytes, signed
 def without_null(algorithm: der.Element) -> bytes:
     """Return the DER of an AlgorithmIdentifier, without its parameters if the algorithm is ECDSA.
 
-    `cryptography` cannot load an answer with NULL as the parameters of ECDSA. Callers encode such an answer again with
+    `cryptography` cannot load a response with NULL as the parameters of ECDSA. Callers encode such a response again with
     this identifier, and load that copy.
     """
     identifier = algorithm.inside().take(der.OBJECT_IDENTIFIER)

@@ -2,18 +2,18 @@
 
 The specification is the Notary Project's trust-store-trust-policy.md, "Certificate Revocation Evaluation". Certificates are
 checked from the root to the leaf. OCSP comes first, then revocation lists (CRLs) if OCSP does not settle the status. A
-certificate that names neither cannot be revoked. The answer "revoked" is accepted if the issuer, or a responder of the
-issuer, signed it. The answer "good" must meet more conditions: if it is too old, for example, the status is unknown.
+certificate that names neither cannot be revoked. The response "revoked" is accepted if the issuer, or a responder of the
+issuer, signed it. The response "good" must meet more conditions: if it is too old, for example, the status is unknown.
 
-The caller runs `examine` repeatedly. At first there are no answers, and the result lists the OCSP requests. The caller sends
-them and calls again with the answers in the `Inquiry`. That may yield further requests (a list, then its delta list), until
-the status is settled. Inside this module, three exceptions carry the outcomes other than "good":
+The caller runs `examine` repeatedly. At first there are no responses, and the result lists the OCSP requests. The caller
+sends them and calls again with the responses in the `Inquiry`. That may yield additional requests (a list, then its delta
+list), until the status is settled. Inside this module, three exceptions carry the outcomes other than "good":
 
 - `_Unanswered`: a request must be sent first.
 - `Undecided`: the requests were sent, and the status is still unknown.
 - `Refused` with the code `CertificateRevoked`: the certificate is revoked.
 
-`Refused` with the code `RevocationUnknown` or `Malformed` means that an answer is unusable. `_AnswerFailures` turns it into
+`Refused` with the code `RevocationUnknown` or `Malformed` means that a response is unusable. `_AnswerFailures` turns it into
 `Undecided`. The parameter `ca_chain` always is the chain above the certificate, its issuer first.
 """
 
@@ -54,14 +54,14 @@ class ChainStatus(Struct, frozen=True):
 
 
 class Inquiry(Struct, frozen=True):
-    """The answers so far, and the values against which they are checked.
+    """The responses so far, and the values against which they are checked.
 
     Attributes:
-        answers: The answers so far.
+        answers: The responses so far.
         now: The current time (POSIX seconds).
         existed_by: A proven time at which the image's signature existed (POSIX seconds); None if there is no proof. A
             revocation with a later invalidity date does not affect the signature.
-        limits: Bounds for the answers.
+        limits: Bounds for the responses.
     """
 
     answers: StatusResponses
@@ -74,10 +74,10 @@ class Inquiry(Struct, frozen=True):
         return tuple(request for request in requests if request not in self.answers)
 
     def answer(self, request: StatusRequest) -> bytes:
-        """Return the answer to a request.
+        """Return the response to a request.
 
         Raises:
-            Undecided: The request was sent and got no answer.
+            Undecided: The request was sent and got no response.
         """
         value = self.answers[request]
         if isinstance(value, Undecided):
@@ -94,7 +94,7 @@ class _Unanswered(Exception):  # noqa: N818 - not an error
 
 
 class _AnswerFailures:
-    """Collects why answers about a certificate did not show a good status, so that a loop can go on to the next answer."""
+    """Collects why answers about a certificate did not show a good status, so that a loop can go on to the next response."""
 
     def __init__(self, certificate: Certificate) -> None:
         self._certificate = certificate
@@ -104,7 +104,7 @@ class _AnswerFailures:
 
     @contextmanager
     def collect(self, request: StatusRequest) -> Iterator[None]:
-        """Record and suppress a failure of the `with` block, which checks the answer to `request`.
+        """Record and suppress a failure of the `with` block, which checks the response to `request`.
 
         Raises:
             Refused: `CertificateRevoked`, which is never suppressed.
@@ -125,12 +125,12 @@ class _AnswerFailures:
             self._errors.append(self._unknown_status(str(error.reason)))
 
     def raise_first(self) -> NoReturn:
-        """Raise `_Unanswered` if further requests may settle the status, or else the first error."""
+        """Raise `_Unanswered` if additional requests may settle the status, or else the first error."""
         if self._further_requests:
             raise _Unanswered(tuple(self._further_requests))
         if self._errors:
             raise self._errors[0]
-        # Every answer was usable. The status can then be unknown only if the lists do not cover all revocation reasons.
+        # Every response was usable. The status can then be unknown only if the lists do not cover all revocation reasons.
         raise self._unknown_status("lists for some reasons only")
 
     def _unknown_status(self, details: str) -> Undecided:
@@ -283,7 +283,7 @@ def _require_lists(
 def _check_list(
     request: StatusRequest, point: Point, certificate: Certificate, ca_chain: Chain, inquiry: Inquiry
 ) -> crl_lookup.NotListed:
-    """Check the full list that answers `request`, and its delta lists."""
+    """Check the full list that responds `request`, and its delta lists."""
     full_list = crl.read(inquiry.answer(request), point, certificate, ca_chain, inquiry.now, inquiry.limits)
     delta_points = full_list.delta_points or distribution_points.for_delta_lists(certificate)
     if not delta_points:

@@ -28,4 +28,4 @@ def revoked_error(certificate: Certificate, found: str, *, until: float = math.i
 
 def response_error(why: str, found: str = "", *, expected: str = "") -> Refused:
     """Return the error for an OCSP response or revocation list that does not show the status of a certificate."""
-    return Refused(Code.REVOCATION_UNKNOWN, f"the answer {why}", expected=expected[:120], found=found[:120])
+    return Refused(Code.REVOCATION_UNKNOWN, f"the response {why}", expected=expected[:120], found=found[:120])

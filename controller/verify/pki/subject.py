@@ -1,7 +1,7 @@
 """Subjects of X.509 certificates: the identities of policies, and the comparison of names.
 
 The syntax is that of the Notary Project (trust-store-trust-policy.md, "Trusted Identities Constraints"). `C=DE, ST=Berlin,
-O=Acme` matches a subject with these values and any further attributes. Country and organization are mandatory, because
+O=Acme` matches a subject with these values and any additional attributes. Country and organization are mandatory, because
 a policy that names only `CN=Anna` would trust every Anna. The Notary Project also demands the state, but many countries have
 none, and their certificates could not be trusted at all.
 """
@@ -101,7 +101,7 @@ def parse(text: str, field: str = "") -> RequiredSubject:
     missing = [name for name in _MANDATORY if not values.get(_TYPES[name].dotted_string)]
     if missing:
         raise _invalid(
-            field, "lacks a mandatory attribute", expected=", ".join(_MANDATORY), found=f"no {', '.join(missing)}"
+            field, "is missing a mandatory attribute", expected=", ".join(_MANDATORY), found=f"no {', '.join(missing)}"
         )
     return RequiredSubject(values, text.removeprefix(PREFIX).strip())
 

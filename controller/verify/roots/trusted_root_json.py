@@ -162,13 +162,13 @@ def _convert_pkcs1_to_spki(raw: bytes, path: str) -> bytes:
     try:
         return load_der_public_key(raw).public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise _invalid(path, "is no RSA key", found=str(error)[:80]) from None
+        raise _invalid(path, "is not an RSA key", found=str(error)[:80]) from None
 
 
 def _read_certificate_authority(entry: _Object, path: str, limits: Limits) -> RootAuthority:
     authority = _read_authority(entry, path, limits)
     if not all(certificate.is_authority for certificate in authority.chain):
-        raise _invalid(f"{path}.certChain", "holds a certificate that is no authority's (RFC 5280 section 4.2.1.9)")
+        raise _invalid(f"{path}.certChain", "holds a certificate that is not an authority's (RFC 5280 section 4.2.1.9)")
     return authority
 
 
@@ -185,7 +185,7 @@ def _read_authority(entry: _Object, path: str, limits: Limits) -> RootAuthority:
     if not chain:
         raise _invalid(f"{path}.certChain", "is empty")
     if not all(issuer.issued(certificate) for certificate, issuer in itertools.pairwise(chain)):
-        raise _invalid(f"{path}.certChain", "is no chain", expected="each certificate issued by the next")
+        raise _invalid(f"{path}.certChain", "is not a chain", expected="each certificate issued by the next")
     return RootAuthority(optional_string_member(entry, "uri", path), chain, _read_validity(entry, path))
 
 
@@ -218,7 +218,7 @@ def _read_time(value: _Object, name: str, path: str) -> float | None:
     if _RFC_3339_TIME.fullmatch(text):  # `fromisoformat` alone accepts more formats
         with suppress(ValueError, OverflowError):  # an impossible date
             return dt.datetime.fromisoformat(text.upper()).timestamp()
-    raise _invalid(f"{path}.validFor.{name}", "is no time", expected="RFC 3339", found=text[:40])
+    raise _invalid(f"{path}.validFor.{name}", "is not a time", expected="RFC 3339", found=text[:40])
 
 
 def _check_log_ids(logs: tuple[Log, ...]) -> None:

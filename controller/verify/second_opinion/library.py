@@ -49,7 +49,7 @@ def verify(evidence: Evidence, digest: Digest, signer: Signer, root: TrustedRoot
     elif digest.algorithm == "sha256":
         hashed = Hashed(algorithm=HashAlgorithm.SHA2_256, digest=bytes.fromhex(digest.hex))
         verifier.verify_artifact(hashed, bundle, expected)
-    else:  # the image's digest is no SHA-256, so the library hashes the manifest's bytes
+    else:  # the image's digest is not a SHA-256, so the library hashes the manifest's bytes
         verifier.verify_artifact(content.artifact or b"", bundle, expected)
 
 

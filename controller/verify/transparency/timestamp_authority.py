@@ -59,7 +59,7 @@ def check(stamp: TimestampToken, message: Message, root: TrustedRoot, limits: Li
     """Check a timestamp over `message`.
 
     Raises:
-        Refused: `TimestampUntrusted` if the timestamp names a signer that is no authority of `root`; `TimestampInvalid`,
+        Refused: `TimestampUntrusted` if the timestamp names a signer that is not an authority of `root`; `TimestampInvalid`,
             `CertificateInvalid`; `OutsideValidity` if the authority was not valid at the stated time.
     """
     # The imprint is the hash of the data that was timestamped.

@@ -1,7 +1,7 @@
 policies: [../policy.yaml]
 record: record
 tests:
-  - name: signed with the present key
+  - name: signed with the current key
     image: registry.example.com/shop/web:current
     expect: {verdict: Allow}
   - name: signed with the next key

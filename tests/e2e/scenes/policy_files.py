@@ -1,4 +1,4 @@
-"""The folder `policies/` of a reader, and the changes that the key runbooks ask for."""
+"""The directory `policies/` of a reader, and the changes that the key runbooks ask for."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""`sigward advisories` compiles files, folders and archives, and leaves the old feed in place after any error."""
+"""`sigward advisories` compiles files, directories and archives, and leaves the old feed in place after any error."""
 
 import json
 import os
@@ -194,7 +194,7 @@ async def test_only_a_regular_file_is_replaced() -> None:
     for target in ("pipe", ".", "-"):
         assert "is not the name of a regular file" in await error(*source, "-o", target)
     assert "is also an input" in await error(*source, "-o", "./a.json")
-    assert "the folder missing does not exist" in await error(*source, "-o", "missing/feed")
+    assert "the directory missing does not exist" in await error(*source, "-o", "missing/feed")
 
 
 async def test_a_reader_of_the_old_feed_sees_no_change() -> None:

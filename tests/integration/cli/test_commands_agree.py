@@ -237,7 +237,7 @@ async def test_less_access_gives_no_all_clear(world: World) -> None:
 
 
 async def test_manifests_with_parts_out_of_reach_give_no_all_clear(world: World) -> None:
-    """A policy moves into a subfolder, or a workload gets a kind that Sigward does not know."""
+    """A policy moves into a subdirectory, or a workload gets a kind that Sigward does not know."""
     templates = [each for each in world.workloads if each.next]
     unsigned = {each.name for each in templates if each.next and not each.next.is_signed}
     objects = [world.manifest(each.name, each.kind, each.tag) for each in templates]

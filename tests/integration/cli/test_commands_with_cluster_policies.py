@@ -196,4 +196,4 @@ async def test_an_unreachable_cluster_or_missing_installation_is_reported_with_a
     assert (ran.code, "Sigward is not installed in the cluster" in ran.err, "--key FILE" in ran.err) == (2, True, True)
     await world.api.stop()
     ran = await world.ask("explain", world.name("shop/web:1"))
-    assert (ran.code, "did not answer" in ran.err, "--key FILE" in ran.err) == (3, True, True)
+    assert (ran.code, "did not respond" in ran.err, "--key FILE" in ran.err) == (3, True, True)

@@ -23,7 +23,7 @@ from tests.support.signers.keys import signing_key
 
 
 class Folder:
-    """A folder with a policy and a feed, and an image whose SBOM lists `express`."""
+    """A directory with a policy and a feed, and an image whose SBOM lists `express`."""
 
     def __init__(self, registry: FaultyRegistry, path: Path) -> None:
         self.registry, self.path = registry, path

@@ -26,7 +26,7 @@ KEPT = '{"ServerURL":"x","Username":"jane","Secret":"s3cret"}'
 
 @dataclass(frozen=True, slots=True)
 class Home:
-    """A registry with the account "jane", her Docker config, and a folder on PATH for helpers."""
+    """A registry with the account "jane", her Docker config, and a directory on PATH for helpers."""
 
     registry: EmbeddedRegistry
     folder: Path
@@ -133,7 +133,7 @@ async def test_a_hanging_helper_is_stopped_with_its_child_processes(home: Home) 
     logins = DockerLogins(home.config(credsStore="drawer"), timeout=0.5)
     home.helper(f"cd {home.folder}; (for _ in $(seq 600); do [ -e stopped ] && touch outlived; sleep 0.1; done) & wait")
     assert await logins.find(Repository("a.io", "x")) is None
-    assert "did not answer within 0.5s" in logins.note(Repository("a.io", "x"))
+    assert "did not respond within 0.5s" in logins.note(Repository("a.io", "x"))
     (home.folder / "stopped").touch()
     await asyncio.sleep(1)
     assert not (home.folder / "outlived").exists()

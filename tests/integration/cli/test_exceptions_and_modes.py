@@ -207,5 +207,5 @@ async def test_the_notes_say_what_an_exception_lifts(
         "verify", image.pinned, "-n", "shop", "--policy", file, "--insecure-registry", registry.host, *PRINT
     )
     assert printed.code == 0, printed.err
-    lifted = "\n".join(line for line in printed.err.splitlines() if "the exception lifts policy corp, " in line)
+    lifted = "\n".join(line for line in printed.err.splitlines() if "the exception waives policy corp, " in line)
     assert [text for text in named if text not in lifted] == [], printed.err

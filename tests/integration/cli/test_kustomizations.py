@@ -1,4 +1,4 @@
-"""Kustomizations in folders of manifests and of policies. No policy matches the images, so no registry is asked."""
+"""Kustomizations in directories of manifests and of policies. No policy matches the images, so no registry is asked."""
 
 import os
 from pathlib import Path

@@ -242,11 +242,11 @@ def test_the_advice_to_record_names_the_image(suite: Suite) -> None:
 def test_a_missing_record_folder_is_reported_with_its_line(suite: Suite) -> None:
     file = suite.tests(case("x", web("both"), "Allow"), record="recrod")
     ran = run("test", suite.folder)
-    assert (ran.code, f"{file}:3: record: no such folder: found {suite.folder}/recrod" in ran.err) == (2, True)
+    assert (ran.code, f"{file}:3: record: no such directory: found {suite.folder}/recrod" in ran.err) == (2, True)
     file = suite.tests(case("x", web("both"), "Allow", record="other"), record="record")
     line = file.read_text().splitlines().index("  record: other") + 1
     ran = run("test", suite.folder)
-    assert (ran.code, f"{file}:{line}: tests[0].record: no such folder" in ran.err) == (2, True)
+    assert (ran.code, f"{file}:{line}: tests[0].record: no such directory" in ran.err) == (2, True)
 
 
 def test_filter_selects_tests_by_name(suite: Suite) -> None:
@@ -263,7 +263,7 @@ WRONG: list[tuple[dict[str, Any], str]] = [
     ({"policies": ["none.yaml"]}, "none.yaml cannot be read"),
     ({"tests": []}, "tests: is wrong"),
     ({"record": None}, "has no record"),
-    ({"record": "nowhere"}, "record: no such folder"),
+    ({"record": "nowhere"}, "record: no such directory"),
     ({"record": "."}, "is not an OCI image layout"),
     ({"time": "yesterday"}, "time: is wrong: expected an RFC 3339 time"),
     ({"tests": [GOOD[0], GOOD[0]]}, "'both' twice"),

@@ -1,4 +1,4 @@
-"""Notices about manifests name every further image, raise no false alarm, and have advice that works."""
+"""Notices about manifests name every additional image, raise no false alarm, and have advice that works."""
 
 import json
 import re

@@ -137,7 +137,7 @@ class TestRecordCommand:
         assert (await sigward(*command)).code == 0
         before = len(registry.requests)
         ran = await sigward(*command)
-        assert (ran.code, "a record: to record again, remove the folder first" in ran.err) == (2, True)
+        assert (ran.code, "a record: to record again, remove the directory first" in ran.err) == (2, True)
         assert len(registry.requests) == before
 
 

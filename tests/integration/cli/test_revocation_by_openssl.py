@@ -1,4 +1,4 @@
-"""`sigward verify` with OCSP answers and CRLs from openssl: revoked signers are refused, and good signers admitted.
+"""`sigward verify` with OCSP responses and CRLs from openssl: revoked signers are refused, and good signers admitted.
 
 A situation is checked four times: revoked and good, with `revocation: Soft` and `Strict`.
 """
@@ -185,7 +185,7 @@ KEYS = {
     ),
     "RSA-PSS key": (("RSA-PSS",), (), ()),
 }
-"""Arguments of `openssl genpkey`, and the options for OCSP answers and CRLs."""
+"""Arguments of `openssl genpkey`, and the options for OCSP responses and CRLs."""
 
 
 @pytest.mark.parametrize(("key", "answers", "lists"), KEYS.values(), ids=KEYS.keys())

@@ -145,7 +145,7 @@ async def test_replicas_are_read_through_the_api_server_and_compared(api: ApiSer
         labels = {"app.kubernetes.io/name": "sigward", "app.kubernetes.io/component": "webhook"}
         ready = {"conditions": [{"type": "Ready", "status": "True"}]}
         api.put("pods", {"metadata": {"name": "sigward-2", "namespace": NAMESPACE, "labels": labels}, "status": ready})
-        assert (await sigward("status", "--kubeconfig", kubeconfig)).code == 0, "one that does not answer says nothing"
+        assert (await sigward("status", "--kubeconfig", kubeconfig)).code == 0, "one that does not respond says nothing"
         async with ApiServer() as another, replica(another, tmp_path / "second", Settings()) as second:
             await until(lambda: not second.app.not_ready())
             api.proxied["sigward-2:9090"] = f"http://127.0.0.1:{second.app.metrics_port}"
@@ -162,7 +162,7 @@ async def test_an_unreachable_api_server_is_exit_code_3(api: ApiServer, tmp_path
     await api.stop()
     done = await sigward("status", "--kubeconfig", str(kubeconfig))
     assert done.code == 3
-    assert "the API server did not answer" in done.err
+    assert "the API server did not respond" in done.err
     assert "--kubeconfig" in done.err
     assert "kubectl get --raw /readyz" in done.err
     assert "registry" not in done.err

@@ -106,7 +106,7 @@ async def test_replicas_on_one_node_get_a_warning(api: ApiServer) -> None:
 )
 async def test_a_replica_that_is_not_ready_has_a_reason(api: ApiServer, status: dict[str, Any], why: str, step: str) -> None:
     api.put("pods", replica_pod("sigward-2", "node-2", **status))
-    for command in ("status", "check"):  # no webhook answers in this API server, so the check fails
+    for command in ("status", "check"):  # no webhook responds in this API server, so the check fails
         done = await sigward(command, "-n", NAMESPACE)
         text = " ".join(done.out.split())
         assert (done.code, why in text, step in text) == (1, True, True), done.out + done.err

@@ -35,9 +35,9 @@ async def test_a_refusal_names_the_value_with_which_an_index_passes(scene: Docum
     index, _ = scene.documents.built(CLEAN, CLEAN)
     scene.sign(index)
     refusal = words(await run("explain", index, stored_sbom_policy(), tmp_path))
-    assert "only a document in the index, which counts only with storedAs: SignedIndex" in refusal
+    assert "only a document in the index, which is accepted only with storedAs: SignedIndex" in refusal
     assert "with storedAs: [Attestation, SignedIndex]" in refusal
-    assert "[Attestation, SignedManifest], the document counts if a trusted signer has signed the manifest" in refusal
+    assert "[Attestation, SignedManifest], the document is accepted if a trusted signer has signed the manifest" in refusal
 
     explained = await run("explain", index, stored_sbom_policy(INDEX), tmp_path)
     assert explained.code == 0

@@ -29,7 +29,7 @@ def key(tmp_path: Path) -> SigningKey:
 
 @pytest.fixture
 def attached(images: ImageBuilder, signer: Signer, registry: EmbeddedRegistry, key: SigningKey) -> Image:
-    """An index with signatures, attestations and further referrers of every kind."""
+    """An index with signatures, attestations and additional referrers of every kind."""
     image = images.index("shop/web", "1")
     signer.sign(image, key)
     signer.sign(image, SigningKey.generate(), style=Style.BUNDLE)

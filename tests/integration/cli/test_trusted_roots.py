@@ -121,7 +121,7 @@ async def test_a_silent_repository_does_not_hold_up_the_command(world: World) ->
         world.url = f"http://127.0.0.1:{silent.getsockname()[1]}"
         ran = await world.run(*IDENTITY, timeout="100ms")
     assert "using the built-in copy" in ran.err
-    assert f"no answer from {world.url} within 0.1 s" in ran.err
+    assert f"no response from {world.url} within 0.1 s" in ran.err
 
 
 async def test_a_cache_that_cannot_be_written_is_not_needed(world: World) -> None:

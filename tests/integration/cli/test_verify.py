@@ -25,7 +25,7 @@ CYCLONEDX = "https://cyclonedx.org/bom"
 
 @dataclass(frozen=True, slots=True)
 class World:
-    """A registry with images, and a folder with keys."""
+    """A registry with images, and a directory with keys."""
 
     registry: EmbeddedRegistry
     images: ImageBuilder

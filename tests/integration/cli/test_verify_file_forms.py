@@ -99,7 +99,7 @@ def test_root_selects_the_instance_for_private_repositories(sigstore: PrivateSig
     [
         (b'{"attestations": []}', "JSON in a form that Sigward does not read"),
         (b"untrusted comment: signature\nRWQ=\n", "minisign"),
-        (b"<html>Not Found</html>", "a text that begins with '<html>"),
+        (b"<html>Not Found</html>", "a string that begins with '<html>"),
         (b64(b"-----BEGIN CERTIFICATE-----\n").encode(), "a certificate"),
         (bytes(range(64)), "IEEE P1363"),
     ],

@@ -135,7 +135,7 @@ async def test_stored_configurations_outlast_an_outage_without_any_evidence(
     api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path
 ) -> None:
     site = Installation(api, faulty_registry, tmp_path)
-    # With a tag in the Pod, the answer about the tag would keep the configuration stored.
+    # With a tag in the Pod, the response about the tag would keep the configuration stored.
     api.put("pods", running_pod("web", str(site.image.pinned), owner="web", namespace="shop"))
     put(api, requiring("config.user == ''"))
     async with site.operator() as operator:

@@ -1,4 +1,4 @@
-"""After an answer has expired, content that is named by its digest is confirmed, and not downloaded again."""
+"""After a response has expired, content that is named by its digest is confirmed, and not downloaded again."""
 
 import asyncio
 import json

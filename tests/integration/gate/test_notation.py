@@ -239,7 +239,7 @@ class TestRevocation:
         for tag in ("1", "2"):
             assert (await self.evaluate(checking, self.image(images, signer, by, tag))).verdict is Verdict.ALLOW
         assert responder.asked == ["/ocsp"]
-        checking.clock.pass_(3600)  # the answer expires
+        checking.clock.pass_(3600)  # the response expires
         responder.answers["/ocsp"] = ocsp_response(by, StatusSpec("revoked", this=NOW + 60, next=NOW + 9000))
         for tag in ("1", "2"):
             assert codes(await self.evaluate(checking, self.image(images, signer, by, tag))) == ["CertificateRevoked"]

@@ -1,4 +1,4 @@
-"""`catalog.md` has the webhook's answer for every row of the table of advice. `SIGWARD_SNAPSHOTS=write` renews it."""
+"""`catalog.md` has the webhook's response for every row of the table of advice. `SIGWARD_SNAPSHOTS=write` renews it."""
 
 import os
 import re
@@ -22,7 +22,7 @@ CATALOG = Path(__file__).parent / "catalog.md"
 HEAD = """\
 # Every refusal and warning
 
-Each entry has the answer of the webhook in mode `Enforce`, and then in mode `Warn` if that differs.
+Each entry has the response of the webhook in mode `Enforce`, and then in mode `Warn` if that differs.
 `test_catalog.py` writes this file. It gives hosts, hashes and sizes a fixed value.
 The catalog continues with [imported policies](imported.md) and [the examples](../../repository/docs/refusals.md).
 """
@@ -34,7 +34,7 @@ async def answers(row: AdviceRow, folder: Path, kinds: set[Kind]) -> list[tuple[
         steps = row.steps(scenario)
         next(steps)
         try:
-            if scenario.ask != scenario.ask_webhook:  # a command, or an answer that depends on timing
+            if scenario.ask != scenario.ask_webhook:  # a command, or a response that depends on timing
                 return []
             enforced = await scenario.ask()
             kinds.update(scenario.kinds)

@@ -155,7 +155,7 @@ async def test_a_copy_that_a_mirror_has_converted_is_not_to_be_signed(scenario: 
 
 
 async def test_a_blocked_attestation_tag_leads_to_bundles(scenario: Scenario) -> None:
-    """The answer is that of Harbor 2.15.2 with the project's rule "Cosign"."""
+    """The response is that of Harbor 2.15.2 with the project's rule "Cosign"."""
     body = b'{"errors":[{"code":"PROJECTPOLICYVIOLATION","message":"The image is not signed by cosign."}]}'
     scenario.spec["require"] = [SBOM]
     scenario.attest(CYCLONEDX, bill(CYCLONEDX))

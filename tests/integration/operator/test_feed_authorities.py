@@ -137,7 +137,7 @@ COSIGN_FORMS: Final = ["tag", "bundle"]
 
 
 class Site:
-    """An image with the package `express`, and a policy that names the feed: in a cluster, and in a folder."""
+    """An image with the package `express`, and a policy that names the feed: in a cluster, and in a directory."""
 
     def __init__(self, api: ApiServer, registry: FaultyRegistry, cloud: CloudScene, stack: AsyncExitStack) -> None:
         self.api, self.registry, self.cloud, self.stack = api, registry, cloud, stack

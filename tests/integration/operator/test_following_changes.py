@@ -203,7 +203,7 @@ async def test_every_workload_is_reported_under_its_known_name_even_above_the_ra
         await cluster.settled()
         put(api, REVOKING)
         await until(lambda: len(receiver.documents) == 2 and cluster.warned() == ["nightly", "web"])
-        api.delete("replicasets", "web-1", "shop")  # its Pod stays for a moment, and is no new failure
+        api.delete("replicasets", "web-1", "shop")  # its Pod stays for a moment, and is not a new failure
         await until(lambda: "ReplicaSet" in str(api.all("reports")))
         cluster.run("zebra", None)
         await until(lambda: len(receiver.documents) >= 3)

@@ -110,7 +110,7 @@ async def check_law(
             for each in api.all(plural):
                 copy.load(plural, each | {"status": {}} if plural in RESOURCES else each)
         async with operating(copy, folder / "copy", settings, clock=cluster.now) as new:
-            # An empty queue alone is no sign: a change may still be on its way through a watch.
+            # An empty queue alone is not a sign: a change may still be on its way through a watch.
             deadline = time.monotonic() + PATIENCE
             while True:
                 await asyncio.sleep(0.2)

@@ -51,7 +51,7 @@ class Cached(Installation):
         self.cache.pull_referrers(self.image.path, self.image.digest)
 
     async def verdict_without(self, mirror: FaultyRegistry) -> tuple[bool, list[str]]:
-        """Ask a new replica while no host answers."""
+        """Ask a new replica while no host responds."""
         self.fail()
         mirror.inject(faults.status(502))
         verdict = await self.verdict()
@@ -170,7 +170,7 @@ async def test_status_says_that_a_verdict_rests_on_the_mirror(site: Cached, tmp_
         while not outages:
             outages = (await sigward(*command, "-o", "json")).document["outages"]
         assert (outages["covered"], outages["mirrorsAlone"]) == (1, 1)
-        assert "rests on the mirrors alone" in " ".join((await sigward(*command)).out.split())
+        assert "is based on the mirrors alone" in " ".join((await sigward(*command)).out.split())
 
 
 @pytest.mark.parametrize("command", ["verify", "explain"])
@@ -193,7 +193,7 @@ async def test_the_commands_name_what_is_wrong_behind_a_pass(site: Cached, tmp_p
     ran = await sigward(*arguments)
     text = " ".join(ran.out.split())
     assert ran.code == 0
-    assert ("rests on the mirrors alone" in text) is (fault == "registry")
+    assert ("is based on the mirrors alone" in text) is (fault == "registry")
     assert (f"{site.cache.host} has rejected the credentials" in text) is (fault == "credentials")
     (image,) = (await sigward(*arguments, "-o", "json")).document["images"]
     assert image["mirrorsAlone"] is (fault == "registry")
@@ -201,11 +201,11 @@ async def test_the_commands_name_what_is_wrong_behind_a_pass(site: Cached, tmp_p
 
     running = ("--running", "--kubeconfig", site.api.kubeconfig(tmp_path), "--config", tmp_path / "settings.yaml")
     text = " ".join((await sigward(command, "--policy", tmp_path / "policy.yaml", *running)).out.split())
-    assert ("rests on the mirrors alone" in text) is (fault == "registry")
+    assert ("is based on the mirrors alone" in text) is (fault == "registry")
     assert (f"{site.cache.host} has rejected the credentials" in text) is (fault == "credentials")
 
     compared = await sigward("verify", "--without-key", RELEASE.fingerprint, *running)
     text = " ".join(compared.out.split())
     assert compared.code == (3 if fault in {"registry", "credentials"} else 1), text
-    assert ("rests on the mirrors alone" in text) is (fault == "registry")
+    assert ("is based on the mirrors alone" in text) is (fault == "registry")
     assert (f"mirror {site.cache.host} could not be read" in text) is (fault == "credentials")

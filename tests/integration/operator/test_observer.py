@@ -68,7 +68,7 @@ async def test_watches_continue_after_token_rotation_and_disconnects(
 
 
 async def test_kopf_is_restarted_after_a_watcher_stopped(api: ApiServer, tmp_path: Path) -> None:
-    """An answer that kopf cannot handle stops its watcher and kopf. The thread of kopf must stop, too."""
+    """A response that kopf cannot handle stops its watcher and kopf. The thread of kopf must stop, too."""
     refused: list[float] = []
 
     def gone(request: web.Request, _: ResourcePath) -> int | None:

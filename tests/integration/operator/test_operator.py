@@ -310,7 +310,7 @@ class TestWebhooks:
                 await asyncio.sleep(0.1)
                 if api.all("events"):
                     break
-        assert {event["reason"] for event in api.all("events")} == {"WebhookWeakened"}  # each further move may add one
+        assert {event["reason"] for event in api.all("events")} == {"WebhookWeakened"}  # each additional move may add one
 
     async def test_a_wrong_ca_bundle_of_another_source_is_reported(self, api: ApiServer, tmp_path: Path) -> None:
         now = time.time()

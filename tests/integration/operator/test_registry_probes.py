@@ -1,4 +1,4 @@
-"""`status` names an unavailable registry, and its images are verified again when it answers, without a full round."""
+"""`status` names an unavailable registry, and its images are verified again when it responds, without a full round."""
 
 from pathlib import Path
 from typing import Any

@@ -1,4 +1,4 @@
-"""Versions up to 0.3.0 stored answers under the scope of all pull secrets."""
+"""Versions up to 0.3.0 stored responses under the scope of all pull secrets."""
 
 import base64
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Neither replicas nor the operator keep waiting for a registry on a host that does not answer."""
+"""Neither replicas nor the operator keep waiting for a registry on a host that does not respond."""
 
 import asyncio
 from pathlib import Path

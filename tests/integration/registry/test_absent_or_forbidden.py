@@ -134,7 +134,7 @@ class TestAbsent:
     async def test_the_login_for_a_mirror_is_not_sent_to_the_registry(
         self, faulty_registry: FaultyRegistry, image: Image
     ) -> None:
-        """The mirror redirects to the registry, which answers 403 to the request without a login."""
+        """The mirror redirects to the registry, which responds with 403 to the request without a login."""
         like_artifactory(faulty_registry)
         async with FaultyRegistry() as mirror:
             mirror.inject(faults.redirect(f"http://{faulty_registry.host}"))
@@ -194,7 +194,7 @@ class TestForbidden:
     async def test_a_403_of_only_the_referrers_api_is_undecided(
         self, gate: RunningGate, faulty_registry: FaultyRegistry, image: Image
     ) -> None:
-        """The registry answers 404 for absent tags, so its 403 says that this login may not list referrers."""
+        """The registry responds with 404 for absent tags, so its 403 says that this login may not list referrers."""
         Signer(faulty_registry).sign(image, RELEASE)
         faulty_registry.inject(faults.status(403), Kind.REFERRERS)
         report = await gate.evaluate(image.reference, WITH_BILL)
@@ -209,7 +209,7 @@ class AsAlice(Anonymous):
 
 
 def refuse_stale_tokens_with_403() -> Behavior:
-    """A registry that answers 403, and not 401, to a login that has expired."""
+    """A registry that responds with 403, and not 401, to a login that has expired."""
 
     async def behave(call: Call) -> web.StreamResponse:
         try:

@@ -66,7 +66,7 @@ async def test_an_unknown_status(scene: CloudScene, image: Image, revocation: st
 
 
 async def test_a_revocation_is_noticed_when_the_answer_expires(scene: CloudScene, image: Image) -> None:
-    """The second authority verifies later, and must not prolong the first answer."""
+    """The second authority verifies later, and must not prolong the first response."""
     clock, first = Clock(time.time()), snapshot(POLICY)
     second = snapshot(policy(authorities=[profile_authority(PROFILE, OTHER_ACCOUNT)]), number=2)
     async with RunningGate(scene.settings(), clock) as gate:

@@ -17,7 +17,7 @@ CONNECT_TIMEOUT = 0.2
 
 @pytest.fixture
 def full_listener() -> Iterator[socket.socket]:
-    """A socket on loopback whose queue is full, so that the kernel ignores further attempts to connect."""
+    """A socket on loopback whose queue is full, so that the kernel ignores additional attempts to connect."""
     with socket.create_server(("127.0.0.1", 0), backlog=0) as listener, socket.create_connection(listener.getsockname()):
         yield listener
 

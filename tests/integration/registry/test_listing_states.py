@@ -1,7 +1,8 @@
 """Every state of the listings behind mirrors, against the rule of ADR 0087.
 
-A referrer is read if any listing that answers calls it evidence. A listing of the registry that fails counts with its last
-answer. The image has a good and a bad statement, and the policy has `select: All`. Every host serves both by their digests.
+A referrer is read if any listing that responds calls it evidence. A listing of the registry that fails counts with its last
+response. The image has a good and a bad statement, and the policy has `select: All`. Every host serves both by their
+digests.
 """
 
 import itertools
@@ -33,7 +34,7 @@ pytestmark = pytest.mark.usefixtures("without_lag")
 
 
 class Says(StrEnum):
-    """The answer of a listing. The first three have the good statement, and differ in the bad one."""
+    """The response of a listing. The first three have the good statement, and differ in the bad one."""
 
     LISTS = "lists"
     LACKS = "lacks"
@@ -67,7 +68,7 @@ def sample(count: int, answers: Sequence[Says] = USUAL, mirrors: int = 1) -> lis
 
 
 def as_read(api: Says, tag: Says) -> tuple[Says, Says]:
-    """Return what counts of the listings of a host. The API's answer decides how the tag is read."""
+    """Return what counts of the listings of a host. The API's response decides how the tag is read."""
     if api in {Says.REJECTS, Says.MALFORMED} or (api not in WITH_GOOD and tag not in {*WITH_GOOD, Says.ABSENT}):
         return Says.FAILS, Says.FAILS
     return api, {Says.MALFORMED: Says.ABSENT, Says.REJECTS: Says.FAILS}.get(tag, tag)

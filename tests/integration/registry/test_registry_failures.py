@@ -134,7 +134,7 @@ async def test_a_stopped_registry_is_undecided(registry: FaultyRegistry, image: 
 async def test_a_registry_that_does_not_answer_is_undecided(registry: FaultyRegistry, image: Image) -> None:
     registry.inject(faults.hang(), Kind.MANIFEST)
     error = await _undecided(registry, image.reference, QUICK.model_copy(update={"read_timeout": 0.1}))
-    assert (error.reason.code, error.reason.found) == (Code.UNREACHABLE, "no answer in time")
+    assert (error.reason.code, error.reason.found) == (Code.UNREACHABLE, "no response in time")
     assert len([request for request in registry.requests if request.kind is Kind.MANIFEST]) <= 1
     with HangingListener() as listener:
         reference = Reference.parse(f"{listener.host}/shop/web:1.4")
@@ -273,7 +273,7 @@ async def test_simultaneous_requests_per_registry_are_limited(registry: FaultyRe
         under_way += 1
         most = max(most, under_way)
         await until(lambda: most >= 3)
-        await asyncio.sleep(0.01)  # time for further requests to arrive
+        await asyncio.sleep(0.01)  # time for additional requests to arrive
         under_way -= 1
         return await call.proceed()
 
@@ -339,7 +339,7 @@ async def test_a_registry_without_tls_is_reported_as_such(registry: FaultyRegist
     assert (
         caught.value.reason.expected == f"TLS, or insecure: true for {registry.host} in the settings (--insecure-registry)"
     )
-    assert caught.value.reason.found == "an answer without TLS"
+    assert caught.value.reason.found == "a response without TLS"
 
 
 async def test_a_blob_of_another_size_is_refused(registry: FaultyRegistry, image: Image) -> None:
@@ -375,7 +375,7 @@ async def test_a_mirror_that_uses_up_the_deadline_is_named(registry: FaultyRegis
 
 
 class _Rounds:
-    """Delays requests until no further request arrives, and then answers them together. Counts these rounds."""
+    """Delays requests until no additional request arrives, and then responds to them together. Counts these rounds."""
 
     def __init__(self) -> None:
         self.count = 0

@@ -1,4 +1,4 @@
-"""The further hosts of a registry: token service, storage, and a registry to which it forwards."""
+"""The additional hosts of a registry: token service, storage, and a registry to which it forwards."""
 
 import re
 from pathlib import Path

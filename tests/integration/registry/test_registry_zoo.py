@@ -191,7 +191,7 @@ def test_the_page_has_the_tables() -> None:
     )
     page = _with_table(PAGE.read_text(encoding="utf-8"), head, map(_row, PROFILES))
     rows = [_failure_row(product, failure) for product, failures in FAILURES.items() for failure in failures]
-    page = _with_table(page, ("product", "state", "the registry answers", "Sigward sees", "source"), rows)
+    page = _with_table(page, ("product", "state", "the registry responds", "Sigward sees", "source"), rows)
     if os.environ.get("SIGWARD_SNAPSHOTS") == "write":
         PAGE.write_text(page, encoding="utf-8")
     assert PAGE.read_text(encoding="utf-8") == page

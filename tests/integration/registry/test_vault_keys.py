@@ -1,4 +1,4 @@
-"""Keys of Vault and OpenBao, against a fake on loopback that answers as OpenBao does. tests/interop has a real Vault.
+"""Keys of Vault and OpenBao, against a fake on loopback that responds as OpenBao does. tests/interop has a real Vault.
 
 https://github.com/openbao/openbao/blob/df6ce2ce/internal/builtin/logical/transit/path_keys.go
 """

@@ -1,4 +1,4 @@
-"""`sigward import` on whole installations: folders of kustomize, namespaces, keys in a KMS, and the closing summary."""
+"""`sigward import` on whole installations: directories of kustomize, namespaces, keys in a KMS, and the closing summary."""
 
 import copy
 from pathlib import Path
@@ -36,7 +36,7 @@ def _resources(ran: CommandResult) -> list[Any]:
 
 
 def _folder(world: Signers, **kustomizations: dict[str, Any]) -> Path:
-    """Write the folder `base` with a policy without a namespace and a cluster policy, and a kustomization per folder."""
+    """Write the directory `base` with a policy without a namespace and a cluster policy, and a kustomization per directory."""
     cluster = _documents("openshift: ")[0]
     root = world.folder / "repository"
     for name in {"base", *kustomizations}:
@@ -55,7 +55,7 @@ _OVERLAY = {"namespace": "shop", "resources": ["../base"]}
 @pytest.mark.parametrize(
     ("kustomizations", "status", "namespaces", "note"),
     [
-        ({"base": _BASE}, 0, {None, "base"}, "note: a kustomization is no policy"),
+        ({"base": _BASE}, 0, {None, "base"}, "note: a kustomization is not a policy"),
         ({"base": _BASE, "shop": _OVERLAY}, 0, {None, "shop"}, ""),
         ({"base": _BASE, "shop": _OVERLAY, "lab": _OVERLAY | {"namespace": "lab"}}, 1, {None}, "different namespaces"),
         ({"base": _BASE | {"resources": ["team.json"]}}, 0, {None, "base"}, "laxer: no kustomization lists this file"),

@@ -73,7 +73,7 @@ def scripted(tmp_path: Path, gate: ScriptedGate, **limits: Any) -> Webhook:
 
 
 def check_denial(answer: Response, uid: str = UID) -> str:
-    """Check that the answer is a complete denial, and return its message."""
+    """Check that the response is a complete denial, and return its message."""
     assert answer.status == 200
     assert answer.response["uid"] == uid
     assert not answer.allowed

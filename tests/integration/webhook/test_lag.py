@@ -1,4 +1,4 @@
-"""A replica that lags leaves more time for its answers."""
+"""A replica that lags leaves more time for its responses."""
 
 import asyncio
 import time
@@ -32,8 +32,8 @@ async def test_the_time_in_which_a_request_lay_unread_shortens_its_deadline(
         reader, writer = await asyncio.open_connection("127.0.0.1", webhook.app.port, ssl=webhook.client)
         for unread_seconds in (0, 1):
             writer.write(head.encode() + content)
-            time.sleep(unread_seconds)  # noqa: ASYNC251 - the replica gets no processor time
+            time.sleep(unread_seconds)  # noqa: ASYNC251 - the replica gets no CPU time
             await reader.readuntil(b'"response"')
         writer.transport.abort()
 
-    assert seconds_left[1] < 10 - 2, "a second has passed already, and the answer may be delayed as long"
+    assert seconds_left[1] < 10 - 2, "a second has passed already, and the response may be delayed as long"

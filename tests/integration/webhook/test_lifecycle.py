@@ -122,7 +122,7 @@ class TestPolicies:
             await until(lambda: is_ready(webhook))
 
     async def test_a_config_map_update_through_its_link_is_loaded(self, signed: tuple[Webhook, dict[str, Any]]) -> None:
-        """The kubelet writes ConfigMaps so: files are links through `..data` to a folder that it replaces as a whole."""
+        """The kubelet writes ConfigMaps so: files are links through `..data` to a directory that it replaces as a whole."""
         webhook, asked = signed
         text = (webhook.policies / "corp.yaml").read_text()
         first, second = webhook.policies / "..1", webhook.policies / "..2"

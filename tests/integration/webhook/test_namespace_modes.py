@@ -48,7 +48,7 @@ async def test_each_namespace_gets_the_answers_of_its_mode(
     modes = [{"namespaces": ["dev"], "mode": in_dev}]
     async with serving(tmp_path / "both", signed, mode=mode, namespaceModes=modes, **spec) as webhook:
         found = {namespace: await answers(webhook, names, namespace) for namespace in ("dev", "shop")}
-    is_admitted_in_dev = found["dev"][-3]  # the answer for the unsigned digest
+    is_admitted_in_dev = found["dev"][-3]  # the response for the unsigned digest
     assert is_admitted_in_dev is (in_dev != "Enforce")
     for namespace, its_mode in (("dev", in_dev), ("shop", mode)):
         async with serving(tmp_path / namespace, signed, mode=its_mode, **spec) as webhook:

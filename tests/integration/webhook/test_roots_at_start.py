@@ -20,7 +20,7 @@ USUAL = RootSettings().refresh
 
 
 def starting(cluster: Cluster, kind: str, **roots: Any) -> Webhook:
-    """A replica with a mirror that answers 503. The image passes only with the root in this mirror."""
+    """A replica with a mirror that responds with 503. The image passes only with the root in this mirror."""
     cluster.mirror.repository.publish(root_json(NEW))
     cluster.mirror.broken = True
     with_own = {"corp": OWN_NAMING, "own": own(cluster.mirror.repository, cluster.mirror.url)}

@@ -124,7 +124,7 @@ async def test_without_refresh_the_built_in_root_stays_and_no_request_is_sent(cl
 
 
 async def test_a_mirror_in_a_folder_is_read_without_a_request(cluster: Cluster) -> None:
-    """A root copied into a folder takes effect without a restart, and is verified like a downloaded root."""
+    """A root copied into a directory takes effect without a restart, and is verified like a downloaded root."""
     repository = cluster.mirror.repository
     async with cluster.webhook(mirrors={"public-good": repository.folder.as_uri()}) as webhook:
         assert await cluster.ask(webhook) == (False, ["LogUntrusted"])

@@ -49,7 +49,7 @@ def certified(anchor: Issued | None = None, **stores: Any) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """A registry and a storage format. `evaluate` returns the answer of a webhook with a policy for the authority."""
+    """A registry and a storage format. `evaluate` returns the response of a webhook with a policy for the authority."""
 
     folder: Path
     registry: EmbeddedRegistry

@@ -77,7 +77,7 @@ class BuildKit:
     def build(self, path: str, *flags: str, ref: str = "#refs/heads/main", provenance: str = "", output: str = "") -> str:
         """Build a ref with an SBOM and provenance, and push it. Return its name with the digest of the index.
 
-        `provenance` and `output` are further options, each with a comma before it.
+        `provenance` and `output` are additional options, each with a comma before it.
         """
         options = (
             f"--opt=context={REPOSITORY}.git{ref}",

@@ -18,7 +18,7 @@ CI = service_account("ci", "builder")
 
 @pytest.fixture
 def policies(instance: RealSigstore, tmp_path: Path) -> Path:
-    """A folder with a policy that requires a build of main without the package event-stream."""
+    """A directory with a policy that requires a build of main without the package event-stream."""
     identity = {"issuer": {"exact": CI.issuer}, "subject": {"exact": CI.subject}}
     source = {"repository": REPOSITORY, "refs": ["refs/heads/main"]}
     document = policy(

@@ -1,4 +1,4 @@
-"""The answers in the shared cache never lift a block that a replica has seen."""
+"""The responses in the shared cache never lift a block that a replica has seen."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The shared cache neither hides an outage or an answer of the registry, nor causes an outage."""
+"""The shared cache neither hides an outage or a response of the registry, nor causes an outage."""
 
 import asyncio
 import socket

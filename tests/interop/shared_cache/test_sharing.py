@@ -1,4 +1,4 @@
-"""Replicas save requests, and their answers are as fresh as without the shared cache."""
+"""Replicas save requests, and their responses are as fresh as without the shared cache."""
 
 import asyncio
 import json
@@ -206,10 +206,10 @@ class Secrets:
         self.answers.pop(key, None)
 
     def forget_if_outdated(self, key: bytes) -> None:
-        """No request fails between a tag and its manifest here, so `put` replaces the answer."""
+        """No request fails between a tag and its manifest here, so `put` replaces the response."""
 
     def note_absence(self, blob: bytes, absence: bytes) -> None:
-        """Nothing is evicted here, so the answer `absence` is enough."""
+        """Nothing is evicted here, so the response `absence` is enough."""
 
     async def read(self, key: bytes) -> SharedAnswer | None:
         return self.answers.get(key)

@@ -154,7 +154,7 @@ async def test_the_refusal_tells_a_slow_server_from_lost_content(site: Installat
     fleet.server.process.send_signal(signal.SIGSTOP)
     async with site.replica() as replica:
         message = (await replica.validate(request)).message
-    assert "the shared cache, which holds the earlier evidence, did not answer, try again" in message
+    assert "the shared cache, which holds the earlier evidence, did not respond, try again" in message
     assert "was stored" not in message
 
 

@@ -14,7 +14,7 @@ from typing import Final
 _ROOT: Final = Path("/sys/fs/cgroup")
 _CLONE_NEWCGROUP: Final = 0x02000000
 _WEIGHT: Final = 4
-"""On a busy machine, the lab gets the processor time of this many processes."""
+"""On a busy machine, the lab gets the CPU time of this many processes."""
 _REMOVAL_SECONDS: Final = 120
 
 
@@ -23,7 +23,7 @@ def only_v2() -> bool:
 
 
 def plan(name: str) -> list[Path]:
-    """Return the folders for a new lab."""
+    """Return the directories for a new lab."""
     if only_v2():  # The caller's cgroup has processes, so it cannot give controllers to a child.
         return [_ROOT / name]
     own = (_mount_point(controllers) / path.lstrip("/") for controllers, path in _hierarchies())

@@ -2,7 +2,7 @@
 
 The test process holds the other end of this pipe, which the kernel closes even after SIGKILL. The hub's first process
 reads the pipe itself, so the lab's processes end even if the keeper is killed, too. The next keeper then removes the cgroups
-and files. The keeper prints the lab's folder, and the hub prints a second line when it is ready.
+and files. The keeper prints the lab's directory, and the hub prints a second line when it is ready.
 """
 
 import fcntl
@@ -47,7 +47,7 @@ def main() -> None:
         cgroups.create(folders)
         (files.root / "hosts").write_text(f"127.0.0.1 localhost\n{HUB} {REGISTRY} {REGISTRY_FOR_CLIENTS}\n")
         (files.root / "resolv.conf").write_text(f"nameserver {HUB}\n")  # refuses at once
-        print(files.root, flush=True)  # noqa: T201 - the answer to the test process
+        print(files.root, flush=True)  # noqa: T201 - the response to the test process
         namespaces = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child", "--propagation=private"]
         with subprocess.Popen([*namespaces, UNPACKED / "bin" / "tini-static", "--", "sh", "-ec", _HUB, files.root]) as hub:
             sys.stdin.read()

@@ -46,7 +46,7 @@ NODES: Final = (CONTROL_PLANE, WORKER)
 
 @dataclass(frozen=True)
 class Files:
-    """The folder of a lab."""
+    """The directory of a lab."""
 
     root: Path
 

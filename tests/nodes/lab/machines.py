@@ -24,7 +24,7 @@ _PROGRAMS: Final = (
     *("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet"),
 )
 _COVERED: Final = ("/run", "/var/lib", "/var/log")
-"""A node has its own content in these folders."""
+"""A node has its own content in these directories."""
 
 
 def obstacle() -> str:
@@ -73,7 +73,7 @@ class Lab:
             settings = self.files.root / f"{name}.json"
             settings.write_text(json.dumps({"version": "0.1", "log": {"level": "warn"}, "storage": storage, "http": http}))
             self._registries.append(self._start(name, program("docker-registry"), "serve", settings))
-        wait_until("the registry answers", lambda: self.cluster.shell.attempt("crane", "catalog", REGISTRY).returncode == 0)
+        wait_until("the registry responds", lambda: self.cluster.shell.attempt("crane", "catalog", REGISTRY).returncode == 0)
 
     @contextmanager
     def registry_outage(self) -> Iterator[None]:
@@ -95,7 +95,7 @@ class Lab:
             self._nodes[node] = self._start(node.name, *boot)
 
     def power_off(self, node: Node) -> None:
-        """Cut the power: the node sends no further packet, and keeps only its files."""
+        """Cut the power: the node sends no additional packet, and keeps only its files."""
         first = self._first_process(node)
         self.cluster.shell.run("ip", "link", "delete", node.name)
         os.kill(first, signal.SIGKILL)

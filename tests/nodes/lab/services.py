@@ -87,7 +87,7 @@ def _kubelet(files: Files, node: Node) -> list[str]:
         "clusterDomain": "cluster.local",
         "staticPodPath": str(files.static_pods(node)),
         "volumePluginDir": "/var/lib/volume-plugins",
-        # The space is shared with the machine. However little is left, that is no reason to remove images or Pods.
+        # The space is shared with the machine. However little is left, that is not a reason to remove images or Pods.
         "imageGCHighThresholdPercent": 100,
         "evictionHard": {"nodefs.available": "0%", "imagefs.available": "0%", "nodefs.inodesFree": "0%"},
     }

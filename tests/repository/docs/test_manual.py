@@ -24,7 +24,7 @@ PAGES = [*TOP, *DOCS.rglob("*.md"), *ROOT.glob("policies/**/README.md"), CHART /
 TEXT_SUFFIXES = {"", ".md", ".py", ".yaml", ".yml", ".tpl", ".txt", ".toml", ".html", ".sh"}
 FOLDERS = (".ci", ".github", "bench", "charts", "controller", "docs", "policies", "scripts", "tests")
 OTHER_PROJECTS_PAGES = {"oidc.md", "oid-info.md", "cli_protocol.md", "containers-signature.5.md"}
-"""Pages in the folders `docs` of Fulcio, sigstore-conformance and containers/image, which docstrings cite."""
+"""Pages in the directories `docs` of Fulcio, sigstore-conformance and containers/image, which docstrings cite."""
 
 
 def text(path: Path) -> str:
@@ -58,7 +58,7 @@ def exists(file: Path, anchor: str) -> bool:
 
 
 def manual_paths(content: str) -> list[tuple[str, str]]:
-    """Return the paths below the folder `docs` with their anchors, except in web addresses and relative links."""
+    """Return the paths below the directory `docs` with their anchors, except in web addresses and relative links."""
     found = re.findall(r"(?<![\w/.-])docs/([\w./-]*[\w/])(?:#([\w-]+))?", content)
     return [(path, anchor) for path, anchor in found if path not in OTHER_PROJECTS_PAGES]
 
@@ -112,7 +112,7 @@ def messages(module: Path) -> list[str]:
 
 @pytest.mark.slow
 def test_messages_name_pages_by_their_titles() -> None:
-    """An installed wheel has no folder `docs`."""
+    """An installed wheel has no directory `docs`."""
     written = [message for module in ROOT.glob("controller/**/*.py") for message in messages(module)]
     assert [path for message in written for path, _ in manual_paths(message) if path.endswith(".md")] == []
     named = {title for message in written for title in re.findall(r"'([^']+)' in the manual", message)}

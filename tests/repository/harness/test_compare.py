@@ -57,7 +57,7 @@ def test_sigward_is_compared_with_itself() -> None:
 async def test_a_peer_that_admits_everything_gets_no_figures(tmp_path: Path) -> None:
     async def admit(request: web.BaseRequest) -> web.Response:
         answer = web.json_response({"response": {"uid": (await request.json())["request"]["uid"], "allowed": True}})
-        answer.enable_chunked_encoding()  # as Go sends long answers
+        answer.enable_chunked_encoding()  # as Go sends long responses
         return answer
 
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -94,7 +94,7 @@ async def test_a_truncated_body_ends_before_its_length(
 async def test_a_content_length_can_be_too_short_or_too_long(
     faulty_registry: FaultyRegistry, client: aiohttp.ClientSession, image: Image
 ) -> None:
-    # The rest of the body is read as the next answer, so aiohttp closes the connection.
+    # The rest of the body is read as the next response, so aiohttp closes the connection.
     faulty_registry.inject(faults.lying_length(10), times=1)
     with pytest.raises(aiohttp.ClientResponseError):
         await _status(client)

@@ -1,4 +1,4 @@
-"""`make test-package` gives pytest the folders of one package. Without a folder, pytest would start every suite."""
+"""`make test-package` gives pytest the directories of one package. Without a directory, pytest would start every suite."""
 
 import subprocess
 from pathlib import Path
@@ -25,4 +25,4 @@ def test_every_package_has_folders(package: str) -> None:
 def test_a_name_without_a_folder_is_an_error(name: str) -> None:
     ran = dry_run(name)
     assert ran.returncode == 2
-    assert f'found no folder of tests for "{name}"' in ran.stderr
+    assert f'found no directory of tests for "{name}"' in ran.stderr

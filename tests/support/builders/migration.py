@@ -1,4 +1,4 @@
-"""Reads the cases in this folder, and creates their files and images.
+"""Reads the cases in this directory, and creates their files and images.
 
 A case has the `documents` of a tool, or a `spec` that is merged into the first document of the file's first case. `$name` is
 a value of `World.values`. The keys of `verdicts` are `REPOSITORY[:TAG] [EVIDENCE …] [in=NAMESPACE] [label=KEY=VALUE]`. The
@@ -70,7 +70,7 @@ CASES = tuple(_read())
 
 
 class Signers:
-    """The signers, and a folder with their keys and certificates."""
+    """The signers, and a directory with their keys and certificates."""
 
     def __init__(self, host: str, folder: Path) -> None:
         self.folder = folder

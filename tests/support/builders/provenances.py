@@ -132,7 +132,7 @@ def buildkit_with_frontend(fetched: str = "pkg:docker/docker/dockerfile@1?platfo
 
 
 def git_steps(uri: str = f"{SHOP}.git#{MAIN}", **attributes: str) -> dict[str, Any]:
-    """BuildKit's steps with `mode=max`: one that fetches `uri`, with further attributes `git.NAME`."""
+    """BuildKit's steps with `mode=max`: one that fetches `uri`, with additional attributes `git.NAME`."""
     attrs = {"git.fullurl": uri.partition("#")[0], **{f"git.{name}": value for name, value in attributes.items()}}
     source = {"identifier": f"git://{uri.partition('://')[2]}", "attrs": attrs}
     return {"llbDefinition": [{"id": "step0", "op": {"Op": {"source": source}}}]}

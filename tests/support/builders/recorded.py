@@ -59,7 +59,7 @@ def _subject(image: object) -> Subject:
 
 @dataclass(frozen=True, slots=True)
 class Suite:
-    """A folder with policies, records and a test file."""
+    """A directory with policies, records and a test file."""
 
     folder: Path
 

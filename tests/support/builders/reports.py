@@ -51,7 +51,7 @@ NO_SBOM = RequirementResult(
     demand=Demand((DemandedSigner("ci", SignerKind.KEY),), ("https://cyclonedx.org/bom",)),
     coverage=Coverage(is_single=True),
 )
-UNREACHABLE = Reason(Code.UNREACHABLE, "image: registry.example.com did not answer", found="the connection broke: refused")
+UNREACHABLE = Reason(Code.UNREACHABLE, "image: registry.example.com did not respond", found="the connection broke: refused")
 
 
 def named_image(number: int = 0, image: str = IMAGE) -> ContainerImage:

@@ -23,7 +23,7 @@ KINDS: dict[str, tuple[str, str, tuple[str, ...]]] = {
 
 
 def pod_spec(*images: str, **more: Any) -> Document:
-    """A pod spec with a container per image, named c0, c1…. `more` are further members."""
+    """A pod spec with a container per image, named c0, c1…. `more` are additional members."""
     return {"containers": [{"name": f"c{number}", "image": image} for number, image in enumerate(images)], **more}
 
 

@@ -30,7 +30,7 @@ Statement = Mapping[str, Any]
 
 
 def scanned(package: str, name: str = "sbom") -> dict[str, Any]:
-    """An SBOM with a single package, as BuildKit's scanner writes it for the folder `name`. It names no digest."""
+    """An SBOM with a single package, as BuildKit's scanner writes it for the directory `name`. It names no digest."""
     root = f"SPDXRef-DocumentRoot-Directory-{name}"
     purl = {"referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl", "referenceLocator": f"pkg:npm/{package}@1.0.0"}
     return {

@@ -20,7 +20,7 @@ class Hosted(Protocol):
 def transport(
     *servers: Hosted, limits: Limits = QUICK, own: dict[str, dict[str, Any]] | None = None, **more: Any
 ) -> RegistryTransport:
-    """A transport that allows plain HTTP and private addresses for `servers`. `own`: further settings by host."""
+    """A transport that allows plain HTTP and private addresses for `servers`. `own`: additional settings by host."""
     registries = {server.host: {"insecure": True, "private_address": True} for server in servers}
     for host, entry in (own or {}).items():
         registries[host] = {**registries.get(host, {}), **entry}

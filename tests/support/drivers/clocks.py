@@ -23,7 +23,7 @@ PATIENT: Final[dict[str, Any]] = {"connect_timeout": 3600.0, "read_timeout": 360
 """Limits of lookups that continue after the clock is set forward."""
 
 LATE: Final[dict[str, Any]] = {"request_timeout_longest": 400.0, "deadline_margin": 200.0}
-"""Limits of a webhook for requests with `timeout="400s"`: after 200 seconds it has 200 more for its answer."""
+"""Limits of a webhook for requests with `timeout="400s"`: after 200 seconds it has 200 more for its response."""
 
 _GUARD: Final = 60.0
 """Seconds after which a test that hangs fails."""
@@ -100,7 +100,7 @@ class FakeClock:
 
 
 async def starve(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Give the event loop no processor time for a while, and shorten a replica's five minutes so that this matters."""
+    """Give the event loop no CPU time for a while, and shorten a replica's five minutes so that this matters."""
     monkeypatch.setattr(load, "_HISTORY_SECONDS", 12.0)
     time.sleep(1.5)  # noqa: ASYNC251 - blocking is the purpose
     await settled()
@@ -113,7 +113,7 @@ async def settled() -> None:
 
 
 async def timed_out(asking: Awaitable[T], seconds: float, once: Callable[[], object] = lambda: True) -> T:
-    """Return the answer to a request that may take `seconds`, which pass as soon as `once` holds."""
+    """Return the response to a request that may take `seconds`, which pass as soon as `once` holds."""
     task = asyncio.ensure_future(asking)
     await settled()
     async with asyncio.timeout(_GUARD):

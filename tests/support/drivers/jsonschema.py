@@ -43,7 +43,7 @@ def _typed(value: Any, schema: dict[str, Any], root: dict[str, Any], at: str) ->
     kind = schema["type"]
     if kind == "integer":
         if not isinstance(value, int) or isinstance(value, bool):
-            yield f"{at}: {value!r} is no integer"
+            yield f"{at}: {value!r} is not an integer"
         return
     if not isinstance(value, _TYPES[kind]):
         yield f"{at}: {value!r} is no {kind}"

@@ -7,7 +7,7 @@ ADMITTED: tuple[bool, list[str]] = (True, [])
 
 
 async def create_pod(webhook: Webhook, image: object) -> Response:
-    """Return the answer of `/validate`."""
+    """Return the response of `/validate`."""
     patch = (await webhook.mutate(review(pod(str(image))))).patch
     return await webhook.validate(review(pod(patch[-1]["value"] if patch else str(image))))
 

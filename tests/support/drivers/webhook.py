@@ -25,7 +25,7 @@ from tests.support.builders.reviews import body
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """An HTTP answer. `document` is its AdmissionReview, or empty."""
+    """An HTTP response. `document` is its AdmissionReview, or empty."""
 
     status: int
     headers: Mapping[str, str]
@@ -65,11 +65,11 @@ class Webhook:
     """`async with Webhook(folder, policies) as webhook: await webhook.validate(review)`.
 
     Args:
-        folder: An empty folder for policies and certificate.
+        folder: An empty directory for policies and certificate.
         policies: Documents (mappings or YAML texts). They are written to separate files, see `write_policy`.
         settings: The settings. By default a policy must name private registries on this machine.
         clock: POSIX seconds for the app.
-        within: The cluster with the policies. The folder's policies are then ignored.
+        within: The cluster with the policies. The directory's policies are then ignored.
     """
 
     def __init__(
@@ -163,7 +163,7 @@ def _client_context() -> ssl.SSLContext:
 
 
 def reasons(webhook: Webhook, answer: Response) -> list[str]:
-    """The reason codes of the last answer from the audit log, which never truncates them."""
+    """The reason codes of the last response from the audit log, which never truncates them."""
     line = webhook.audit_lines[-1]
     assert line["allowed"] is answer.allowed
     policies = [found for image in line["images"] for found in image["policies"]]

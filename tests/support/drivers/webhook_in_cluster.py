@@ -25,7 +25,7 @@ PATIENCE: Final = float(os.environ.get("SIGWARD_PATIENCE", "60"))
 
 _FIRST_PAUSE: Final = 0.005
 _LONGEST_PAUSE: Final = 0.05
-"""Seconds between two checks of a condition. The pause grows, so that a long wait needs little processor time."""
+"""Seconds between two checks of a condition. The pause grows, so that a long wait needs little CPU time."""
 
 _PLURALS: Final = {
     "ClusterTrustPolicy": "clustertrustpolicies",

@@ -1,1 +1,1 @@
-"""Keeps the suite on loopback. Child processes have this folder in `PYTHONPATH`."""
+"""Keeps the suite on loopback. Child processes have this directory in `PYTHONPATH`."""

@@ -68,7 +68,7 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
         # The lookup of an IP address asks no server. Listening on all addresses needs it.
         if event in _LOOKUPS or (getattr(address, "ipv4_mapped", None) or address).is_loopback:
             return
-    # kopf looks up the machine's own name, and does without an answer. That is refused, too, but fails no test.
+    # kopf looks up the machine's own name, and does without a response. That is refused, too, but fails no test.
     if (event, host) != ("socket.gethostbyaddr", os.uname().nodename):
         with Path(os.environ[REPORT]).open("a", encoding="utf-8") as report:
             report.write(f"{event} {host}\n")

@@ -1,4 +1,4 @@
-"""Malformed AdmissionReviews: without a possible answer, or with a refusal as the answer."""
+"""Malformed AdmissionReviews: without a possible answer, or with a refusal as the response."""
 
 import json
 from typing import Any

@@ -17,7 +17,7 @@ from tests.support.drivers.commandline import CommandResult, sigward
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """A registry, and a folder with keys and files."""
+    """A registry, and a directory with keys and files."""
 
     registry: EmbeddedRegistry
     images: ImageBuilder

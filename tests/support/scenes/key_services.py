@@ -37,7 +37,7 @@ class CloudScene:
         return ran
 
     async def replay(self, image: Image, verdict: str, code: str = "") -> CommandResult:
-        """Run `sigward test` with the last policy and the folder `record`."""
+        """Run `sigward test` with the last policy and the directory `record`."""
         expect = {"verdict": verdict, "because": [{"code": code}] if code else []}
         case = {"name": "case", "image": str(image.reference), "expect": expect}
         file = self.write("sigward-test.yaml", {"policies": ["policy.yaml"], "record": "record", "tests": [case]})

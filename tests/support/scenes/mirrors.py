@@ -1,4 +1,4 @@
-"""A registry with mirrors, and the engines of an operator and of replicas that read its stored answers."""
+"""A registry with mirrors, and the engines of an operator and of replicas that read its stored responses."""
 
 import asyncio
 import itertools
@@ -23,7 +23,7 @@ REACH = {"insecure": True, "privateAddress": True}
 
 
 class _Stranger:
-    """Has no credentials, and shares no answers with any other."""
+    """Has no credentials, and shares no responses with any other."""
 
     _numbers = itertools.count()
 
@@ -72,7 +72,7 @@ class Engines:
 
 
 def mirror_settings(registry: FaultyRegistry, mirrors: Sequence[FaultyRegistry], **own: Any) -> dict[str, Any]:
-    """Return a settings file. `own` has further keys for the registry."""
+    """Return a settings file. `own` has additional keys for the registry."""
     hosts = [mirror.host for mirror in mirrors]
     return {
         "registries": {registry.host: {**REACH, "mirrors": hosts, **own}, **{host: dict(REACH) for host in hosts}},

@@ -29,7 +29,7 @@ DELTA = "http://crl.acme.example/delta.crl"
 HOLD = x509.ReasonFlags.certificate_hold
 REMOVED = x509.ReasonFlags.remove_from_crl
 STOLEN = x509.ReasonFlags.key_compromise
-UNREACHABLE = Undecided(Code.UNREACHABLE, "no answer within 2 s", source="ocsp.acme.example")
+UNREACHABLE = Undecided(Code.UNREACHABLE, "no response within 2 s", source="ocsp.acme.example")
 Responses = Mapping[str, bytes | Undecided]
 
 

@@ -18,7 +18,7 @@ ENOUGH = 3
 def fake_mirror(
     monkeypatch: pytest.MonkeyPatch, *answers: bytes | Undecided, enough: asyncio.Event | None = None
 ) -> list[str]:
-    """Replace the mirror: a refresh gets the next answer, and the last answer is repeated."""
+    """Replace the mirror: a refresh gets the next response, and the last response is repeated."""
     refreshed: list[str] = []
     left = list(answers)
     loop = asyncio.get_running_loop()

@@ -28,7 +28,7 @@ class Outage:
         self._released = asyncio.Event()
 
     def hold(self, registry: FaultyRegistry, probe: faults.Behavior | None = None, path: str = "") -> None:
-        """Hold the lookups with this path, and treat probes as `probe` does; by default they get their answer."""
+        """Hold the lookups with this path, and treat probes as `probe` does; by default they get their response."""
         registry.heal()
         if probe:
             registry.inject(probe, Kind.PING, before_authentication=True)
@@ -38,7 +38,7 @@ class Outage:
         self._released.set()
 
     async def probe(self, *registries: FaultyRegistry) -> None:
-        """Let the replica probe the registries until all have been found silent or have answered."""
+        """Let the replica probe the registries until all have been found silent or have responded."""
         for registry in registries:
             self.hosts.start_probing(registry.host)
         await until(lambda: all(host.is_silent for host in self.hosts._hosts.values()))
@@ -54,7 +54,7 @@ class Outage:
             return await self.replica.post(path, review(pod(*map(str, images))), timeout="400s")
 
     async def ask_and_release(self, *images: object, path: str = "/validate") -> Response:
-        """Return the answer to a request during which the held lookups end. It knows their answers only if it has waited."""
+        """Return the response to a request during which the held lookups end. It knows their responses only if it has waited."""
         asking = asyncio.ensure_future(self.ask(*images, path=path))
         await asyncio.wait([asking], timeout=0.15)
         self.release()

@@ -24,7 +24,7 @@ from tests.support.servers.apiwrites import discovery, write
 
 _METADATA = "as=PartialObjectMetadata"
 Fault = int | str | web.Response
-"""An HTTP status, a whole response, `hang`, or `break` (close the connection without an answer)."""
+"""An HTTP status, a whole response, `hang`, or `break` (close the connection without a response)."""
 
 
 @dataclass(frozen=True)

@@ -29,8 +29,8 @@ class Cloud(FaultyRegistry):
 
     Attributes:
         calls: The number of requests by service.
-        failures: Statuses with which a service answers its next requests.
-        error: The name of the error in these answers.
+        failures: Statuses with which a service responds to its next requests.
+        error: The name of the error in these responses.
         passwords: The valid passwords.
         readable: The repositories that the identity may read.
     """

@@ -1,4 +1,4 @@
-"""Faults of a registry's answers. The functions make behaviors for `FaultyRegistry.inject`."""
+"""Faults of a registry's responses. The functions make behaviors for `FaultyRegistry.inject`."""
 
 import asyncio
 import gzip
@@ -23,7 +23,7 @@ MIB = 1024 * 1024
 class Call:
     """A request with a fault.
 
-    `proceed` gives the correct answer. `stopping` is set when the registry stops, and ends all waiting behaviors.
+    `proceed` gives the correct response. `stopping` is set when the registry stops, and ends all waiting behaviors.
     """
 
     request: web.Request
@@ -35,7 +35,7 @@ Behavior = Callable[[Call], Awaitable[web.StreamResponse]]
 
 
 class NoResponse(web.StreamResponse):
-    """A placeholder for an answer that was not sent, or was written without aiohttp. It is recorded as status 0."""
+    """A placeholder for a response that was not sent, or was written without aiohttp. It is recorded as status 0."""
 
     def __init__(self) -> None:
         super().__init__(status=0, reason="")
@@ -49,7 +49,7 @@ class NoResponse(web.StreamResponse):
 
 
 def slow(seconds: float) -> Behavior:
-    """The correct answer after a delay."""
+    """The correct response after a delay."""
 
     async def behave(call: Call) -> web.StreamResponse:
         await _wait(call, seconds)
@@ -59,7 +59,7 @@ def slow(seconds: float) -> Behavior:
 
 
 def hang() -> Behavior:
-    """The request is read and never answered."""
+    """The request is read and never responded."""
 
     async def behave(call: Call) -> web.StreamResponse:
         await call.stopping.wait()
@@ -69,7 +69,7 @@ def hang() -> Behavior:
 
 
 def held_until(released: asyncio.Event) -> Behavior:
-    """The correct answer, but not before the event."""
+    """The correct response, but not before the event."""
 
     async def behave(call: Call) -> web.StreamResponse:
         await released.wait()
@@ -79,7 +79,7 @@ def held_until(released: asyncio.Event) -> Behavior:
 
 
 def reset() -> Behavior:
-    """The connection is reset (TCP RST) instead of an answer."""
+    """The connection is reset (TCP RST) instead of a response."""
 
     async def behave(call: Call) -> web.StreamResponse:
         transport = _transport(call)
@@ -102,7 +102,7 @@ def status(code: int, headers: dict[str, str] | None = None, body: bytes = b"") 
 
 
 def instead_of_404(code: int, body: bytes = b"") -> Behavior:
-    """Answer `code` instead of 404 for missing content, as Artifactory answers 403."""
+    """Answer `code` instead of 404 for missing content, as Artifactory responds with 403."""
 
     async def behave(call: Call) -> web.StreamResponse:
         try:
@@ -133,7 +133,7 @@ def redirect(base: str, code: int = 307) -> Behavior:
 
 
 def header(name: str, value: str | None) -> Behavior:
-    """The correct answer with a changed or additional header. None removes the header."""
+    """The correct response with a changed or additional header. None removes the header."""
 
     async def behave(call: Call) -> web.StreamResponse:
         response = await call.proceed()

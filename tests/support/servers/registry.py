@@ -73,7 +73,7 @@ class FaultyRegistry(EmbeddedRegistry):
             methods: The affected methods.
             path: A regular expression that affected paths contain.
             times: The number of affected requests; None for all.
-            skip: The number of matching requests with a correct answer before the fault.
+            skip: The number of matching requests with a correct response before the fault.
             before_authentication: Whether the fault applies before the authentication.
         """
         fault = Fault(behavior, frozenset(kinds), frozenset(methods), re.compile(path), times, skip, before_authentication)

@@ -1,4 +1,4 @@
-"""A server that records all requests, and a server that never answers. Neither is a registry."""
+"""A server that records all requests, and a server that never responds. Neither is a registry."""
 
 import select
 import socket
@@ -12,12 +12,12 @@ from controller.tools.demo.request_log import RecordedRequest, RequestLog
 
 
 class Recorder:
-    """Gives every request the same answer and records it with its headers, to prove which data a foreign host receives.
+    """Gives every request the same response and records it with its headers, to prove which data a foreign host receives.
 
     Args:
-        status: The status of every answer.
-        body: The body of every answer.
-        headers: The headers of every answer.
+        status: The status of every response.
+        body: The body of every response.
+        headers: The headers of every response.
     """
 
     def __init__(self, status: int = 200, body: bytes = b"{}", headers: dict[str, str] | None = None) -> None:

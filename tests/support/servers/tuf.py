@@ -1,4 +1,4 @@
-"""A TUF repository in a folder, which can also publish invalid metadata."""
+"""A TUF repository in a directory, which can also publish invalid metadata."""
 
 import datetime as dt
 import json

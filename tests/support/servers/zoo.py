@@ -1,4 +1,4 @@
-"""A registry that behaves like a product in `zoo_profiles.py`, with its token service and storage on further ports."""
+"""A registry that behaves like a product in `zoo_profiles.py`, with its token service and storage on additional ports."""
 
 import asyncio
 import json
@@ -197,7 +197,7 @@ class ZooRegistry(EmbeddedRegistry):
         return (*listed, *([tag] if tag and self._has(Oddity.LISTS_SIG_TAGS) else []))
 
     async def serve(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Answer as the profile and the present failure say."""
+        """Answer as the profile and the current failure say."""
         if self._failure is None:
             return await self._serve_healthy(request, handler)
         healthy = partial(self._answer_or_error, request, handler)
@@ -257,7 +257,7 @@ class ZooRegistry(EmbeddedRegistry):
         return answer
 
     def _denial(self) -> web.Response | None:
-        """Return the answer for credentials without access, if it is not the usual challenge."""
+        """Return the response for credentials without access, if it is not the usual challenge."""
         if self._has(Oddity.PRIVATE_OWNER):
             challenge = {"WWW-Authenticate": 'Basic realm="Gitea Package API"'}
             return web.Response(status=401, text="reqPackageAccess", headers=challenge)

@@ -1,6 +1,6 @@
 """How registry products answer while a part of them is down. `ZooRegistry.fail` begins such a state.
 
-The answers were recorded from the real products, unless `Failure.is_observed` is false. docs/reference/registries.md lists
+The responses were recorded from the real products, unless `Failure.is_observed` is false. docs/reference/registries.md lists
 them.
 """
 
@@ -44,7 +44,7 @@ class Exchange:
 
     Attributes:
         request: The request.
-        healthy: Returns the answer of a healthy registry.
+        healthy: Returns the response of a healthy registry.
         token_without_rights: Returns a token that allows nothing.
         hang: Returns when the failure has ended.
     """
@@ -280,7 +280,7 @@ FAILURES: Final[Mapping[str, tuple[Failure, ...]]] = {
             _harbor_with_cached_project,
             is_observed=False,
         ),
-        Failure("database hangs", "no answer, except for `/v2/`", Seen.OUTAGE, _harbor_with_hanging_database),
+        Failure("database hangs", "no response, except for `/v2/`", Seen.OUTAGE, _harbor_with_hanging_database),
         Failure("core down", "502", Seen.OUTAGE, _bad_gateway),
         Failure(
             "its registry component down",
@@ -337,14 +337,14 @@ FAILURES: Final[Mapping[str, tuple[Failure, ...]]] = {
     ),
     "distribution as a cache": (
         Failure(
-            "upstream registry answers 429 or 503",
+            "upstream registry responds with 429 or 503",
             "404 for a tag that is not stored",
             Seen.DELETION,
             _without_stored_content,
         ),
         Failure(
             "packets to the upstream registry are dropped",
-            "no answer in time, even for stored tags",
+            "no response in time, even for stored tags",
             Seen.OUTAGE,
             _cache_without_upstream,
         ),

@@ -12,7 +12,7 @@ class Oddity(StrEnum):
     """A behavior that the distribution specification does not describe."""
 
     COUNTS_PULLS = "100 manifest `GET`s, then 429"
-    TOKEN_REFUSED = "the token service answers 403 for a private repository"
+    TOKEN_REFUSED = "the token service responds with 403 for a private repository"
     PLACEHOLDER_SCOPE = "the challenge has a placeholder for the scope"
     STAR_SCOPE = "the challenge has the scope `*`"
     BARE_CHALLENGE = "the challenge has no service and no scope"
@@ -39,7 +39,7 @@ class Oddity(StrEnum):
     PRIVATE_OWNER = "a token without access gets a Basic challenge"
     BLOB_HEAD_403 = "`HEAD` of a blob: 403 without `ecr:BatchCheckLayerAvailability`"
     BLOB_HEAD_401 = "`HEAD` of a blob: 401"
-    STORAGE_ONLY_FOR_GET = "the storage answers 403 to `HEAD`"
+    STORAGE_ONLY_FOR_GET = "the storage responds with 403 to `HEAD`"
     LISTED_MEDIA_TYPES = "a push with an unlisted media type gets 400"
 
 
@@ -50,14 +50,14 @@ class Profile:
     Attributes:
         name: The product.
         referrers: The status of the referrers API.
-        oddities: Further behavior.
+        oddities: Additional behavior.
         login: The authentication scheme.
         token_hosts: A host of the registry and that of its token service, if they differ.
         storage: The hosts to which blobs are redirected, if any.
         absent: The status for a missing tag `sha256-…`.
         page_size: Referrers on a page.
         assumed: The parts for which no source is known.
-        observed: The version whose answers were recorded; empty if the profile follows documentation and reports.
+        observed: The version whose responses were recorded; empty if the profile follows documentation and reports.
     """
 
     name: str

@@ -1,4 +1,4 @@
-"""Run the real GnuPG in a folder of its own, at times that the test chooses."""
+"""Run the real GnuPG in a directory of its own, at times that the test chooses."""
 
 import shutil
 import subprocess
@@ -13,7 +13,7 @@ GPG: Final = shutil.which("gpg")
 
 
 class Gpg:
-    """A home folder of gpg. Commands run `days_ago` days in the past."""
+    """A home directory of gpg. Commands run `days_ago` days in the past."""
 
     def __init__(self, home: Path) -> None:
         self.home = home
@@ -53,7 +53,7 @@ class Gpg:
 
 @contextmanager
 def gpg_home() -> Iterator[Gpg]:
-    """Create a home folder, and stop its agent afterwards. The path is short, because it contains sockets."""
+    """Create a home directory, and stop its agent afterwards. The path is short, because it contains sockets."""
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home:
         try:
             yield Gpg(Path(home))

@@ -16,7 +16,7 @@ from tests.support.signers.pki import Issued
 OPENSSL: Final = shutil.which("openssl")
 needs_openssl: Final = pytest.mark.skipif(OPENSSL is None, reason="openssl is not installed")
 RESPONDER: Final = ("keyUsage = critical, digitalSignature", "extendedKeyUsage = OCSPSigning")
-"""Extensions of a certificate that signs OCSP answers for its issuer."""
+"""Extensions of a certificate that signs OCSP responses for its issuer."""
 SIGNER: Final = ("keyUsage = critical, digitalSignature", "extendedKeyUsage = codeSigning")
 _CONFIG: Final = """
 [ca]
@@ -87,7 +87,7 @@ class OpensslCa:
         return (self.folder / f"{name}.crl").read_bytes()
 
     def responder(self, signer: str = "Root", *options: str) -> Callable[[bytes], bytes]:
-        """Return a function that answers OCSP requests with `openssl ocsp` and the current state."""
+        """Return a function that responds OCSP requests with `openssl ocsp` and the current state."""
 
         def answer(request: bytes) -> bytes:
             (self.folder / "request.der").write_bytes(request)
@@ -107,7 +107,7 @@ class OpensslCa:
         self._run("genpkey", "-algorithm", *kind, "-out", f"{name}.key")
 
     def _section(self, name: str, extensions: Sequence[str], option: str = "-extensions") -> tuple[str, ...]:
-        """Write a configuration with `extensions`, which may contain further sections."""
+        """Write a configuration with `extensions`, which may contain additional sections."""
         (self.folder / f"{name}.cnf").write_text("\n".join((_CONFIG, "[wanted]", *extensions)))
         return "-config", f"{name}.cnf", option, "wanted"
 

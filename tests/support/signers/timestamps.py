@@ -1,4 +1,4 @@
-"""A timestamp authority (RFC 3161), which can also make invalid answers."""
+"""A timestamp authority (RFC 3161), which can also make invalid responses."""
 
 import hashlib
 from collections.abc import Sequence

@@ -86,7 +86,7 @@ def _compiled(documents: tuple[Document, ...], folder: Path, *, fetched: bool) -
     published["wrong"].publish(UNKNOWN.encode())
 
     def mirrored(name: str, source: Tuf) -> TrustedRoot | Reason:
-        """Really fetched and proved, from a folder: the host is the name of a repository, the root that of another."""
+        """Really fetched and proved, from a directory: the host is the name of a repository, the root that of another."""
         at_url = published[source.url.removeprefix("https://").removesuffix(".example")]
         mirror = published[source.root].mirror(name, at_url.folder.as_uri())
         try:

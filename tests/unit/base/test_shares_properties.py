@@ -78,7 +78,7 @@ class _Requests:
         assert most <= NAMESPACE.limit, "requests of a single namespace stay within its share"
 
     def check_idle(self) -> None:
-        """Without further events no unit is lost, and some waiting request gives a share or the total as its reason."""
+        """Without additional events no unit is lost, and some waiting request gives a share or the total as its reason."""
         holding, waiting = [one for one in self.all if one.held], [one for one in self.all if not one.held]
         assert self.budget.held == sum(one.count for one in holding)
         reasons = {one.requesters.delay for one in waiting}

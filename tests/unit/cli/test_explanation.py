@@ -55,10 +55,10 @@ UNDECIDED = """\
 ? registry.example.com/shop/web:1.4 (web)
 |  verdict  Deny (undecided)
 |  at       /spec/containers/0/image
-|  cause    it could not be checked: image: registry.example.com did not answer (the connection
+|  cause    it could not be checked: image: registry.example.com did not respond (the connection
 |           broke: refused)
 |- ? policy corp (ClusterTrustPolicy, Enforce): undecided, refused
-|    why    image: registry.example.com did not answer (Unreachable)
+|    why    image: registry.example.com did not respond (Unreachable)
 |    found  the connection broke: refused
 `- > try again; if it fails again, contact the operators of the registry"""
 

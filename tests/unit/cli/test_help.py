@@ -110,7 +110,7 @@ def test_completion_in_bash(typed: str, offered: list[str]) -> None:
 
 def test_a_number_as_a_name_is_explained(tmp_path: Path) -> None:
     ran = run("lint", save(tmp_path / "p.yaml", {**CORP, "metadata": {"name": 12}}))
-    assert 'p.yaml:4: ClusterTrustPolicy: metadata.name must be text: expected "12", in quotes' in ran.err
+    assert 'p.yaml:4: ClusterTrustPolicy: metadata.name must be a string: expected "12", in quotes' in ran.err
     assert (ran.code, run("lint", save(tmp_path / "p.yaml", {**CORP, "metadata": {"name": "12"}})).code) == (2, 0)
 
 

@@ -17,7 +17,7 @@ IMAGE = "127.0.0.1:1/shop/web:1"
 
 @pytest.fixture
 def nested(tmp_path: Path) -> Path:
-    """Write a policy into `tmp_path`, and return a second policy two folders below."""
+    """Write a policy into `tmp_path`, and return a second policy two directories below."""
     file = tmp_path / "teams" / "shop" / "shop.yaml"
     file.parent.mkdir(parents=True)
     for each in (tmp_path / "corp.yaml", file):

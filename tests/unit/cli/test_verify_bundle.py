@@ -21,7 +21,7 @@ IDENTITY = ("--certificate-identity", SUBJECT, "--certificate-oidc-issuer", ISSU
 
 @pytest.fixture
 def files(tmp_path: Path) -> Path:
-    """A folder with a bundle over `artifact`, and the trusted root it was signed under."""
+    """A directory with a bundle over `artifact`, and the trusted root it was signed under."""
     sigstore = PrivateSigstore()
     (tmp_path / "root.json").write_text(json.dumps(sigstore.document()))
     (tmp_path / "artifact").write_bytes(MANIFEST)

@@ -32,7 +32,7 @@ from tests.support.signers.keys import signing_key
 
 NAMED = ContainerImage(IMAGE_NAME, "/spec/containers/0/image", "web")
 REFERENCE = Reference.parse(IMAGE_NAME)
-AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no answer", found="connection refused"), is_final=False)
+AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no response", found="connection refused"), is_final=False)
 TOO_MANY = Gap("tag sha256-ab.sig", Reason(Code.LIMIT_EXCEEDED, "too many signatures", "at most 64", "10000"), is_final=True)
 ROT = Gap("referrer sha256:12", Reason(Code.MALFORMED, "bundle is not JSON"), is_final=False)
 THREE = (authority_for("release"), authority_for("ci"), authority_for("security"))

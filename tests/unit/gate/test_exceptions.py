@@ -108,7 +108,7 @@ def test_the_warning_names_owner_ticket_reason_and_expiry() -> None:
     report = verdict([corp, broken])
     assert report.verdict is Verdict.WARN
     warning, lifted = refusal.build_response([report]).warnings
-    assert 'no signature by "release" (policy corp, requirement "signed"). The exception lifts this refusal' in lifted
+    assert 'no signature by "release" (policy corp, requirement "signed"). The exception waives this refusal' in lifted
     message = f"admitted by exception outage of alice (INC-7) until {ends}, with the reason: registry is down"
     assert message in warning
     assert len(warning) <= 256

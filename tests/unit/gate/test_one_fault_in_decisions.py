@@ -53,7 +53,7 @@ CONTAINER, REFERENCE = (
     ContainerImage(IMAGE_NAME, "/spec/containers/0/image", "web", in_pod=True),
     Reference.parse(IMAGE_NAME),
 )
-UNREACHABLE = Undecided(Code.UNREACHABLE, "no answer")
+UNREACHABLE = Undecided(Code.UNREACHABLE, "no response")
 PLAIN = policy_document(spec())
 
 

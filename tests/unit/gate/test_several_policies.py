@@ -29,7 +29,7 @@ from tests.support.signers.keys import signing_key
 
 NAMED = ContainerImage(IMAGE_NAME, "/spec/containers/0/image", "web")
 REFERENCE = Reference.parse(IMAGE_NAME)
-AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no answer", found="connection refused"), is_final=False)
+AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no response", found="connection refused"), is_final=False)
 
 
 def signed(**rule: Any) -> list[dict[str, Any]]:
@@ -156,7 +156,7 @@ def test_an_invalid_policy_fails_in_its_own_mode() -> None:
 
 
 def test_on_unavailable_applies_to_an_unresolved_tag() -> None:
-    error = Undecided(Code.DEADLINE, "no answer in time", source="registry.example.com")
+    error = Undecided(Code.DEADLINE, "no response in time", source="registry.example.com")
     for choice, expected in (("Deny", Verdict.DENY), ("Warn", Verdict.WARN)):
         current = snapshot_of(policy_document(spec(onUnavailable=choice)))
         report = unresolved(NAMED, REFERENCE, applied(current), error, Unmatched.DENY)

@@ -48,7 +48,7 @@ class Replica:
         return caller
 
     async def evaluate(self, name: str, namespace: str = "shop", seconds: float = 0.2) -> tuple[Code | None, float]:
-        """Return the error, and the time of the answer."""
+        """Return the error, and the time of the response."""
         try:
             await self.start(name, namespace)
         except Undecided as error:

@@ -66,7 +66,7 @@ def test_the_worst_result_decides_and_no_result_is_a_refusal(
     [
         (Invalid(Code.INVALID_KEY, "no key", field="--key"), 2, "--key"),
         (Refused(Code.NOT_FOUND, "not there"), 1, ""),
-        (Undecided(Code.UNREACHABLE, "no answer", source="registry.example.com"), 3, ""),
+        (Undecided(Code.UNREACHABLE, "no response", source="registry.example.com"), 3, ""),
     ],
 )
 def test_a_failure_is_a_document_too(error: SigwardError, code: int, field: str) -> None:

@@ -1,4 +1,4 @@
-"""Laws of the choice of answers for the Secrets, on generated stores that overflow."""
+"""Laws of the choice of responses for the Secrets, on generated stores that overflow."""
 
 import random
 

@@ -159,7 +159,7 @@ def test_a_scalar_that_only_begins_like_a_number_is_text() -> None:
 
 REFUSED = [
     ("spec: {match: 1, match: 2}", "corp.yaml:4: a key occurs twice in one mapping: found 'match'"),
-    ("spec: {1: 2}", "corp.yaml:4: a key must be text; put it in quotes: found 1"),
+    ("spec: {1: 2}", "corp.yaml:4: a key must be a string; put it in quotes: found 1"),
     ("spec: &a {b: *a}", "corp.yaml:4: this alias has no anchor before it: found *a"),
     ("spec: *a", "corp.yaml:4: this alias has no anchor before it: found *a"),
     ("a: &a {b: 1}\nspec: {<<: *a}", "corp.yaml:5: merge keys are not supported"),
@@ -240,7 +240,7 @@ FOREIGN = [
     (
         "apiVersion: v1\nkind: Namespace\nmetadata: {name: shop, labels: {tier: 1}}\n",
         Code.INVALID_FILE,
-        "metadata.labels must contain only text",
+        "metadata.labels must contain only strings",
     ),
     ("- a\n", Code.INVALID_FILE, "corp.yaml:1: is not an object"),
     ("hello\n", Code.INVALID_FILE, "corp.yaml:1: is not an object"),

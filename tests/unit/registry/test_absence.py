@@ -1,4 +1,4 @@
-"""A registry answers 403 for an image's evidence: a proof that the login works shows that the evidence is absent."""
+"""A registry responds with 403 for an image's evidence: a proof that the login works shows that the evidence is absent."""
 
 import asyncio
 from dataclasses import dataclass, field

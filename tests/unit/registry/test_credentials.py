@@ -131,7 +131,7 @@ def test_an_invalid_configuration_is_refused_with_a_reason(raw: bytes, words: st
         ({"a.io": {"username": "\ud800"}}, "not Unicode"),
         ({"a io": {"username": "u"}}, "not a registry host"),
         ({"\ud800.io": {"username": "u"}}, "not a registry host"),
-        ({"a.io": {"registrytoken": "a\r\nX: y"}}, "is no token"),
+        ({"a.io": {"registrytoken": "a\r\nX: y"}}, "is not a token"),
     ],
 )
 def test_an_invalid_entry_affects_only_itself(entry: dict[str, Any], words: str) -> None:
@@ -197,7 +197,7 @@ async def test_pull_secrets_are_used_in_order_before_the_controllers_own_credent
 
 
 async def test_an_unavailable_pull_secret_is_not_skipped() -> None:
-    away = PullSecret("away", read_failure=Reason(Code.UNREACHABLE, "the API server did not answer"))
+    away = PullSecret("away", read_failure=Reason(Code.UNREACHABLE, "the API server did not respond"))
     with pytest.raises(Undecided) as caught:
         await PullSecrets([away, _secret("1", _config({"a.io": _auth("one")}))], Anonymous(), 16).find(
             Repository("a.io", "x")

@@ -102,7 +102,7 @@ class TestJson:
                 verified += check(notation.JWS, self.original, mutated)
                 hit += 1
         assert hit >= 10 * len(ODD_JSON)
-        assert verified == len(ODD_JSON) - 1 + 1, "the agent's name is anybody's; half a character is no text"
+        assert verified == len(ODD_JSON) - 1 + 1, "the agent's name is anybody's; half a character is not text"
 
     @pytest.mark.slow
     @pytest.mark.parametrize("part", ["protected", "payload"])

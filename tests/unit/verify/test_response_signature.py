@@ -54,7 +54,7 @@ def test_parameters_may_be_absent_or_null(by: Issued, name: str, parameters: tup
     found = response_signature.verify(by.read, algorithm(name, *parameters), signature(by), b"answer")
     assert isinstance(found, hashes.SHA256)
     with pytest.raises(InvalidSignature):
-        response_signature.verify(by.read, algorithm(name, *parameters), signature(by), b"another answer")
+        response_signature.verify(by.read, algorithm(name, *parameters), signature(by), b"another response")
 
 
 @pytest.mark.parametrize(

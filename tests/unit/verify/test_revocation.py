@@ -81,7 +81,7 @@ NO_REASONS = der.encode(
     ("pkg:npm/other", "true", None),
 ])  # fmt: skip
 def test_content_is_evaluated_after_all_revocation_responses(denied: str, rule: str, code: Code | None) -> None:
-    of = by_both()  # OCSP does not answer, so the list is fetched next
+    of = by_both()  # OCSP does not respond, so the list is fetched next
     signed = payloads.encode(payloads.envelope(stored.statement(CYCLONEDX), SigningKey(of.key)))
     evidence = stored.single_evidence(stored.attachment(DSSE, signed, company.beside(of, *of.chain[1:])))
     content = SbomRule((DeniedPackage.parse(denied, ""),), LicenseLists(), requires_supplier=False, max_components=10)

@@ -108,9 +108,9 @@ def test_the_fingerprint_changes_only_with_the_content() -> None:
         (("tlogs", 0, "publicKey", "rawBytes"), b64(b"key"), "tlogs[0].publicKey"),
         (("tlogs", 0, "publicKey", "keyDetails"), "PKIX_ED25519", "contradicts the key"),
         (("tlogs", 0, "publicKey", "keyDetails"), "PKIX_ECDSA_P384_SHA_384", "contradicts the key"),
-        (("tlogs", 0, "publicKey", "validFor"), {"start": "yesterday"}, "is no time"),
-        (("tlogs", 0, "publicKey", "validFor"), {"start": "2025-10-09T08:53:20"}, "is no time"),
-        (("tlogs", 0, "publicKey", "validFor"), {"start": written(T0), "end": ""}, "validFor.end is no time"),
+        (("tlogs", 0, "publicKey", "validFor"), {"start": "yesterday"}, "is not a time"),
+        (("tlogs", 0, "publicKey", "validFor"), {"start": "2025-10-09T08:53:20"}, "is not a time"),
+        (("tlogs", 0, "publicKey", "validFor"), {"start": written(T0), "end": ""}, "validFor.end is not a time"),
         (("tlogs", 0, "publicKey", "validFor"), {"until": "x"}, "has an unknown field"),
         (("tlogs", 0, "publicKey", "validFor"), {"start": written(T0), "end": written(T0 - 1)}, "ends before it starts"),
         (("tlogs", 1, "logId"), {"keyId": b64(SIGSTORE.rekor1.id)}, "shares its identifier"),
@@ -121,7 +121,7 @@ def test_the_fingerprint_changes_only_with_the_content() -> None:
         (
             ("certificateAuthorities", 0, "certChain"),
             certificates(SIGSTORE.ca.root.der, SIGSTORE.ca.intermediate.der),
-            "is no chain",
+            "is not a chain",
         ),
         (("certificateAuthorities",), {}, "must be an array"),
         (("certificateAuthorities", 0), [], "must be an object"),
@@ -171,4 +171,4 @@ def test_a_pkcs1_key_is_read() -> None:
     assert next(log.key.algorithm for log in staging.ct_logs if log.key) == "RSA 4096"
     document = changed("ctlogs", 0, "publicKey", "keyDetails", value="PKCS1_RSA_PKCS1V5")
     document["ctlogs"][0]["publicKey"]["rawBytes"] = b64(signing_key().public_der[:20])
-    assert "is no RSA key" in str(refusal(document))
+    assert "is not an RSA key" in str(refusal(document))

@@ -158,19 +158,19 @@ spec:
                         kms:
                           description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                             `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                            and does not count while it is disabled. Not in a TrustPolicy.'
+                            and is not trusted while it is disabled. Not in a TrustPolicy.'
                           type: string
                           minLength: 1
                           maxLength: 2048
                         notBefore:
-                          description: Start of the key's use. Signatures with an earlier proven time do not count. Without
+                          description: Start of the key's use. Signatures with an earlier proven time are not accepted. Without
                             a proven time, the current time is compared. By default there is no start.
                           type: string
                           format: date-time
                           maxLength: 35
                           pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-][0-9]{2}:[0-9]{2})$
                         notAfter:
-                          description: End of the key's use. Signatures with a later proven time do not count. Without a proven
+                          description: End of the key's use. Signatures with a later proven time are not accepted. Without a proven
                             time, the current time is compared. By default there is no end.
                           type: string
                           format: date-time
@@ -261,7 +261,7 @@ spec:
                                 message: exactly one of exact, glob, regex
                                 reason: FieldValueInvalid
                             claims:
-                              description: Further values that the certificate must contain, by Fulcio's documented names.
+                              description: Additional values that the certificate must contain, by Fulcio's documented names.
                                 Compared exactly. At most 32 entries.
                               type: object
                               maxProperties: 32
@@ -684,7 +684,7 @@ spec:
                 pattern: ^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$
               onStale:
                 description: 'Effect on the requirements that name the feed, while it is stale or not fetched: `Warn` (the
-                  default) or `Deny`. The entries of a stale feed still count.'
+                  default) or `Deny`. The entries of a stale feed still apply.'
                 type: string
                 enum:
                 - Deny
@@ -692,7 +692,7 @@ spec:
                 maxLength: 4
                 default: Warn
               ignore:
-                description: Entries of the feed that do not count for a limited time. At most 256 entries.
+                description: Entries of the feed that are ignored for a limited time. At most 256 entries.
                 type: array
                 maxItems: 256
                 items:

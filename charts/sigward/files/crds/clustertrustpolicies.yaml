@@ -119,7 +119,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-list-type: atomic
               onUnavailable:
-                description: 'Effect if the result is unknown because a registry or another source does not answer: `Deny`,
+                description: 'Effect if the result is unknown because a registry or another source does not respond: `Deny`,
                   or `Warn` (admit with a warning).'
                 type: string
                 enum:
@@ -324,7 +324,7 @@ spec:
                     - name
                 x-kubernetes-preserve-unknown-fields: true
               signatureRepositories:
-                description: Further repositories that contain signatures and attestations, in addition to the image's own.
+                description: Additional repositories that contain signatures and attestations, in addition to the image's own.
                   By default there are none. Only in a ClusterTrustPolicy. At most 16 entries.
                 type: array
                 maxItems: 16
@@ -443,19 +443,19 @@ spec:
                           kms:
                             description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                               `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                              and does not count while it is disabled. Not in a TrustPolicy.'
+                              and is not trusted while it is disabled. Not in a TrustPolicy.'
                             type: string
                             minLength: 1
                             maxLength: 2048
                           notBefore:
-                            description: Start of the key's use. Signatures with an earlier proven time do not count. Without
+                            description: Start of the key's use. Signatures with an earlier proven time are not accepted. Without
                               a proven time, the current time is compared. By default there is no start.
                             type: string
                             format: date-time
                             maxLength: 35
                             pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-][0-9]{2}:[0-9]{2})$
                           notAfter:
-                            description: End of the key's use. Signatures with a later proven time do not count. Without a
+                            description: End of the key's use. Signatures with a later proven time are not accepted. Without a
                               proven time, the current time is compared. By default there is no end.
                             type: string
                             format: date-time
@@ -546,7 +546,7 @@ spec:
                                   message: exactly one of exact, glob, regex
                                   reason: FieldValueInvalid
                               claims:
-                                description: Further values that the certificate must contain, by Fulcio's documented names.
+                                description: Additional values that the certificate must contain, by Fulcio's documented names.
                                   Compared exactly. At most 32 entries.
                                 type: object
                                 maxProperties: 32
@@ -1171,7 +1171,7 @@ spec:
                           maxLength: 64
                           pattern: ^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$
                         signedName:
-                          description: '`Repository`: a signature counts only if it names the image''s repository, after the
+                          description: '`Repository`: a signature is accepted only if it names the image''s repository, after the
                             setting `remap`. By default only the name in an OpenPGP signature is compared.'
                           type: string
                           enum:
@@ -1606,7 +1606,7 @@ spec:
                           maxLength: 64
                           pattern: ^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$
                         ignore:
-                          description: Vulnerabilities that do not count for a limited time. At most 256 entries.
+                          description: Vulnerabilities that are ignored for a limited time. At most 256 entries.
                           type: array
                           maxItems: 256
                           items:

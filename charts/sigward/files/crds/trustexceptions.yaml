@@ -25,7 +25,7 @@ spec:
     - name: Expires
       type: string
       jsonPath: .spec.expiresAt
-      description: Time at which the exception ends.
+      description: Time at which the exception expires.
     - name: Owner
       type: string
       jsonPath: .spec.owner
@@ -141,7 +141,7 @@ spec:
                   pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
                 x-kubernetes-list-type: atomic
               expiresAt:
-                description: Time at which the exception ends. At most `limits.exceptionLifetime` (a setting; by default a
+                description: Time at which the exception expires. At most `limits.exceptionLifetime` (a setting; by default a
                   week) after the creation of the object, or the exception has no effect.
                 type: string
                 format: date-time

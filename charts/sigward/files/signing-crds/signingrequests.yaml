@@ -159,7 +159,7 @@ spec:
                       type: string
                 x-kubernetes-list-type: atomic
               ignored:
-                description: Signatures that do not count.
+                description: Signatures that are not accepted.
                 type: array
                 items:
                   description: A signature that does not count for the request.
@@ -176,7 +176,7 @@ spec:
                       description: Key or identity that signed; empty if the signature is not verified.
                       type: string
                     reason:
-                      description: Why the signature does not count.
+                      description: Why the signature is not accepted.
                       type: string
                 x-kubernetes-list-type: atomic
               missing:

@@ -31,7 +31,7 @@ _EXAMPLES: Final = """\
   sigward batch artifacts.json --parallel 16 --output json
   sigward batch --running --policy my-policies/            as `verify --running`; flags for signers and html need --running
 
-artifacts.json (paths are relative to its folder):
+artifacts.json (paths are relative to its directory):
   {"artifacts": [
     {"type": "container", "image": "registry.example.com/shop/web:1.4", "public_key": "cosign.pub"},
     {"type": "container", "image": "registry.example.com/shop/db:2", "policy": "my-policies/"},
@@ -39,7 +39,7 @@ artifacts.json (paths are relative to its folder):
      "issuer": "https://token.actions.githubusercontent.com"},
     {"type": "file", "path": "dist/tool.tgz", "signature": "dist/tool.tgz.sig", "public_key": "cosign.pub"}
   ]}
-Further types: helm, python, npm, git, executable. `sigward help verify-file` shows what each needs.
+Additional types: helm, python, npm, git, executable. `sigward help verify-file` shows what each needs.
 
 exit status: 0 all passed, 1 at least one failed, 2 the JSON file or an entry is invalid,
              3 none failed, but at least one result is unknown (try again)

@@ -47,7 +47,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     """Add the arguments."""
     options.describe(
         parser,
-        "Start a local registry and the webhook, push signed and unsigned images, and show how the webhook answers.\n"
+        "Start a local registry and the webhook, push signed and unsigned images, and show how the webhook responds.\n"
         "Needs no cluster.",
         _EXAMPLES,
     )

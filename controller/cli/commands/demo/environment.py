@@ -45,7 +45,7 @@ _NAMESPACE: Final = "shop"
 
 
 class ScenarioOutcome(Struct, frozen=True):
-    """The answer of the webhook for a scenario, and the reports behind it."""
+    """The response of the webhook for a scenario, and the reports behind it."""
 
     scenario: Scenario
     allowed: bool
@@ -95,7 +95,7 @@ class Environment(Struct, frozen=True):
         response = await self._ask("validate", pinned)
         group = document["apiVersion"].rpartition("/")[0]
         subjects = ImageTable(paths=(), limits=Limits()).images((group, document["kind"]), document, _NAMESPACE)
-        # The webhook's answer has only a message. Evaluate the same images again, to get the reports with every check.
+        # The webhook's response has only a message. Evaluate the same images again, to get the reports with every check.
         reports = await self.webhook.explain(subjects, TIMEOUT)
         message = str(response.get("status", {}).get("message", ""))
         return ScenarioOutcome(
@@ -114,11 +114,11 @@ class Environment(Struct, frozen=True):
         denied_image = _first_image(outcomes, allowed=False)
         self._write_example_files(denied_image or admitted_image or self.stage.full_name("shop/release:1.4"))
         lines = [
-            "The registry and the webhook keep running. Ctrl-C stops them and removes the folder.",
+            "The registry and the webhook keep running. Ctrl-C stops them and removes the directory.",
             "",
             f"  registry  {self.stage.registry.host}, plain HTTP; accepts pushes without credentials",
             f"  webhook   https://{_HOST}:{self.webhook.port}/validate",
-            f"  folder    {self.folder}: policies/ (changes apply within a second), sigward.yaml, release.pub, audit.jsonl",
+            f"  directory    {self.folder}: policies/ (changes apply within a second), sigward.yaml, release.pub, audit.jsonl",
             "",
             "To try, in another terminal:",
             "",

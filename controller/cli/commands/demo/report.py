@@ -29,7 +29,7 @@ _EXCEPTION_SECONDS: Final = 5.5 * 86400
 
 
 async def demo_page(stage: Stage, reports_by_scenario: Mapping[str, Sequence[Report]], time_limit: float) -> str:
-    """Return the page for the reports of the scenarios, and for a few further workloads."""
+    """Return the page for the reports of the scenarios, and for a few additional workloads."""
     now = time.time()
     settings = Settings(registries={stage.registry.host: RegistrySettings(insecure=True)})
     documents = [Document(resource, "demo") for resource in (*policies(stage).values(), _exception(stage, now))]

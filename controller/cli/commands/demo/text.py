@@ -55,7 +55,7 @@ def as_text(
 
 
 def _scenario_text(number: int, outcome: ScenarioOutcome, style: TerminalStyle, *, with_checks: bool) -> str:
-    """Return the story and the lesson of a scenario, the answer of the webhook, and the checks behind it."""
+    """Return the story and the lesson of a scenario, the response of the webhook, and the checks behind it."""
     scenario = outcome.scenario
     lines = [style.bold(f"{number}. {scenario.name}"), *_wrap(scenario.story, style), *_wrap(scenario.lesson, style), ""]
     mark = Mark.BAD

@@ -76,7 +76,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     options.describe(
         parser,
         "Search the SBOMs, scans, provenance or signatures of all images. Only documents by signers that a matching\n"
-        "policy trusts count. The answer says how many images could not be searched.",
+        "policy trusts count. The result says how many images could not be searched.",
         _EXAMPLES,
     )
     question = parser.add_argument_group("what to find (one of these; repeat it to find any of several values)")
@@ -91,7 +91,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         action="append",
         type=options.path,
         metavar="PATH",
-        help="OSV records: a JSON file, a folder or a zip archive",
+        help="OSV records: a JSON file, a directory or a zip archive",
     )
     one_of.add_argument(
         "--public-osv",

@@ -44,7 +44,7 @@ The first lines say whether anything is wrong, and what to do. Then the output h
 It also lists the parts that you may not read.
 
 exit status: 0 Sigward is installed, its webhook is intact, and no problem was found; 1 a problem was found;
-2 wrong usage; 3 the cluster did not answer, the webhook could not be seen, or the state of the workloads is unknown
+2 wrong usage; 3 the cluster did not respond, the webhook could not be seen, or the state of the workloads is unknown
 with --failing: 0 no workload fails, 1 some are refused or would be in mode Enforce,
 2 the namespace does not exist, 3 this is not known yet, or no operator is running
 """
@@ -73,7 +73,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     Raises:
         Invalid: The kubeconfig cannot be used, or the namespace after `--failing` does not exist.
-        Undecided: The API server did not answer.
+        Undecided: The API server did not respond.
     """
     overview = asyncio.run(_read_overview(arguments, load(arguments.config).limits))
     # `--failing` is None without the flag, empty for all namespaces, or else the name of a namespace.

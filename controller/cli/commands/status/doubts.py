@@ -24,13 +24,13 @@ def unknown_reasons(overview: "Overview", why_list_is_unknown: str) -> list[str]
     `why_list_is_unknown` is empty if the operator's list of failing workloads is current, or was not read.
     """
     reasons = []
-    # The webhook is known to answer if the installation check has run, or if a replica is ready.
+    # The webhook is known to respond if the installation check has run, or if a replica is ready.
     has_ready_replica = any(pod.ready for pod in overview.replicas)
     is_known_to_answer = bool(overview.namespace) and (overview.checked or has_ready_replica)
     if not is_known_to_answer:
-        reasons.append("no replica is known to answer")
+        reasons.append("no replica is known to respond")
 
-    # NOT_FOUND is no reason for doubt: for example, an installation without the chart has no ConfigMap.
+    # NOT_FOUND is not a reason for doubt: for example, an installation without the chart has no ConfigMap.
     unread = [name for name, reason in overview.unreadable if name in _WEBHOOK_PARTS and reason.code is not Code.NOT_FOUND]
     if unread:
         reasons.append(f"the webhook may be weakened, because these parts could not be read: {', '.join(unread)}")
@@ -55,7 +55,7 @@ def warnings(overview: "Overview") -> list[str]:
 
 
 def _stuck_rollout_warnings(overview: "Overview") -> list[str]:
-    """Warn if no Pod can be created while the old replicas still answer. Missing replicas are a problem, not a warning."""
+    """Warn if no Pod can be created while the old replicas still respond. Missing replicas are a problem, not a warning."""
     count = overview.replica_count
     return [f"no new replica can be created: {count.problem.why}"] if count and count.problem and not count.missing else []
 
@@ -73,5 +73,7 @@ def _shared_node_warnings(overview: "Overview") -> list[str]:
     nodes = [pod.node for pod in overview.replicas if pod.ready]
     share_a_node = len(nodes) > 1 and len(set(nodes)) == 1
     if share_a_node and nodes[0]:  # the name is empty if the node is not known
-        return [f"all {len(nodes)} ready replicas run on node {nodes[0]}: if it fails, none answers until they are replaced"]
+        return [
+            f"all {len(nodes)} ready replicas run on node {nodes[0]}: if it fails, none responds until they are replaced"
+        ]
     return []

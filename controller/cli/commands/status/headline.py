@@ -112,7 +112,7 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
 
 
 def _with_gaps_of_enforcement(findings: list[Line], document: Status) -> list[Line]:
-    """Add what an intact installation does not enforce. That may be intended, so it is no problem."""
+    """Add what an intact installation does not enforce. That may be intended, so it is not a problem."""
     if document.unenforced:
         return findings
     first, *others = findings

@@ -59,7 +59,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         nargs="*",
         type=Path,
         metavar="FILE",
-        help="manifests, a folder of them, or a list of images; - for standard input (default: the running workloads)",
+        help="manifests, a directory of them, or a list of images; - for standard input (default: the running workloads)",
     )
     options.add_kubeconfig(parser)
     for flags, kind, metavar, text in (

@@ -1,9 +1,9 @@
 """`sigward test`: run the tests of policies.
 
-A test names an image and the verdict that the policies must give it. The image comes from a record, a folder that `sigward
-record` has written. `file.py` reads the test files, `run.py` runs them, and this module prints the results. A requirement
-is covered if it fails in any test, which shows that it can deny an image. An *unusable input* is an invalid policy or
-trusted root that a test file names. It counts as a failed test.
+A test names an image and the verdict that the policies must give it. The image comes from a record, a directory that
+`sigward record` has written. `file.py` reads the test files, `run.py` runs them, and this module prints the results. A
+requirement is covered if it fails in any test, which shows that it can deny an image. An *unusable input* is an invalid
+policy or trusted root that a test file names. It counts as a failed test.
 """
 
 import argparse
@@ -53,7 +53,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         type=Path,
         default=[Path()],
         metavar="DIR|FILE",
-        help="test files, or folders to search, with all folders below them (default: the current folder)",
+        help="test files, or directories to search, with all directories below them (default: the current directory)",
     )
     parser.add_argument("--filter", default="", metavar="TEXT", help="run only tests whose name contains TEXT")
     options.add_junit(parser)

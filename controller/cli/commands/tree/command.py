@@ -128,7 +128,7 @@ async def _fetch_inventory(trust: _Trust, reference: Reference, time_limit: floa
             session.open_session(settings, time_limit, named_registries) as registry_session,
         ):
             origin = settings.origin(reference)  # for an image in a mirror, its original name
-            # The second opinion is a further verification of keyless evidence by sigstore-python.
+            # The second opinion is an additional verification of keyless evidence by sigstore-python.
             needs_second_opinion = settings.second_opinion is SecondOpinion.REQUIRE
             with waiting_notice(reference.repository.registry):
                 return await list_attachments(

@@ -1,7 +1,8 @@
 """Run signature verifications in threads, so that namespaces take turns and an error becomes a result.
 
 A *check* is a function that verifies a piece of evidence under an authority. It does no I/O. If it needs the revocation
-status of a certificate, it raises `NeedsStatus`. The caller then fetches the status, and runs the rest as a further check.
+status of a certificate, it raises `NeedsStatus`. The caller then fetches the status, and runs the rest as an additional
+check.
 """
 
 import asyncio

@@ -94,6 +94,6 @@ def without_predicates(facts: Facts) -> Facts:
 def _signature_verifier(verifier: EvidenceVerifier, evidence: Evidence) -> EvidenceVerifier:
     """Return the part of a verifier that verifies and parses this evidence, without the checks of its content."""
     inner = verifier.inner if isinstance(verifier, ContentAuthority) else verifier
-    # A `DocumentAuthority` is a further wrapper, for unsigned documents. For an ordinary attestation that it accepts,
+    # A `DocumentAuthority` is an additional wrapper, for unsigned documents. For an ordinary attestation that it accepts,
     # `verifier_of` returns the wrapped authority.
     return inner.verifier_of(evidence) if isinstance(inner, DocumentAuthority) else inner

@@ -327,7 +327,7 @@ class Verification:
             with in_backlog() if pool is self._signature_pool else nullcontext():
                 result = await pool.run(check, authority, key, is_huge=is_huge)
 
-        # Fetch the requested statuses and resume. The verifier may then ask for the statuses of further certificates.
+        # Fetch the requested statuses and resume. The verifier may then ask for the statuses of additional certificates.
         statuses: StatusResponses = {}
         for _ in range(limits.revocation_rounds):
             if not isinstance(result, NeedsStatus):

@@ -52,7 +52,7 @@ async def resolve_or_fall_back(
 
     Raises:
         Refused: As `DigestResolver.resolve` does.
-        Undecided: The registry did not answer, and no earlier digest may be used.
+        Undecided: The registry did not respond, and no earlier digest may be used.
     """
     digests, loop = suppliers.registry.digests, asyncio.get_running_loop()
     if reference.digest or not (

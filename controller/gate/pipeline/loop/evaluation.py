@@ -302,7 +302,7 @@ class _Evaluation:
         case.result, case.findings = self._result(policy, case.live)
         case.earlier_denial = None
         if view.overdue and self._evaluator.hints and case.result.outcome is Outcome.PASS and is_pass_final([policy]):
-            # No further signature could change the result, so the slow source is not awaited.
+            # No additional signature could change the result, so the slow source is not awaited.
             decide_without = partial(self._decide_without, policy, view)
             if wider := inquiries.without_expired_entries(case.live, view, case.result, decide_without):
                 case.live, self._has_widened = wider, True
@@ -362,7 +362,7 @@ class _Evaluation:
         return self._decision.of_policy(policy, findings, self._platform_aliases(policy)), findings
 
     def _platform_aliases(self, policy: CompiledPolicy) -> list[Digest]:
-        """Return the further digests of the platforms that any policy has read. A revocation counts for all of them."""
+        """Return the additional digests of the platforms that any policy has read. A revocation counts for all of them."""
         if not policy.revoked.digests:
             return []
         manifests = [content for need, content in self._known.contents.items() if isinstance(need, PlatformNeed)]
@@ -399,7 +399,7 @@ class _Evaluation:
             report = replace(report, earlier_denials=tuple(denials))
         secrets = self._suppliers.secrets
         if secrets and secrets.contents and secrets.contents.has_failed:
-            problem = "the shared cache, which holds the earlier evidence, did not answer, try again in a moment"
+            problem = "the shared cache, which holds the earlier evidence, did not respond, try again in a moment"
             report = replace(report, earlier_problem=problem)
         elif self._known.is_earlier_late:
             report = replace(

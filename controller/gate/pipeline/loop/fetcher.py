@@ -55,7 +55,7 @@ _FAIR_TIME_SHARE: Final = 1 / 2
 """The same for a registry that is asked with less than this share of the whole request's time left."""
 _TIMER_TOLERANCE: Final = 0.99
 _SHORTEST_WAIT_SHARE: Final = 1 / 100
-_NO_ANSWER_YET: Final = Reason(Code.DEADLINE, "no answer yet")
+_NO_ANSWER_YET: Final = Reason(Code.DEADLINE, "no response yet")
 _ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to read more evidence; the next attempt continues")
 """If this counted as an outage, a tenant could use up the time with a slow policy, and `onUnavailable: Warn` would admit."""
 
@@ -105,7 +105,7 @@ class Secrets(NamedTuple):
 
 
 class Suppliers(Struct, frozen=True):
-    """Everything that can answer a need, and the metrics that count it."""
+    """Everything that can respond to a need, and the metrics that count it."""
 
     registry: Readers
     secrets: Secrets | None
@@ -115,7 +115,7 @@ class Suppliers(Struct, frozen=True):
 
 
 class _Job:
-    """A task that answers needs. For a first round, `locations` has the sources, and `lookups` the lookup of each."""
+    """A task that responds needs. For a first round, `locations` has the sources, and `lookups` the lookup of each."""
 
     task: asyncio.Task[None]
 
@@ -282,8 +282,8 @@ class Fetcher:
         known = self._known
         if isinstance(job.needs[0], RoundNeed):  # it has a deadline of its own, and nothing can stand in for it
             return False
-        # A lookup in Sigward's own queue says nothing about the registry, and further lookups would only lengthen the queue.
-        # So it is overdue only at half time, when the earlier evidence must be prepared.
+        # A lookup in Sigward's own queue says nothing about the registry, and additional lookups would only lengthen the
+        # queue. So it is overdue only at half time, when the earlier evidence must be prepared.
         started = max([job.started, *(lookup.started for lookup in job.lookups.values())])
         if self._loop.time() < started + self._patience * _TIMER_TOLERANCE and not known.is_half_time:
             return False

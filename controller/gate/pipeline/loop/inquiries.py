@@ -1,13 +1,13 @@
-"""Say what a policy still needs after a result. This is the one place that answers "why was this fetched?".
+"""Say what a policy still needs after a result. This is the one place that responds "why was this fetched?".
 
 A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in order, and takes the first that applies:
 
     the result                                    the step
-    rests on a piece that has lost its payload    fetch the piece again
+    is based on a piece that has lost its payload    fetch the piece again
     does not pass with the hinted place alone     read the second place of signatures (ADR 0056)
-    may change with unread entries                read them from memory, or in a further round (ADR 0026)
+    may change with unread entries                read them from memory, or in an additional round (ADR 0026)
     passes, but may outvote an unread document    the same (ADR 0060)
-    rests on an expired older entry               fetch the entry again
+    is based on an expired older entry               fetch the entry again
     needs the manifest or the platforms           read deeper
     does not pass with an old or shared answer    ask the registry
 
@@ -74,7 +74,7 @@ def next_step(
         return step
     if view.older_since and (wider := without_expired_entries(inquiry, view, result, decide_without)):
         return wider
-    # Hints apply to the platforms again, unless a source has failed: a further step would then start too late.
+    # Hints apply to the platforms again, unless a source has failed: an additional step would then start too late.
     if not passed and (depth := needed_depth(result)) > view.depth:
         return replace(inquiry, depth=depth, uses_hints=bool(known.first_places) and not view.failures)
     return None if passed else _with_renewed_answers(inquiry, view, known)
@@ -163,7 +163,7 @@ def _may_get_warning(requirement: CompiledRequirement, result: RequirementResult
 
 
 def _may_change(requirement: CompiledRequirement, result: RequirementResult) -> bool:
-    """Whether further evidence may change the outcome of a requirement."""
+    """Whether additional evidence may change the outcome of a requirement."""
     rule = requirement.rule
     # A pass is final, because a requirement does not pass while an unread statement could fail it. And only the rules for
     # signatures and attestations use entries.
@@ -290,7 +290,7 @@ def is_replaced(live: PolicyResult, earlier: PolicyResult, earlier_view: View) -
 def registries_in_doubt(live_view: View, earlier_view: View, known: Known) -> set[str]:
     """Return the registries for which earlier evidence stands in, although their outage is not proven.
 
-    A tenant can cause `Busy` by filling Sigward's queues. But a registry that does not answer fills them, too. So `Busy`
+    A tenant can cause `Busy` by filling Sigward's queues. But a registry that does not respond fills them, too. So `Busy`
     counts only beside a real failure of the same registry, or after a ping has failed.
     """
     proven = {registry for registry, is_down in known.is_down.items() if is_down}

@@ -1,6 +1,6 @@
 """What the evaluation of an image may need, and what it knows so far.
 
-A *need* is a question that only I/O can answer. `fetcher.py` turns each into an answer or a failure in `Known`, so no need
+A *need* is a question that only I/O can respond. `fetcher.py` turns each into an answer or a failure in `Known`, so no need
 comes up twice, and the loop in `evaluation.py` ends. With `stored`, a need is answered from the operator's Secrets.
 """
 
@@ -61,7 +61,7 @@ class RenewalNeed(Struct, frozen=True):
 
 
 class RoundNeed(Struct, frozen=True, eq=False):
-    """A further round of a source. `answer` has listed the entries."""
+    """An additional round of a source. `answer` has listed the entries."""
 
     location: Location
     answer: Answer
@@ -84,7 +84,7 @@ Content = Resolved | ImageConfig | Refused | Undecided | None
 
 
 class Rounds(Struct):
-    """The further rounds of a source for one image.
+    """The additional rounds of a source for one image.
 
     Attributes:
         count: How many have run.
@@ -120,7 +120,7 @@ class Known(Struct):
         asked: The needs in `answers` for which the registry itself was asked during this evaluation.
         late: The needs in `answers` for which the registry was given too little time.
         remembered: What the store had of each source, whatever its age.
-        rounds: The further rounds, by source and `stored`.
+        rounds: The additional rounds, by source and `stored`.
         first_places: The place of signatures to ask first, by repository. Otherwise both are asked at once.
         overdue: The needs that are slow. They have a provisional failure, so that the evaluation can look ahead.
         queued: The overdue needs that wait in Sigward's own queues.

@@ -1,6 +1,6 @@
 """Select from all that is known the part that a policy may see. This module does no I/O.
 
-A policy sees only its own sources, at its own depth, whatever was fetched for further policies (law 1).
+A policy sees only its own sources, at its own depth, whatever was fetched for additional policies (law 1).
 """
 
 from collections.abc import Container, Mapping
@@ -44,7 +44,7 @@ class Inquiry(Struct, frozen=True):
     Attributes:
         sources: The sources of the policy.
         depth: The depth that its results need.
-        explained_at: A depth that only improves its messages. It is not used if a manifest does not answer.
+        explained_at: A depth that only improves its messages. It is not used if a manifest does not respond.
         uses_hints: Whether signatures are read only from the place to ask first.
         names_documents: Whether a refusal names the documents inside the index.
         renewed: The sources whose answer must come from the registry, because the policy cannot use an older one.
@@ -53,7 +53,7 @@ class Inquiry(Struct, frozen=True):
         refetched_ids: The older entries that must not come from memory, by the IDs of their pieces.
         refetches_deciding: Whether `refetched_ids` has the expired entries that have decided a result.
         refetches_expired: Whether every expired older entry must be fetched again.
-        uses_earlier: Whether earlier evidence stands in for the sources that do not answer (law 3).
+        uses_earlier: Whether earlier evidence stands in for the sources that do not respond (law 3).
     """
 
     sources: Sources
@@ -305,7 +305,7 @@ class View:
             stored = known.answers[stored_need]
             if stored and not stored.evidence.has_only_failures:
                 answers.append(stored)
-        # An entry that a further round has found rejected may once have been new enough for a first round.
+        # An entry that an additional round has found rejected may once have been new enough for a first round.
         if (rounds := known.rounds.get((location, False))) and rounds.rejected_entries:
             return [answer for answer in answers if not answer.evidence.holds_any(rounds.rejected_entries)]
         return answers

@@ -85,7 +85,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
 
     @property
     def has_only_failures(self) -> bool:
-        """Whether it is not settled, and has found no piece, no deletion, and no entry that a further round could read."""
+        """Whether it is not settled, and has found no piece, no deletion, and no entry that an additional round could read."""
         return not (self.is_settled or self.pieces or any(gap.unread or gap.is_deleted for gap in self.gaps))
 
     @property
@@ -98,7 +98,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         return {holding.entry for holding in (*self.holdings, *self.signature_holdings) if holding.entry}
 
     def holds_any(self, keys: Container[EntryKey]) -> bool:
-        """Whether a piece rests on one of these entries, in whichever listing."""
+        """Whether a piece is based on one of these entries, in whichever listing."""
         return any(entry.key in keys for entry in self.held_entries())
 
     def rejected_entries(self) -> set[EntryKey]:
@@ -158,7 +158,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         return replace(self, pieces=pieces, ids_without_payload=self.ids_without_payload | long_ids)
 
     def with_pieces_of(self, *others: "FetchedEvidence") -> "FetchedEvidence":
-        """Return a copy with further pieces. Of two equal pieces, the one with a payload is kept."""
+        """Return a copy with additional pieces. Of two equal pieces, the one with a payload is kept."""
         pieces: dict[str, Evidence] = {}
         without_payload: set[str] = set()
         for evidence in (self, *others):

@@ -3,8 +3,8 @@
 A signature is stored in one of two *places*: under the tag `sha256-….sig`, or among the referrers of the digest. Most
 publishers use only a single place. A *hint* names the place to ask first.
 
-A hint never changes a verdict. The second place is skipped only if the image passes, and no further signature could change
-that (`is_pass_final`). An image that does not pass is evaluated again with both places.
+A hint never changes a verdict. The second place is skipped only if the image passes, and no additional signature could
+change that (`is_pass_final`). An image that does not pass is evaluated again with both places.
 """
 
 from collections.abc import Hashable, Iterable, Mapping
@@ -65,9 +65,9 @@ def _passing_origins(report: Report) -> set[str]:
 
 
 def is_pass_final(policies: Iterable[CompiledPolicy]) -> bool:
-    """Whether an image that passes these policies gets the same verdict with any further evidence."""
+    """Whether an image that passes these policies gets the same verdict with any additional evidence."""
     for policy in policies:
-        # This policy warns about or denies signers outside its `knownSigners`, and a further signature may be by one.
+        # This policy warns about or denies signers outside its `knownSigners`, and an additional signature may be by one.
         if policy.new_signers >= Effect.WARN:
             return False
         for requirement in policy.requirements:
@@ -76,19 +76,20 @@ def is_pass_final(policies: Iterable[CompiledPolicy]) -> bool:
                 if not _is_signature_final(policy, rule):
                     return False
             elif not isinstance(rule, CompiledDigests | CompiledConfig | CompiledAllowUnsigned):
-                # All remaining rules need attestations. A further attestation can be newer, describe another platform, or
-                # withdraw a VEX statement.
+                # All remaining rules need attestations. An additional attestation can be newer, describe another platform,
+                # or withdraw a VEX statement.
                 return False
     return True
 
 
 def _is_signature_final(policy: CompiledPolicy, rule: CompiledSignature) -> bool:
-    """Whether a passed requirement for signatures stays a pass, without a warning, with any further signatures."""
+    """Whether a passed requirement for signatures stays a pass, without a warning, with any additional signatures."""
     authorities = [policy.authorities[index] for index in rule.of]
-    # Such an authority may accept a signature with a warning. A further signature could then turn the pass into a warning.
+    # Such an authority may accept a signature with a warning. An additional signature could then turn the pass into a
+    # warning.
     if any(authority.may_warn for authority in authorities):
         return False
-    # If several signers are needed, a further signature can lower their count: its certificate may show that two signers
+    # If several signers are needed, an additional signature can lower their count: its certificate may show that two signers
     # have the same key, and then they count as one. That cannot happen if the signers are identified by their keys anyway.
     needs_one_signer = rule.threshold == 1 and not rule.per_role
     return needs_one_signer or all(authority.signers_are_keys for authority in authorities)

@@ -25,7 +25,7 @@ _MAX_TYPE_CHARACTERS: Final = 100
 
 
 class Resolved(Struct, frozen=True, gc=False):
-    """The digest of an image or index. All further fields are empty if only the digest is known.
+    """The digest of an image or index. All additional fields are empty if only the digest is known.
 
     Attributes:
         digest: The digest.
@@ -33,14 +33,15 @@ class Resolved(Struct, frozen=True, gc=False):
         stale: The registry is unavailable, and this is its last known answer.
         is_index: Whether the digest names an index.
         platforms: The children that a runtime can select, as pairs of platform name and digest.
-        aliases: Digests of the same bytes by further algorithms.
+        aliases: Digests of the same bytes by additional algorithms.
         config: The digest of an image's configuration.
         config_size: Its size in bytes, according to the manifest.
         artifact_config: The configuration, if the manifest has the media types of an artifact.
         nested_aliases: The aliases of the indexes inside an index.
-        unsupported: The digests of further children, with an algorithm that Sigward cannot compute.
+        unsupported: The digests of additional children, with an algorithm that Sigward cannot compute.
         is_read: Whether the manifest was fetched and hashed.
-        lacks_nested: Whether the index lists further indexes that were not read. `DigestResolver.with_children` reads them.
+        lacks_nested: Whether the index lists additional indexes that were not read. `DigestResolver.with_children` reads
+            them.
         attestation_manifests: The children in which BuildKit stores unsigned documents, such as SBOMs.
         document_types: If this is itself an attestation manifest of BuildKit, the predicate types of its layers.
     """

@@ -65,7 +65,7 @@ class DigestResolver:
 
         Raises:
             Refused: The image does not exist, the registry blocks it, or the registry's answer is invalid.
-            Undecided: No answer in time.
+            Undecided: No response in time.
         """
         lookup = self._resolve(caller, reference, will_be_pinned=will_be_pinned)
         resolved = await self._await_or_raise_block(caller, reference, lookup)
@@ -78,7 +78,7 @@ class DigestResolver:
             await self.manifest(caller, Reference(repository, digest=digest))
 
     async def _await_or_raise_block(self, caller: Caller, reference: Reference, lookup: Awaitable[Resolved]) -> Resolved:
-        """Return the result of a lookup. If the registry does not answer and has blocked the image earlier, raise that."""
+        """Return the result of a lookup. If the registry does not respond and has blocked the image earlier, raise that."""
         try:
             return await lookup
         except Undecided as error:
@@ -186,7 +186,7 @@ class DigestResolver:
 
         Raises:
             Refused: The manifest does not exist or is invalid.
-            Undecided: No answer in time.
+            Undecided: No response in time.
         """
         key = (caller.source.scope_of(reference.repository), reference.repository, reference.digest)
         entry = self._manifests.get(key)

@@ -1,7 +1,7 @@
 """Ask sources for their evidence, and put the answers into the store. Nothing is decided here.
 
 The sources of a digest in one repository are asked in one lookup, which all requests for them share. Each source finishes by
-itself, so one that hangs keeps no answer from a requirement that does not need it (law 1).
+itself, so one that hangs keeps no response from a requirement that does not need it (law 1).
 """
 
 import asyncio
@@ -70,7 +70,7 @@ class _LookupKey(Struct, frozen=True):
 
 
 class Round(Struct, frozen=True):
-    """The result of a further round.
+    """The result of an additional round.
 
     Attributes:
         answers: The answers by source and by `UnreadEntry.id`. Their pieces have no payloads, because an image may have
@@ -416,13 +416,14 @@ class FirstRound:
 
     @property
     def is_finished(self) -> bool:
-        """Whether all sources have answered or failed."""
+        """Whether all sources have responded or failed."""
         return len(self.answers) == len(self.key.locations)
 
     def is_up_to_date(self, location: Location, changes: int) -> bool:
         """Whether a new request may join it for a source. After a change was seen, it could still bring the earlier state.
 
-        It does not if it has read the latest listing itself. Documents and signature stores have further listings to come.
+        It does not if it has read the latest listing itself. Documents and signature stores have additional listings to
+        come.
         """
         if changes == self.key.changes:
             return True
@@ -457,7 +458,7 @@ class FirstRound:
                 del running[self.key.scope, location]
 
     def _accepted(self) -> AcceptedAnswers:
-        """Accept no answer of another replica from before this replica's own answers, or from before `expire`."""
+        """Accept no response of another replica from before this replica's own answers, or from before `expire`."""
         store, locations = self._lookups.store, self.key.locations
         not_before = math.inf
         if self.key.accepts_shared:

@@ -22,7 +22,7 @@ _PIECE: Final = re.compile(r"[^%]+|%%|%(?:\.(?P<precision>[0-9]{1,3}))?(?P<verb>
 """Plain text, `%%` for a percent sign, or a clause. Only a clause has the group `verb`."""
 _PIECE_STEPS: Final = 6  # the cost of every piece, in addition to the cost of its length
 _DEFAULT_PRECISION: Final = 6
-_DIGITS_PER_STEP: Final = 4  # formatting a number costs a further step for this many digits
+_DIGITS_PER_STEP: Final = 4  # formatting a number costs an additional step for this many digits
 _NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 
 

@@ -1,8 +1,8 @@
 """Functions for lists: Kubernetes' list library, and the extensions for lists and sets of cel-go.
 
 `OVERLOADS` at the end pairs a signature in CEL with its implementation, which takes the step budget and then the arguments.
-The caller, `Overload.call`, has spent the steps to read the lists once, so the functions spend steps only for further work.
-In a signature, `~T` stands for any type. A signature without `-> type` is already declared by the CEL library.
+The caller, `Overload.call`, has spent the steps to read the lists once, so the functions spend steps only for additional
+work. In a signature, `~T` stands for any type. A signature without `-> type` is already declared by the CEL library.
 """
 
 import math

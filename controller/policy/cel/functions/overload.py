@@ -26,7 +26,7 @@ class Overload(Struct, frozen=True):
         result: The type of the result. Empty if an extension of the library declares the overload.
         parameter_types: The types of the arguments without the types of their items: `list` for `list<string>`.
         run: The implementation, which takes the budget and the arguments. `call` spends the steps to read the arguments
-            once. `run` must spend the steps for all further work, and for a result that can be larger than the arguments.
+            once. `run` must spend the steps for all additional work, and for a result that can be larger than the arguments.
     """
 
     name: str

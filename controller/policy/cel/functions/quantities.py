@@ -5,7 +5,7 @@ in CEL with its implementation, which takes the step budget and then the argumen
 
 Kubernetes keeps a quantity in a *short form* if it can: an integer of 64 bits times a power of ten, the *scale*. `1.5k` is
 15 with scale 2. `isInteger` looks at this form and not at the amount, so this module tracks the scale to give the same
-answers.
+responses.
 """
 
 import re

@@ -27,7 +27,7 @@ _HOST: Final = re.compile(r"""(?:[\w.~!$&'()*+,;=:\]<>"-]|[^\x00-\x7f]|%25|%[89A
 """A host with its port. Percent escapes may stand only for `%` itself and for bytes outside of ASCII."""
 _PORT: Final = re.compile(r":([0-9]*+)\Z")
 _ESCAPED: Final = re.compile(r"[\w.~!$&'()*+,;=:@\[\]%/?-]*", re.ASCII)
-"""A path or fragment that needs no further escapes."""
+"""A path or fragment that needs no additional escapes."""
 _PARSE_STEPS: Final = 20
 
 

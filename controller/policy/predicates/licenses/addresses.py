@@ -64,7 +64,7 @@ KNOWN_ADDRESSES: Final[Mapping[str, str]] = {
 
 
 def normalize(text: str) -> str:
-    """Return an address in lower case, without scheme, language, file type and fragment; empty if it is no address.
+    """Return an address in lower case, without scheme, language, file type and fragment; empty if it is not an address.
 
     `https://www.apache.org/licenses/LICENSE-2.0.txt` becomes `apache.org/licenses/license-2.0`.
     """

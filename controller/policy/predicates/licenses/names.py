@@ -103,7 +103,7 @@ def possible_identifiers(text: str) -> tuple[str, ...]:
 
 
 def mentioned_identifiers(text: str) -> Iterator[str]:
-    """Return the identifiers of the licenses that a text mentions, so that further words cannot hide a denied license.
+    """Return the identifiers of the licenses that a text mentions, so that additional words cannot hide a denied license.
 
     A GNU license with a version is found anywhere. Other names must stand alone between separators such as `/` or `and`.
     """

@@ -9,7 +9,7 @@ GitHub, GitLab and Jenkins build the repository that contains the definition (th
 source. To build something else, a person would have to change the definition in that repository.
 
 Answer this question before you add a reader: can a person make it return a repository that was not built, with different
-build parameters or with another kind of document? The answer must be no.
+build parameters or with another kind of document? The response must be no.
 """
 
 from collections.abc import Callable
@@ -111,8 +111,8 @@ def _reject_submitted_steps(_: Build) -> str:
 
 
 def _reject_witness(_: Build) -> str:
-    """Name no source: Witness records the Git remotes of the working folder, which anybody can set."""
-    return "the remotes of a folder, which Witness does not verify"
+    """Name no source: Witness records the Git remotes of the working directory, which anybody can set."""
+    return "the remotes of a directory, which Witness does not verify"
 
 
 def _parse_required_uri(uri: str, member_name: str) -> BuildSource | str:

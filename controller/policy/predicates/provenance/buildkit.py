@@ -119,7 +119,7 @@ def _replacement_in_inputs(
 def _is_context(artifact: Input, context: BuildSource, context_digest: Mapping[str, Any]) -> bool:
     """Whether a dependency is the requested context.
 
-    A dependency lacks the folder of `#ref:folder`. Older versions of BuildKit then give the context no digest.
+    A dependency lacks the directory of `#ref:folder`. Older versions of BuildKit then give the context no digest.
     """
     return parse_docker_context(artifact.uri) == context and (not context_digest or artifact.digest == context_digest)
 

@@ -156,13 +156,13 @@ def parse_docker_context(uri: str) -> BuildSource:
 
 
 def member(document: Any, name: str) -> Mapping[str, Any]:
-    """Return the object under `name` in a JSON object; an empty object if there is none, or if `document` is no object."""
+    """Return the object under `name` in a JSON object; an empty object if there is none, or if `document` is not an object."""
     value = document.get(name) if isinstance(document, Mapping) else None
     return value if isinstance(value, Mapping) else _EMPTY
 
 
 def text(document: Any, name: str) -> str:
-    """Return the text under `name` in a JSON object; an empty text if there is none, or if `document` is no object."""
+    """Return the text under `name` in a JSON object; an empty text if there is none, or if `document` is not an object."""
     value = document.get(name) if isinstance(document, Mapping) else None
     return value if isinstance(value, str) else ""
 

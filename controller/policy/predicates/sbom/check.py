@@ -422,7 +422,7 @@ def _incompleteness(
     missing_members = [] if "bomFormat" in sbom else spdx.missing_members(sbom)
     if missing_members:
         expected = f"all of {', '.join(missing_members)}"
-        return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} lacks required fields", expected, "none of them")
+        return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} is missing required fields", expected, "none of them")
 
     lists_software = has_skipped_package or any(package.is_software for package in packages)
     if not lists_software:

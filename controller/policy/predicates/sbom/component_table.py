@@ -64,13 +64,13 @@ class ComponentRows:
             return [row.get(name) for row in self.rows]
 
     def texts(self, name: str) -> list[str]:
-        """Return the member `name` of every row without spaces around it; "" for a value that is not a text."""
+        """Return the member `name` of every row without spaces around it; "" for a value that is not a string."""
         if name not in self.column_names:
             return [""] * len(self.rows)
         values = self.column(name)
         try:
             return list(map(str.strip, values))
-        except TypeError:  # a value is not a text: take the slower way
+        except TypeError:  # a value is not a string: take the slower way
             return [text(value) for value in values]
 
 

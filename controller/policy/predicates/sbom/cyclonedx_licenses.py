@@ -140,7 +140,7 @@ def _join_split_expression(licenses: list[License]) -> list[License]:
     if not operators:
         return licenses
     operands = [_strip_brackets(license) for license, name in zip(licenses, names, strict=True) if name not in _OPERATORS]
-    if "with" in operators:  # an exception is no license, and it is unknown to which license it belonged
+    if "with" in operators:  # an exception is not a license, and it is unknown to which license it belonged
         operands = [license for license in operands if not is_exception(_name(license))]
     are_single_words = all(isinstance(license, str) and len(license.split()) == 1 for license in operands)
     if operators == {"or"} and are_single_words:

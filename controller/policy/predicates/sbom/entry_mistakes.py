@@ -30,7 +30,7 @@ _FULL_VERSION_AFTER_HYPHEN: Final = re.compile(r"-v?[0-9]+\.[0-9]+\.[0-9]+$")
 
 
 def has_mistaken_type(entry: DeniedPackage) -> bool:
-    """Whether the type names a language or a tool, or is misspelled. An unknown type alone is no mistake."""
+    """Whether the type names a language or a tool, or is misspelled. An unknown type alone is not a mistake."""
     return _intended_type(entry) != entry.kind
 
 

@@ -66,7 +66,7 @@ def may_be_guess_for(denied_group: str, package: PackageUrl) -> bool:
 def is_spelling_of(denied_group: str, package: PackageUrl) -> bool:
     """Whether the group of `package` is `denied_group`, or a generator's spelling of it.
 
-    A generator may append the short name of a Java package, a class, or the archive's name. Any further suffix makes a
+    A generator may append the short name of a Java package, a class, or the archive's name. Any additional suffix makes a
     separate group: `org.springframework.boot` is not `org.springframework`.
     """
     group, _, archive = package.name.rpartition("/")

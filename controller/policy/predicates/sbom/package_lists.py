@@ -135,7 +135,7 @@ def _line(purl: str, component_name: str, component_version: str) -> str:
         name = (package.name if name.count("/") > _SLASHES_IN_REPOSITORY else name).removesuffix(".git")
     elif package.kind == "golang" and package.name == "stdlib":
         name = package.name
-    # Until 2025, Syft wrote the Go module `repo/api` as `repo#api`. The component's name tells a module from a folder.
+    # Until 2025, Syft wrote the Go module `repo/api` as `repo#api`. The component's name tells a module from a directory.
     if package.kind == "golang" and package.subpath and component_name.lower() == f"{name}/{package.subpath}".lower():
         name = component_name
     # Some generators write package URLs in lower case. The component's name then has the true spelling.

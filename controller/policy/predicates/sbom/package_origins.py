@@ -141,14 +141,14 @@ def _is_embedded(path: str, name: str, all_paths: Container[str]) -> bool:
     """Whether a path is a `package.json` inside an installed npm package other than `name`, and is not installed itself.
 
     An installed package has this file directly in `node_modules/FOLDER` or `node_modules/@SCOPE/FOLDER`. That file
-    must be among `all_paths` of the SBOM, except for a fixture in the package's folder `test`.
+    must be among `all_paths` of the SBOM, except for a fixture in the package's directory `test`.
     """
     _, found, below = f"/{path}".rpartition("/node_modules/")
     *folders, file = below.split("/")
     depth = 2 if below.startswith("@") else 1
     if not found or file != "package.json" or len(folders) <= depth:
         return False
-    # No package's name begins like this. Package managers install into such folders, as Yarn does into `.store`.
+    # No package's name begins like this. Package managers install into such directories, as Yarn does into `.store`.
     if below.startswith("_") or any(not folder or folder.startswith(".") for folder in folders):
         return False
     enclosing = "/".join(folders[:depth])

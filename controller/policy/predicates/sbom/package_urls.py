@@ -26,7 +26,7 @@ _VALID_TYPE: Final = re.compile(r"[a-z][a-z0-9.+-]*", re.ASCII)
 _INVALID_IN_NAME: Final = re.compile(
     r"(?<=.)@"  # an `@` that does not begin an npm scope
     r"|^@[^/]*$"  # an npm scope without a package
-    r"|(^|/)\.{1,2}(/|$)"  # `.` or `..` as a folder
+    r"|(^|/)\.{1,2}(/|$)"  # `.` or `..` as a directory
     r"|[?%]"  # an escaped `?`, or the `%` that is left of a double escape: `%2540` becomes `%40`
 )
 """Searched in a name after its percent escapes are decoded."""
@@ -187,10 +187,10 @@ def is_web_address(text: str) -> bool:
 
 
 def is_local_go_module(text: str) -> bool:
-    """Whether a text is the URL that Syft writes for a Go module in a local folder: `pkg:golang/./api@(devel)`.
+    """Whether a text is the URL that Syft writes for a Go module in a local directory: `pkg:golang/./api@(devel)`.
 
-    `replace example.com/api => ./api` in `go.mod` names a folder and no version (go.dev/ref/mod#go-mod-file-replace). Such
-    a module is not a published package.
+    `replace example.com/api => ./api` in `go.mod` names a directory and no version (go.dev/ref/mod#go-mod-file-replace).
+    Such a module is not a published package.
     """
     without_details = text.strip().partition("#")[0].partition("?")[0]
     name, version = _split_version(without_details)

@@ -217,7 +217,7 @@ class DeniedPackage(Struct, frozen=True):
         return _CERTAIN_MATCH if is_denied else None
 
     def matches_component_name(self, name: str) -> bool:
-        """Whether a component's plain name is no file path, and matches the whole name or the short name of this entry."""
+        """Whether a component's plain name is not a file path, and matches the whole name or the short name of this entry."""
         if _FILE_PATH.search(name):
             return False
         # A pattern of only `*` would match every component.
@@ -404,7 +404,7 @@ def _complete_name(package: PackageUrl, component_name: str) -> PackageUrl:
     """Return the package with the name of its component, if that name is more complete than the name in the URL."""
     original_name = with_slashes(component_name)
     name = canonical_name(package.kind, original_name)
-    # The subpath in `pkg:golang/acme/repo#api` is a module or only a folder. The name `acme/repo/api` shows a module.
+    # The subpath in `pkg:golang/acme/repo#api` is a module or only a directory. The name `acme/repo/api` shows a module.
     if package.kind == "golang" and package.subpath and name == _name_with_go_subpath(package):
         return replace(package, name=name, original_name=original_name)
     # The name of a Java archive may have the group that its URL lacks: `org.acme:web`.

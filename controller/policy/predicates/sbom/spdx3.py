@@ -58,7 +58,9 @@ def as_spdx2(document: Node, label: str) -> dict[str, Any]:
 def _check_is_sbom(graph: Graph, packages: list[Node]) -> None:
     """Check that the document is an SBOM. SPDX 3 documents about vulnerabilities, builds or AI models have packages, too."""
     if not graph.of_kind(*_COLLECTIONS):
-        raise Refused(Code.SBOM_INCOMPLETE, f"{graph.label} lacks required fields", expected="an SpdxDocument", found="none")
+        raise Refused(
+            Code.SBOM_INCOMPLETE, f"{graph.label} is missing required fields", expected="an SpdxDocument", found="none"
+        )
     # A `software_Sbom` object declares the document an SBOM. Without this object, a document that describes vulnerabilities
     # or builds is refused: it may list only the packages that these concern.
     if not graph.of_kind("software_Sbom"):
@@ -166,6 +168,6 @@ class _Reader:
         value = node.get(name)
         if value is not None and not isinstance(value, str):
             raise Refused(
-                Code.MALFORMED, f"{self._graph.label}: {name} is not a text", found=self._graph.identifier(node)[:80]
+                Code.MALFORMED, f"{self._graph.label}: {name} is not a string", found=self._graph.identifier(node)[:80]
             )
         return text(value)

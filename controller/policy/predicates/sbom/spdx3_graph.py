@@ -40,7 +40,7 @@ class Graph:
         entries = as_list(document.get("@graph", [document]), f"{label}: @graph")  # the document may be a single object
         top_nodes = [as_object(entry, f"{label}: an object") for entry in entries]
         if not all(map(kind, top_nodes)):
-            raise Refused(Code.MALFORMED, f"{label}: an object of @graph has no type", expected="a text in type")
+            raise Refused(Code.MALFORMED, f"{label}: an object of @graph has no type", expected="a string in type")
         for node in _walk_objects(document, top_nodes, label):
             if kind(node):
                 self._add_node(node)
@@ -109,7 +109,7 @@ def vocabulary_term(value: Any) -> str:
 def _walk_objects(document: Node, top_nodes: list[Node], label: str) -> Iterator[Node]:
     """Yield the objects `top_nodes` of a document, and all objects inside them.
 
-    JSON-LD can also write a name as a full address, or redefine it in an inner `@context`. A JSON-LD processor would then
+    JSON-LD can also write a name as a full address, or redefine it in an inner `@context`. A JSON-LD CPU would then
     see packages that this reader misses, so both forms are refused.
     """
     stack: list[Any] = top_nodes[::-1]  # lists are reversed, so that `pop` takes their entries in order
@@ -137,8 +137,8 @@ def _unsupported_form(name: str, label: str) -> Refused:
 def _read_prefixes(context: Any, label: str) -> dict[str, str]:
     """Check `@context`, and return the namespaces that it abbreviates, by their prefixes.
 
-    Its first entry must be SPDX's own context. Further entries may only define prefixes for identifiers, such as `{"acme":
-    "https://acme.example/sbom/"}`, and must not redefine or abbreviate a name of SPDX.
+    Its first entry must be SPDX's own context. Additional entries may only define prefixes for identifiers, such as
+    `{"acme": "https://acme.example/sbom/"}`, and must not redefine or abbreviate a name of SPDX.
     """
     entries = context if isinstance(context, list) and context else [context]
     spdx_context = text(entries[0])
@@ -149,7 +149,7 @@ def _read_prefixes(context: Any, label: str) -> dict[str, str]:
         )
     prefixes: dict[str, str] = {}
     for entry in entries[1:]:
-        for name, namespace in as_object(entry, f"{label}: a further context").items():
+        for name, namespace in as_object(entry, f"{label}: an additional context").items():
             prefixes[name] = text(namespace)
     for name, namespace in prefixes.items():
         is_prefix_definition = _PREFIX.fullmatch(name) and _NAMESPACE.fullmatch(namespace)

@@ -130,7 +130,7 @@ def series(kind: str, numbers: Sequence[int], epoch: str = "") -> Alternative:
 
 
 class _NotationError(Exception):
-    """The text is no range with a certain meaning. `correction` is empty unless the likely meaning is known."""
+    """The text is not a range with a certain meaning. `correction` is empty unless the likely meaning is known."""
 
     def __init__(self, correction: str = "") -> None:
         super().__init__(correction)
@@ -346,7 +346,7 @@ def _as_alternatives(kind: str, terms: Sequence[Bound]) -> str:
         release = _Release.parse(version)
         if operator in _UPPER and previous in _LOWER:
             groups[-1].append((operator, version))
-        elif operator in _UPPER and previous in _UPPER and release:  # the fix of a further branch
+        elif operator in _UPPER and previous in _UPPER and release:  # the fix of an additional branch
             starts = (_dotted(release.numbers[:count]) for count in (1, 2))
             start = next((start for start in starts if versions.order(kind, start, groups[-1][-1][1]) == 1), None)
             groups.append([(">=", start), (operator, version)] if start else [(operator, version)])

@@ -6,7 +6,7 @@ Bitnami's go-version, R's `package_version`.
 
 Python cannot compare a number with a text. So a part of a version often becomes a `_VersionPart`, whose rank decides between
 parts of different kinds. Python also sorts a tuple before its longer continuations, but `1.0` is newer than `1.0~rc1`. So
-some keys end with an end marker, which ranks above a pre-release part and below a further number.
+some keys end with an end marker, which ranks above a pre-release part and below an additional number.
 """
 
 import re

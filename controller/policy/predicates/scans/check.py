@@ -84,7 +84,7 @@ class ScanRule(Fingerprinted, frozen=True):
         """Read a predicate. The content is a tuple of `ScanFinding`: the blocking findings, the worst first.
 
         The result's `until` is the time at which the next ignored finding becomes blocking, or the database old. If the
-        predicate is no scan, or if a finding is refused while the findings are iterated, the result has the reason as its
+        predicate is not a scan, or if a finding is refused while the findings are iterated, the result has the reason as its
         `problem`.
 
         Raises:
@@ -198,7 +198,7 @@ def grace_warning(in_grace: Sequence[ScanFinding], grace: float) -> Reason:
     first = min(in_grace, key=lambda finding: finding.published or 0.0)
     more = f" (+{len(in_grace) - 1} more)" if len(in_grace) > 1 else ""
     time = format_time((first.published or 0.0) + grace)
-    reason = Reason(Code.IN_GRACE, f"a vulnerability counts from {time}: {first}{more}")
+    reason = Reason(Code.IN_GRACE, f"a vulnerability blocks the image from {time}: {first}{more}")
     return reason.listing((first, *in_grace)).noting(Clue.TIME, time)
 
 

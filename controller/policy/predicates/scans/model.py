@@ -56,8 +56,8 @@ class ScanFinding(Struct, frozen=True, array_like=True):
         purl: The package URL; may be empty.
         fixed: The version that fixes the vulnerability; empty if the report names none.
         fixable: Whether there is a fix; None if the report does not say.
-        aliases: Further identifiers of this vulnerability, such as the CVE of a GHSA identifier.
-        advisories: Advisories that cover this vulnerability, and perhaps further vulnerabilities.
+        aliases: Additional identifiers of this vulnerability, such as the CVE of a GHSA identifier.
+        advisories: Advisories that cover this vulnerability, and perhaps additional vulnerabilities.
         parts: If the finding itself is an advisory about several vulnerabilities, their identifiers.
         programs: The package URLs of the programs in the image that contain the package, such as a Go binary that contains
             a module. An empty text stands for an unknown program.
@@ -129,7 +129,7 @@ class Scan(Struct, frozen=True):
 
 
 class NoScanError(Exception):
-    """The document has a predicate type for scans, but is no vulnerability scan. `found` describes the document."""
+    """The document has a predicate type for scans, but is not a vulnerability scan. `found` describes the document."""
 
     def __init__(self, found: str, message: str = "it is not a scan") -> None:
         super().__init__(found)

@@ -35,7 +35,7 @@ def read_cosign(predicate: Any) -> Scan:
     """Read cosign's predicate: times, and any scanner's report in `scanner.result` (COSIGN_VULN_ATTESTATION_SPEC.md).
 
     Raises:
-        NoScanError: The report is a CycloneDX document that is no scan, or the scanner did not look for vulnerabilities.
+        NoScanError: The report is a CycloneDX document that is not a scan, or the scanner did not look for vulnerabilities.
         Refused: `Malformed` for an unreadable report, and for a report that is not about an image. `Ambiguous` if two
             names in a JSON object are equal, or differ only in letter case.
     """
@@ -86,7 +86,7 @@ def read_cyclonedx(predicate: Any) -> Scan:
     """
     bom = read_document(predicate, DOCUMENT_NAME)
     # A nested scan, such as `{"scan": {"bomFormat": …, "vulnerabilities": […]}}`, gets a refusal that says where it is.
-    # A nested document without vulnerabilities is no scan, and gets the `NoScanError` below.
+    # A nested document without vulnerabilities is not a scan, and gets the `NoScanError` below.
     if "bomFormat" not in bom and _holds_scan(bom):
         wrappers.refuse_if_wrapped(bom, DOCUMENT_NAME, ("bomFormat",))
     findings = as_list(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities")

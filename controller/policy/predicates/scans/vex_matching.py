@@ -4,7 +4,7 @@ A vulnerability has several names: a CVE identifier, a GHSA identifier, advisori
 for a single vulnerability, an advisory may cover several. Therefore two statements with different CVE identifiers are about
 different vulnerabilities, even if they share an advisory among their aliases.
 
-`gate/decision/vex.py` asks `TrustedVex.suppresses` for each finding. The answer takes three steps:
+`gate/decision/vex.py` asks `TrustedVex.suppresses` for each finding. The response takes three steps:
 
 1. `_statements_about` finds the statements about the finding's vulnerability, by its names.
 2. `match` compares their products with the `Occurrence`: the vulnerable package within a program that contains it.

@@ -41,7 +41,7 @@ class Aws(CloudIdentity):
 
     hosts = _hosts_pattern()
     username = "AWS"
-    expiry_statuses = frozenset({400, 401, 403})  # the registry may answer an expired token with any of these
+    expiry_statuses = frozenset({400, 401, 403})  # the registry may respond to an expired token with any of these
 
     def __init__(self, context: Context, endpoint: Endpoint) -> None:
         super().__init__(context, endpoint)

@@ -29,7 +29,7 @@ class AwsSignerClient:
         self._account = AwsAccount(os.environ, self._services)
 
     async def fetch(self, request: AwsSignerRequest) -> bytes:
-        """Return the body of the answer of AWS Signer.
+        """Return the body of the response of AWS Signer.
 
         The request has the form `aws://signer.REGION/revocations?QUERY`. Its query is sent unchanged to the real address of
         the service in that region.

@@ -19,7 +19,7 @@ from controller.registry.http.endpoints import Endpoint
 _RESOURCE: Final = "https://containerregistry.azure.net"
 """A token for this audience opens registries only, unlike a token for the management API."""
 _LIFETIME: Final = 3 * 3600.0
-"""Seconds for which a registry's refresh token is valid. The answer does not state it."""
+"""Seconds for which a registry's refresh token is valid. The response does not state it."""
 
 
 class Azure(CloudIdentity):

@@ -31,7 +31,7 @@ class CloudIdentity(ABC):
         hosts: Matches the host names of the cloud's registries. These hosts receive our token, so the pattern must not
             match a host that a customer of the cloud controls, such as a storage bucket.
         username: The user name to send with the token as password.
-        expiry_statuses: The statuses with which the registry answers an expired token.
+        expiry_statuses: The statuses with which the registry responds to an expired token.
         host: The cloud's own name for the registry. That is the host in the image name, unless the image uses an alias and
             the setting `cloudHost` gives the real name.
     """

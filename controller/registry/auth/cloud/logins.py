@@ -106,8 +106,8 @@ class _Login:
     async def repeat_if_expired(
         self, answer: Response, what: str, repeat: Callable[[], Awaitable[Response | None]]
     ) -> Response:
-        """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer."""
-        was_redirected = answer.host != answer.sent_as.host  # then the host that answered has not seen the password
+        """If the response may mean that the password has expired, renew it and call `repeat`. Return the last response."""
+        was_redirected = answer.host != answer.sent_as.host  # then the host that responded has not seen the password
         if answer.status not in self.identity.expiry_statuses or was_redirected:
             return answer
         await self._renew_password()

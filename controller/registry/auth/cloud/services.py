@@ -2,7 +2,7 @@
 
 The addresses belong to a cloud, or come from the environment or the settings of the process. Redirects are not followed.
 
-`IdentityServices` sends the requests. The functions below it read the answers, and turn failures into `Undecided` errors
+`IdentityServices` sends the requests. The functions below it read the responses, and turn failures into `Undecided` errors
 that quote no token: tenants read these messages.
 """
 
@@ -45,16 +45,16 @@ _ERROR_NAME: Final = re.compile(
 _TEMPORARY_ERRORS: Final = frozenset({"IDPCommunicationError", "RequestTimeout", "RequestTimeoutException"})
 """AWS reports these with HTTP 400, and botocore repeats them (`data/_retry.json`)."""
 _TEMPORARY_STATUSES: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.GONE})
-"""google-auth repeats 408. Azure's metadata server answers 410 during its own update."""
+"""google-auth repeats 408. Azure's metadata server responds with 410 during its own update."""
 
 
 class _NoResponse(NamedTuple):
-    """Why a request got no answer."""
+    """Why a request got no response."""
 
     reason: str
 
 
-_NO_ANSWER_IN_TIME: Final = _NoResponse("no answer in time; a NetworkPolicy or firewall must allow this address")
+_NO_ANSWER_IN_TIME: Final = _NoResponse("no response in time; a NetworkPolicy or firewall must allow this address")
 
 
 class IdentityServices:
@@ -77,10 +77,10 @@ class IdentityServices:
         body: Mapping[str, str] | bytes | None = None,
         local: bool = False,
     ) -> bytes:
-        """Send a GET, or a POST of `body`, and return the body of an answer with status 200.
+        """Send a GET, or a POST of `body`, and return the body of a response with status 200.
 
         Raises:
-            Undecided: There is no such answer. After a refusal, the message has `advice`: the permission that is needed.
+            Undecided: There is no such response. After a refusal, the message has `advice`: the permission that is needed.
         """
         return check(await self.ask(url, headers=headers, body=body, local=local), advice)
 
@@ -95,13 +95,13 @@ class IdentityServices:
         what: str = WHAT,
         max_bytes: int | None = None,
     ) -> Response:
-        """Send a GET, or a POST of `body`, and return the answer with any status.
+        """Send a GET, or a POST of `body`, and return the response with any status.
 
         The request is repeated after a temporary error: a metadata server may fail in the first seconds of a Pod.
 
         Args:
             url: The address.
-            headers: Further headers.
+            headers: Additional headers.
             body: A form, or bytes.
             local: Whether the service runs on the node, so that no proxy is used for it.
             ca_bundle: The CAs of the service (PEM), in place of the system's.
@@ -110,7 +110,8 @@ class IdentityServices:
                 must compare its length.
 
         Raises:
-            Undecided: `Unreachable` without an answer. `Unauthorized` if the answer is too long, as for any unusable answer.
+            Undecided: `Unreachable` without a response. `Unauthorized` if the response is too long, as for any unusable
+                answer.
         """
         limits = self._limits
         proxy = None if local else self._proxies.proxy_for(url)
@@ -134,7 +135,7 @@ class IdentityServices:
             host = host_and_port(url)
             raise lag_error(host, now() - started) or unreachable(what, host, answer.reason)
         if max_bytes is None and len(answer.body) > limits.token_bytes:
-            raise Undecided(Code.UNAUTHORIZED, f"{what}: the answer of {answer.host} is over limits.tokenBytes")
+            raise Undecided(Code.UNAUTHORIZED, f"{what}: the response of {answer.host} is over limits.tokenBytes")
         return answer
 
     async def _send(
@@ -148,7 +149,7 @@ class IdentityServices:
         what: str,
         max_bytes: int,
     ) -> Response | _NoResponse:
-        """Return the answer, or the reason why the connection failed."""
+        """Return the response, or the reason why the connection failed."""
         # These requests are rare, so each has its own connection. Closing the session closes it at once. With aiohttp's
         # `force_close` it would stay open until the server has confirmed the end of TLS, even after `close`.
         session = ClientSession(
@@ -192,7 +193,7 @@ class IdentityServices:
 
 
 def error_names(answer: Response) -> list[str]:
-    """Return the names of the errors in an answer, such as `AccessDenied`."""
+    """Return the names of the errors in a response, such as `AccessDenied`."""
     if answer.good:
         return []
     return [name.decode() for name in _ERROR_NAME.findall(answer.body)[:2]]
@@ -204,7 +205,7 @@ def _is_throttled(answer: Response) -> bool:
 
 
 def _is_temporary_failure(answer: Response) -> bool:
-    """Whether the answer is a temporary failure of the service, and not a refusal."""
+    """Whether the response is a temporary failure of the service, and not a refusal."""
     if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR or answer.status in _TEMPORARY_STATUSES:
         return True
     return not _TEMPORARY_ERRORS.isdisjoint(error_names(answer))
@@ -212,12 +213,12 @@ def _is_temporary_failure(answer: Response) -> bool:
 
 def _is_worth_repeating(answer: Response, *, local: bool) -> bool:
     if local and answer.status == HTTPStatus.NOT_FOUND:
-        return True  # Azure's metadata server may answer 404 for a moment; azure-identity also repeats the request
+        return True  # Azure's metadata server may respond with 404 for a moment; azure-identity also repeats the request
     return _is_temporary_failure(answer) or _is_throttled(answer)
 
 
 def check(answer: Response, advice: str, what: str = WHAT) -> bytes:
-    """Return the body of an answer with status 200.
+    """Return the body of a response with status 200.
 
     For error messages, `advice` names the permission that the request needs, and `what` the purpose of the request.
 
@@ -239,12 +240,12 @@ def check(answer: Response, advice: str, what: str = WHAT) -> bytes:
 
 @contextmanager
 def reading(url: URL) -> Iterator[None]:
-    """Turn an error in the reading of an answer into `Unauthorized`, without any text of the answer."""
+    """Turn an error in the reading of a response into `Unauthorized`, without any text of the response."""
     try:
         yield
     except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError, ParseError):
         host = host_and_port(url)
-        raise Undecided(Code.UNAUTHORIZED, f"{WHAT}: the answer of {host} has no valid token", source=host) from None
+        raise Undecided(Code.UNAUTHORIZED, f"{WHAT}: the response of {host} has no valid token", source=host) from None
 
 
 def secret(value: Any) -> str:
@@ -258,12 +259,12 @@ def secret(value: Any) -> str:
 
 
 def token(value: Any, lifetime: Any) -> Token:
-    """Return a `Token` from the unchecked JSON values of an answer. `lifetime` is in seconds. Call this inside `reading`."""
+    """Return a `Token` from the unchecked JSON values of a response. `lifetime` is in seconds. Call this inside `reading`."""
     return Token(secret(value), min(_LONGEST_LIFETIME, float(lifetime)))
 
 
 def access_token(body: bytes, url: URL) -> Token:
-    """Read an answer of OAuth 2 (RFC 6749, section 5.1). Azure's metadata server gives `expires_in` as text."""
+    """Read a response of OAuth 2 (RFC 6749, section 5.1). Azure's metadata server gives `expires_in` as text."""
     with reading(url):
         document = json.loads(body)
         return token(document["access_token"], document.get("expires_in", 300))

@@ -110,7 +110,7 @@ class _ValueReader:
 
     def _reference(self, node: Node, term: Term, kind: str) -> Json:
         """Translate `resource.Get('v1', RESOURCE, NAMESPACE, NAME).data.KEY` into a reference to a `kind` of object."""
-        error = UntranslatableError(node, "this is no constant entry of one ConfigMap or Secret", _WRITE_OUT_ADVICE)
+        error = UntranslatableError(node, "this is not a constant entry of one ConfigMap or Secret", _WRITE_OUT_ADVICE)
         match term:
             case Term("field", key, (Term("field", "data", (lookup,)),)):
                 arguments = _lookup_arguments(lookup)
@@ -148,7 +148,7 @@ def _keys(run: Translation, draft: Draft, key: Node, values: _ValueReader) -> li
         return [source]
     if source:
         return signers.first_key(run, source, source.text())
-    # Text that is no address of a KMS may still be another reference of cosign, such as `k8s://NAMESPACE/SECRET`.
+    # Text that is not an address of a KMS may still be another reference of cosign, such as `k8s://NAMESPACE/SECRET`.
     return keys.kms_key(run, draft, kms, kms.text()) or signers.first_key(run, kms, kms.text())
 
 
@@ -159,7 +159,7 @@ def _keyless(run: Translation, draft: Draft, node: Node, instance: sigstore.Inst
     for identity in node["identities"]:
         subject = identity["subject"]
         if "*" in subject.text():
-            run.note(subject, "both tools compare this subject exactly, so its * is no wildcard", "write subjectRegExp")
+            run.note(subject, "both tools compare this subject exactly, so its * is not a wildcard", "write subjectRegExp")
     if not private_root:
         return instance.keyless_authority(run, draft, node, identities)
     if not instance.log:

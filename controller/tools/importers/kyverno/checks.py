@@ -87,7 +87,7 @@ def _is_unfiltered_size(total: Term, filtered: Term) -> bool:
 def demands_an_image(term: Term) -> bool:
     """Whether a term is `size(LIST) > 0` for an unfiltered list of images.
 
-    Such a term is no check of one image. The caller leaves it out, and reports that to the user.
+    Such a term is not a check of one image. The caller leaves it out, and reports that to the user.
     """
     match _simplified(term):
         case Term("call", operator, (Term("call", "size", (over,)), Term("literal", number))):

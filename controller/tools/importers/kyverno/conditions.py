@@ -211,7 +211,7 @@ def _comparison(field: str, operator: str, value: object) -> str:  # noqa: PLR09
 
 
 def _texts(value: object) -> list[str]:
-    """Return the value if it is a list of texts; otherwise an empty list."""
+    """Return the value if it is a list of strings; otherwise an empty list."""
     return value if isinstance(value, list) and all(isinstance(item, str) for item in value) else []
 
 

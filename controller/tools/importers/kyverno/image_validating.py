@@ -144,7 +144,7 @@ def _images(run: Translation, spec: Node, requirements: Requirements) -> list[Im
 
 def _expand_braces(glob: Node) -> list[Node]:
     """Write out a pattern with a single list of alternatives, such as `shop/{web,cart}`."""
-    # Three groups: the text before, inside and after the braces. None may have further braces, escapes or classes.
+    # Three groups: the text before, inside and after the braces. None may have additional braces, escapes or classes.
     match = re.fullmatch(r"([^{}\\\[]*)\{([^{}\\\[]+)\}([^{}\\\[]*)", glob.text())
     if not match:
         return [glob]

@@ -1,7 +1,7 @@
 """Translates `required` of Kyverno's ImageValidatingPolicy.
 
 With this option, which is on by default, Kyverno 1.19 refuses a matching image that no policy has verified, even if all
-validations pass (`EnforceRequired`). So an original that verifies only some of its images gets a further draft, the
+validations pass (`EnforceRequired`). So an original that verifies only some of its images gets an additional draft, the
 *refusal*. It starts with all images of the original. When all policies are translated, it loses the images for which a
 draft demands a trusted signer.
 """

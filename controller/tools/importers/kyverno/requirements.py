@@ -323,7 +323,7 @@ def _read_comparison(term: Term) -> _SignerCount:
 
 
 def _minimum_signers(operator: str, number: int, *, attestor_count: int) -> int:
-    """Return how many signers `COUNT operator number` demands; 0 if the comparison is no lower bound."""
+    """Return how many signers `COUNT operator number` demands; 0 if the comparison is not a lower bound."""
     if operator == "_>_":
         return number + 1
     if operator == "_>=_":

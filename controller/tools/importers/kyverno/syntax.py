@@ -148,7 +148,7 @@ class _Parser:
         try:
             tree = checker.parse(text)
         except checker.CheckError as error:
-            raise CelError(f"this is no valid CEL: {error}") from None
+            raise CelError(f"this is not valid CEL: {error}") from None
         except syntax_tree.Unsupported as error:
             raise CelError(f"Sigward does not support {error}") from None
         term = self._term(tree, bound={})

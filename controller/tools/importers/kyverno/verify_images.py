@@ -3,7 +3,7 @@
 A policy has rules, and a rule has a list `verifyImages`. An item of this list (called `check` here) names images, and the
 signers (attestors) and attestations that they need. A rule's `match` selects workloads by one or more alternatives, and an
 item becomes a draft for each alternative. An *override* (`validationFailureActionOverrides`) changes the action for some
-namespaces. An override that enforces adds further drafts.
+namespaces. An override that enforces adds additional drafts.
 
 A *draft* is a future Sigward policy, and `run` collects the drafts and the notes for the user. `run.stricter` and
 `run.laxer` note that the translation refuses or admits more images than the original. A part that cannot be translated
@@ -94,7 +94,7 @@ def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[
     """Add `base` and the `narrower` drafts (for parts of its images) to the import, unless they check nothing.
 
     `options` has `mutateDigest` (Kyverno adds the digest to an image's name) and `verifyDigest` (it demands a digest). If
-    it demands a digest without adding it, a further policy refuses the images of `base` that have none.
+    it demands a digest without adding it, an additional policy refuses the images of `base` that have none.
     """
     adds_digest, demands_digest = options["mutateDigest"].flag(default=True), options["verifyDigest"].flag(default=True)
     drafts = [draft for draft in (base, *narrower) if draft.requirements or draft.blockers]
@@ -295,7 +295,7 @@ def _require_attestation(
     if validations := _validations(run, draft, node["conditions"], variables):
         fields |= {"select": "All", "validations": validations}  # Kyverno checks every statement of the type
         if any("now - " in validation["expression"] for validation in validations):
-            problem = "each old attestation of this type keeps counting, so a new scan does not admit an image again"
+            problem = "each old attestation of this type still applies, so a new scan does not admit an image again"
             run.note(node["conditions"], problem, "for scans, use vulnerabilities with maxAge and select: Newest instead")
     quorums = list(deprecated_signers)
     for attestors in node["attestors"]:

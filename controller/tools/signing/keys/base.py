@@ -77,7 +77,7 @@ class KeyAccess(Struct, frozen=True):
 
     Attributes:
         secret: Returns a value from a Secret in Sigward's namespace, by the names of the Secret and the key.
-        tokens: The folder with the ServiceAccount tokens for the audiences `sigstore` and `vault`.
+        tokens: The directory with the ServiceAccount tokens for the audiences `sigstore` and `vault`.
         pkcs11_module: The library of the HSM. A Signer cannot name it, because loading it runs its code.
         proxies: The proxy for Vault and Rekor.
     """
@@ -105,13 +105,13 @@ class KeyAccess(Struct, frozen=True):
             return None
         if answer.status not in {HTTPStatus.OK, HTTPStatus.CREATED}:
             found = content[:200].decode(errors="replace").strip()
-            raise Undecided(Code.KEY_UNAVAILABLE, f"{url} answered HTTP {answer.status}", found=found)
+            raise Undecided(Code.KEY_UNAVAILABLE, f"{url} responded with HTTP {answer.status}", found=found)
         return json.loads(content)
 
 
 @contextmanager
 def key_errors(key_description: str) -> Iterator[None]:
-    """Translate the errors of libraries, and of answers with an unexpected form, into `KeyUnavailable`."""
+    """Translate the errors of libraries, and of responses with an unexpected form, into `KeyUnavailable`."""
     try:
         yield
     except SigwardError:

@@ -7,7 +7,7 @@ env:
   SIGWARD_SOURCE: git+https://git.example.com/sigward.git@REVISION # your copy of Sigward, at the version of your cluster
   POLICIES: policies
   MANIFESTS: manifests # empty if you have none
-  CHART: "" # the folder of a Helm chart
+  CHART: "" # the directory of a Helm chart
   VALUES: "" # a values file for it
   NAMESPACE: default
 jobs:

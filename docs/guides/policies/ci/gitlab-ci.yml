@@ -7,7 +7,7 @@
     HELM_IMAGE: registry.example.com/helm:3 # any image with helm and sh
     POLICIES: policies
     MANIFESTS: manifests # empty if you have none
-    CHART: "" # the folder of a Helm chart
+    CHART: "" # the directory of a Helm chart
     VALUES: "" # a values file for it
     NAMESPACE: default
 

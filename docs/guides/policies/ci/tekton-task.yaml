@@ -12,7 +12,7 @@ spec:
     - {name: helm-image, type: string, description: "Any image with helm and sh. Without a chart, sh is enough."}
     - {name: policies, type: string, default: policies}
     - {name: manifests, type: string, default: manifests, description: Empty if you have none.}
-    - {name: chart, type: string, default: "", description: The folder of a Helm chart.}
+    - {name: chart, type: string, default: "", description: The directory of a Helm chart.}
     - {name: values, type: string, default: "", description: A values file for it.}
     - {name: namespace, type: string, default: default}
   stepTemplate:

@@ -1,4 +1,4 @@
-"""Each test has its own registry and cache folder."""
+"""Each test has its own registry and cache directory."""
 
 from pathlib import Path
 

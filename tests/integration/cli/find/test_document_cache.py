@@ -1,4 +1,4 @@
-"""The cache of documents saves downloads, and changes no answer."""
+"""The cache of documents saves downloads, and changes no response."""
 
 import os
 import stat

@@ -197,6 +197,6 @@ async def test_a_cluster_is_searched_by_the_digests_that_run(scene: SearchScene,
 
     assert found_and_unknown(ran) == (1, ["excluded", "moved-tag", "other-digest", "platform all"], ["unreported"])
 
-    # An invalid policy may trust the signer of a further document.
+    # An invalid policy may trust the signer of an additional document.
     api.put("clustertrustpolicies", policy_trusting("release", name="broken", require=[{"name": "empty"}]))
     assert "current" in found_and_unknown(await sigward("find", *OLD_LOG4J, *flags, "-o", "json"))[2]

@@ -28,7 +28,7 @@ Sigward does not check its own namespace. Use it for nothing else, and protect i
 
 WARNING: replicaCount is 1. While this replica moves to another node, no Pod starts outside the excluded namespaces. Use 3 replicas.
 
-WARNING: Kubernetes v1.27.16 does not support matchConditions (1.28). The API server sends every update of a workload to Sigward, so all updates fail while no replica answers.
+WARNING: Kubernetes v1.27.16 does not support matchConditions (1.28). The API server sends every update of a workload to Sigward, so all updates fail while no replica responds.
 
 WARNING: webhook.clientCaConfigMap is not set, and neither is networkPolicy.webhookFrom. Every Pod that reaches port 8443 can pose as the API server. It cannot admit an image. But it can make Sigward use the pull secrets of other namespaces, learn the results for their images, and create false audit lines, Events and notifications. Give the API server a client certificate: see docs/guides/operations/access.md, "Let only the API server call the webhook".
 

@@ -1,4 +1,4 @@
-"""The documents of this folder, and the correct answers to questions about them, from the contents of the software."""
+"""The documents of this directory, and the correct responses to questions about them, from the contents of the software."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -16,10 +16,10 @@ class Document:
     """A document, and the right answers to questions about it.
 
     Args:
-        file: Its name in this folder.
+        file: Its name in this directory.
         packages: The packages of the software that the document lists.
-        present: Further entries of `packages.deny` that must find something.
-        absent: Further entries of `packages.deny` that must find nothing.
+        present: Additional entries of `packages.deny` that must find something.
+        absent: Additional entries of `packages.deny` that must find nothing.
         licenses: The licenses that the packages declare and the tool writes.
         hints: The same where the tool writes the license's text, or also licenses of parts: enough to deny, not to allow.
         other_licenses: Entries of `licenses.deny` that must find nothing.

@@ -36,7 +36,7 @@ def fixed(line: str) -> str:
 
 
 async def outputs(scenario: Scenario) -> dict[str, str]:
-    """The webhook's answer, and the output of the commands in every format, as single lines of plain text."""
+    """The webhook's response, and the output of the commands in every format, as single lines of plain text."""
     texts = {"webhook": (await scenario.ask_webhook()).text}
     for command, form in (
         *(("verify", form) for form in ("text", "json", "github", "gitlab", "sarif")),

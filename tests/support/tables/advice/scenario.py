@@ -125,8 +125,8 @@ class Scenario:
         return Webhook(Path(mkdtemp(dir=self.folder)), files, settings.parse(self.settings), **options)
 
     async def ask_webhook(self, timeout: str = "30s") -> Result:  # noqa: ASYNC109 - the API server's parameter
-        """Return the answer of a new webhook, and keep the reports behind it."""
-        with patch("controller.webhook.process.answer", wraps=answer) as wording:
+        """Return the response of a new webhook, and keep the reports behind it."""
+        with patch("controller.webhook.process.build_response", wraps=answer) as wording:
             async with self.webhook() as webhook:
                 await until(lambda: has_its_feeds(webhook))
                 response = await webhook.validate(self.review(), timeout=timeout)
@@ -135,12 +135,12 @@ class Scenario:
 
     @property
     def kinds(self) -> list[Kind]:
-        """The kinds of the causes in the last answer."""
+        """The kinds of the causes in the last response."""
         return [cause.kind for report in self.reports for cause in in_full(report, deciding_causes(report))]
 
     @property
     def steps(self) -> list[Step]:
-        """The steps in the last answer."""
+        """The steps in the last response."""
         return [step for report in self.reports for step in steps_for(report)]
 
     def use_explain(self) -> None:
@@ -171,7 +171,7 @@ def has_its_feeds(webhook: Webhook) -> bool:
 
 
 def result_of(webhook: Webhook, answer: Response) -> Result:
-    """Read an answer as a single line, with the reason codes of its audit line and audit annotations."""
+    """Read a response as a single line, with the reason codes of its audit line and audit annotations."""
     text = " ".join(line.strip() for line in answer.message.splitlines() or answer.warnings)
     lines = (*answer.message.splitlines(), *(f"Warning: {warning}" for warning in answer.warnings))
     return Result(answer.allowed, text, _codes(webhook.audit.getvalue() + answer.text), lines)

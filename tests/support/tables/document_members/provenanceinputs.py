@@ -1,4 +1,4 @@
-"""Rows of the table of meanings: the repository in the provenance of Tekton and BuildKit, which take further inputs."""
+"""Rows of the table of meanings: the repository in the provenance of Tekton and BuildKit, which take additional inputs."""
 
 from typing import Final
 

@@ -165,7 +165,7 @@ UNKNOWN: Final = (
         "source.repository",
         "Witness",
         "buildDefinition/buildType",
-        "`https://witness.dev/slsa-build@v0.1` lists the remotes of a folder, and does not verify them",
+        "`https://witness.dev/slsa-build@v0.1` lists the remotes of a directory, and does not verify them",
         "https://github.com/in-toto/go-witness/blob/main/attestation/slsa/slsa.go",
         _UNKNOWN,
         documents.workflow(),

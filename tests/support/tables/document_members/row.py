@@ -23,7 +23,7 @@ class Row:
         bad_code: The reason code of `bad`; empty if the member must not matter, and `bad` is admitted.
         without: The same predicate without the member, or with an unknown value.
         without_code: The reason code of `without`; empty if it is admitted.
-        beside: Further statements about the image, as predicate type and predicate: the scan beside an OpenVEX document.
+        beside: Additional statements about the image, as predicate type and predicate: the scan beside an OpenVEX document.
     """
 
     field: str

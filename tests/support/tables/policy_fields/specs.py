@@ -24,7 +24,7 @@ from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
 
 ACME = "C=DE, ST=Berlin, O=Acme"
 SLSA = "https://slsa.dev/provenance/v1"
-AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no answer"), is_final=False)
+AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no response"), is_final=False)
 SIGNED = (signature(signing_key()),)
 BILL = {"name": "bill", "sbom": {"of": ["ci"]}}
 BUILT = {"name": "built", "attestation": {"predicateType": "slsaprovenance1", "of": ["ci"]}}

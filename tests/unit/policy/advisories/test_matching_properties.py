@@ -1,4 +1,4 @@
-"""A feed answers as the OSV schema's algorithm does, and its shortcuts change no answer."""
+"""A feed answers as the OSV schema's algorithm does, and its shortcuts change no response."""
 
 import random
 from collections.abc import Callable, Mapping, Sequence

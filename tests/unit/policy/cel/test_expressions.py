@@ -168,7 +168,7 @@ def test_a_list_above_the_limit_is_refused_and_not_cut() -> None:
     ],
 )
 def test_steps_grow_with_the_size_of_the_values(text: str) -> None:
-    """The expressions read a further long value per item of the list; `&&` and `||` do not hide the limit's error."""
+    """The expressions read an additional long value per item of the list; `&&` and `||` do not hide the limit's error."""
     values = {"l": list(range(2000)), "s": "a" * 60_000, "n": "a" * 1500}
     if text.startswith("true"):
         assert says(text, predicate=values)  # the right side is not evaluated

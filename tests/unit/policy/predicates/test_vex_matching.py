@@ -1,4 +1,4 @@
-"""OpenVEX statements under several names of a vulnerability: aliases, advisories, and further CVEs of an advisory."""
+"""OpenVEX statements under several names of a vulnerability: aliases, advisories, and additional CVEs of an advisory."""
 
 from typing import Any
 

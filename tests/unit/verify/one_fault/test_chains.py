@@ -47,7 +47,7 @@ RULES: dict[str, tuple[str, Changes, set[Use]]] = {
     "the leaf has two purposes": ("leaf", {"purposes": (CODE_SIGNING, TIME_STAMPING)}, TSAS | NOTARY),
     "the leaf has no purpose": ("leaf", {"purposes": ()}, TSAS | {("keyless", "signer")}),
     "the leaf's purpose is not critical": ("leaf", {"purposes_critical": False}, TSAS),
-    "the issuer is no CA": ("ca", {"basic": False}, ALL),
+    "the issuer is not a CA": ("ca", {"basic": False}, ALL),
     "the issuer has no basic constraints": ("ca", {"basic": None}, ALL),
     "the root allows no CA below it": ("root", {"path_length": 0}, ALL),
     **{f"the {each} has an unknown critical extension": (each, _CRITICAL, RFC_5280) for each in ("leaf", "ca", "root")},
@@ -133,7 +133,7 @@ def test_the_status_of_each_certificate(source: str, position: int, certificate:
 def test_an_unfinished_request_for_a_status_is_not_tolerated_as_unknown() -> None:
     soft = checking_verifier(Revocation.SOFT)
     for code, expected in ((Code.UNREACHABLE, None), (Code.BUSY, Code.BUSY)):
-        assert outcome(verified_with_status, by_ocsp(), {OCSP: Undecided(code, "no answer")}, soft) is expected
+        assert outcome(verified_with_status, by_ocsp(), {OCSP: Undecided(code, "no response")}, soft) is expected
 
 
 def test_a_delta_list_that_does_not_mention_a_hold_does_not_lift_it() -> None:
