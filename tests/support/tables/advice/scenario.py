@@ -126,7 +126,7 @@ class Scenario:
 
     async def ask_webhook(self, timeout: str = "30s") -> Result:  # noqa: ASYNC109 - the API server's parameter
         """Return the response of a new webhook, and keep the reports behind it."""
-        with patch("controller.webhook.process.build_response", wraps=answer) as wording:
+        with patch("controller.webhook.process.build_response", wraps=build_response) as wording:
             async with self.webhook() as webhook:
                 await until(lambda: has_its_feeds(webhook))
                 response = await webhook.validate(self.review(), timeout=timeout)
