@@ -38,6 +38,10 @@ from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.exceptions import compile_exception
 
+_THIEF_CAUTION: Final = (
+    "a key is revoked, so a thief may have pushed this image. Apply the exception only if the records of your build system "
+    "have its digest"
+)
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8
 _MAX_NAMESPACES: Final = 256
@@ -89,7 +93,7 @@ def run(arguments: argparse.Namespace) -> int:
             notes.append(f"no exception for a digest admits {image}: {describe(cause)}")
         elif before.enforced is Verdict.DENY and not after.passed:  # a registry may have recovered meanwhile
             admitted.append(before)
-            notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings)]
+            notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings, request.policies)]
     if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, request.policies)]:
         print(as_yaml(*needed), end="")
     for text in dict.fromkeys([*notes, *left_out.lines(unread)]):
@@ -102,9 +106,7 @@ def _check_image(report: Report) -> None:
     """Require a namespace, and a digest if a revoked key has signed the image. The tag's digest may be the thief's."""
     if not report.container_image.namespace:
         raise Invalid(Code.INVALID_USAGE, "is missing", field="--namespace", expected="the namespace of the exception")
-    checks = (check for policy in report.policies for requirement in policy.requirements for check in requirement.checks)
-    is_tag = report.reference is not None and report.reference.digest is None
-    if is_tag and any(check.is_revoked or check.names_revoked_key for check in checks):
+    if _is_named_by_tag(report) and _has_revoked_signer(report):
         raise Invalid(
             Code.INVALID_USAGE,
             f"a revoked key has signed {report.container_image.image}, and a thief may have moved this tag to another image",
@@ -113,12 +115,28 @@ def _check_image(report: Report) -> None:
         )
 
 
+def _is_named_by_tag(report: Report) -> bool:
+    return report.reference is not None and report.reference.digest is None
+
+
+def _has_revoked_signer(report: Report) -> bool:
+    checks = (check for policy in report.policies for requirement in policy.requirements for check in requirement.checks)
+    return any(check.is_revoked or check.names_revoked_key for check in checks)
+
+
+def _may_be_from_thief(report: Report, policies: Snapshot) -> bool:
+    """Whether the digest may be a thief's. It may be copied from a refusal, and a thief can move a tag without signing."""
+    revoking = {policy.id for policy in policies.policies if policy.revoked.signers}
+    is_key_revoked = any(result.policy in revoking for result in report.policies)
+    return _has_revoked_signer(report) or (is_key_revoked and _is_named_by_tag(report))
+
+
 def _distrusted_violations(report: Report) -> list[Cause]:
     """Return the violations that documents by a revoked or expired key show."""
     return causes_without_exceptions(report, lambda part: part.reason and part.reason.trait is Trait.DISTRUSTED_VIOLATION)
 
 
-def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str]:
+def _cautions(before: Report, after: Report, settings: Settings, policies: Snapshot) -> Iterator[str]:
     """Yield the facts to know before granting an exception. The reports are those without and with the exception."""
     for result in before.policies:
         if not _denies(result, before):
@@ -130,6 +148,8 @@ def _cautions(before: Report, after: Report, settings: Settings) -> Iterator[str
                 f"{before.undecided_reason}"
             )
     yield from _unchecked_rules(before)
+    if _may_be_from_thief(before, policies):
+        yield _THIEF_CAUTION
     if before.reference and before.reference.digest is None and (before.tag_kept_by or not settings.mutate):
         yield f"its Pods must be pinned, or they are denied despite the exception: add @{before.digest} to the image's name"
     if before.verdict is not Verdict.DENY:

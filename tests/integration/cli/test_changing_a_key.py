@@ -356,7 +356,14 @@ async def test_an_exception_for_a_revoked_signer_needs_a_digest(site: Site, keys
     by_digest = await site.verify(own.pinned, *PRINT_EXCEPTION)
     assert (by_digest.code, str(own.digest) in by_digest.out, str(forged.digest) in by_digest.out) == (0, True, False)
     unsigned = ImageBuilder(site.registry).image("shop/tool", "1")
-    assert (await site.verify(unsigned.reference, *PRINT_EXCEPTION)).code == 0
+    unsigned_tag, unsigned_digest = [
+        await site.verify(each, *PRINT_EXCEPTION) for each in (unsigned.reference, unsigned.pinned)
+    ]
+    assert (unsigned_tag.code, unsigned_digest.code) == (0, 0)
+    cautions = [
+        "a thief may have pushed" in " ".join(each.err.split()) for each in (by_digest, unsigned_tag, unsigned_digest)
+    ]
+    assert cautions == [True, True, False]
 
 
 def distrust_old_key(site: Site, how: str, **spec: Any) -> None:
