@@ -354,6 +354,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "a GNU license without a version permits every version, and passes this list",
             "deny the pattern GPL-*, LGPL-* or AGPL-*",
         ),
+        "exemption-without-effect": LintRule(
+            _WARNING,
+            "the entry of licenses.ignore probably matches no package, or its requirement has no license rule to waive",
+            "write the package URL as an SBOM has it, in the requirement with the license rules: pkg:pypi/jinja2@3.1.6",
+        ),
         "ecosystem-exempted": LintRule(
             _WARNING,
             "the pattern exempts a whole ecosystem from the license rules, including packages that nobody has reviewed",
@@ -361,8 +366,8 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "denied-package-passes": LintRule(
             _WARNING,
-            "the entry has an unknown type, is missing its namespace, or has no @ before its version, so the package probably "
-            "passes",
+            "the entry has an unknown type, is missing its namespace, or has no @ before its version, so the package "
+            "probably passes",
             "write the package URL as an SBOM has it, or with * for the namespace: pkg:maven/*/log4j-core@<2.17.1",
         ),
         "denied-versions-ambiguous": LintRule(

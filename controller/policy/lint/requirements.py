@@ -157,12 +157,19 @@ def _check_versionless_licenses(policy: LintedPolicy, requirement: Requirement, 
 
 
 def _check_license_exemptions(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
-    """Report entries of `licenses.ignore` that exempt every package of a type or distribution."""
-    entries = requirement.sbom.licenses.ignore if requirement.sbom else None
-    for number, entry in enumerate(entries or ()):
+    """Report entries of `licenses.ignore` that exempt nothing, or every package of a type or distribution."""
+    licenses = requirement.sbom.licenses if requirement.sbom else None
+    if licenses is None or not licenses.ignore:
+        return
+    if not (licenses.allow or licenses.deny or licenses.on_unrecognized):
+        yield policy.finding("exemption-without-effect", f"{field}.sbom.licenses", "neither allow nor deny")
+    for number, entry in enumerate(licenses.ignore):
         entry_field = f"{field}.sbom.licenses.ignore[{number}].package"
-        if license_exemptions.covers_ecosystem(DeniedPackage.parse(entry.package, entry_field)):
+        package = DeniedPackage.parse(entry.package, entry_field)
+        if license_exemptions.covers_ecosystem(package):
             yield policy.finding("ecosystem-exempted", entry_field, entry.package[:MAX_FOUND_LENGTH])
+        elif corrected := entry_mistakes.corrected_name(package):
+            yield policy.finding("exemption-without-effect", entry_field, _instead_of(entry.package, corrected))
 
 
 def _check_denied_packages(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

@@ -89,8 +89,9 @@ def without(package: str) -> dict[str, Any]:
     return {"name": "sbom", "onMissing": "Deny", "sbom": {"packages": {"deny": [package]}}}
 
 
-def exempting(package: str) -> dict[str, Any]:
-    return {"name": "bill", "sbom": {"licenses": {"allow": ["MIT"], "ignore": [{"package": package, "reason": "reviewed"}]}}}
+def exempting(package: str, *, has_rules: bool = True) -> dict[str, Any]:
+    rules = {"allow": ["MIT"]} if has_rules else {}
+    return {"name": "bill", "sbom": {"licenses": {**rules, "ignore": [{"package": package, "reason": "reviewed"}]}}}
 
 
 def denying(*licenses: str) -> dict[str, Any]:
@@ -202,6 +203,8 @@ CASES: list[tuple[str, Documents, Documents]] = [
     ("license-without-version-passes", require(denying("GPL-2.0-only", "GPL-3.0-only")),
      require(denying("GPL-*", "GPL-3.0-only"))),
     ("license-without-version-passes", require(denying("AGPL-3.0-only")), require(denying("AGPL-3.0-or-later", "MIT"))),
+    ("exemption-without-effect", require(exempting("pkg:pypi/jinja2==3.1.6")), require(exempting("pkg:pypi/jinja2@3.1.6"))),
+    ("exemption-without-effect", require(exempting("pkg:npm/a", has_rules=False)), require(exempting("pkg:npm/a"))),
     ("ecosystem-exempted", require(exempting("pkg:npm/*")), require(exempting("pkg:npm/@acme/*"))),
     ("ecosystem-exempted", require(exempting("pkg:maven/*/*@<9")), require(exempting("pkg:maven/*/guava"))),
     ("ecosystem-exempted", require(exempting("pkg:deb/debian/*")), require(exempting("pkg:deb/debian/libssl*"))),
