@@ -25,6 +25,7 @@ from controller.kube.referenced_objects import document_of
 from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
 from controller.kube.responses import FORBIDDEN, ApiResponse, status_error, unexpected_response
+from controller.messages.remedies import cluster_remedy
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
 
@@ -88,11 +89,17 @@ async def _tenant_policies(client: ClusterClient, namespaces: Collection[str], l
         with suppress(Undecided):  # the user may have rights only in these namespaces
             listed = await list_documents(client, resources.TRUST_POLICIES, _ALL_NAMESPACES, limits)
             return [policy for policy in listed if policy.namespace in namespaces]
-    return [
-        policy
-        for name in sorted(namespaces)
-        for policy in await list_documents(client, resources.TRUST_POLICIES, name, limits)
-    ]
+    policies: list[Document] = []
+    for name in sorted(namespaces):
+        try:
+            policies += await list_documents(client, resources.TRUST_POLICIES, name, limits)
+        except Undecided as error:
+            if error.reason.has(Clue.FORBIDDEN):  # the usual cause is a kubeconfig whose namespace is `default`
+                error.advising(
+                    f"if {name} is not your namespace, name yours with -n; otherwise {cluster_remedy(error.reason)}"
+                )
+            raise
+    return policies
 
 
 async def read_namespaces(

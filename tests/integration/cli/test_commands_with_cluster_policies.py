@@ -133,7 +133,7 @@ async def test_a_developer_without_rights_gets_one_error_and_is_not_told_to_log_
     assert step.endswith("ask the platform team to run this command, or to give you this role")
 
 
-@pytest.mark.parametrize(("status", "step"), [(401, "log in to the cluster"), (403, "ask an administrator")])
+@pytest.mark.parametrize(("status", "step"), [(401, "log in to the cluster"), (403, "if shop is not your namespace")])
 async def test_only_rejected_credentials_need_a_login(world: QuickstartCluster, status: int, step: str) -> None:
     world.api.faults["trustpolicies"] = status
     ran = await world.ask("explain", world.name("shop/web:1"))
