@@ -7,8 +7,7 @@ import pytest
 
 from tests.interop.cosign import Storage
 from tests.interop.registry_client import Repository
-from tests.interop.scenes.platform_documents import TYPES, Bench, bench, push_files
-from tests.interop.test_printed_document_commands import advice
+from tests.interop.scenes.platform_documents import TYPES, Bench, advice, bench, push_files
 
 __all__ = ["bench"]
 pytestmark = pytest.mark.interop

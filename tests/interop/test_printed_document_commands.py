@@ -7,28 +7,16 @@ import subprocess
 from typing import Any, Final
 
 import pytest
-import yaml
 
 from tests.interop import tools
 from tests.interop.cosign import Storage
-from tests.interop.scenes.platform_documents import AMD, ARM, SBOM, SCAN, Bench, bench
-from tests.support.drivers.commandline import run
-from tests.support.drivers.gates import policy
+from tests.interop.scenes.platform_documents import AMD, ARM, SBOM, SCAN, Bench, advice, bench
 
 __all__ = ["bench"]
 pytestmark = pytest.mark.interop
 
 _COMMAND: Final = re.compile(r"^ *((?:f=|cosign )(?:.*\\\n)*.*)$", re.MULTILINE)
 _TRIVY_OFFLINE: Final = "--skip-db-update --skip-java-db-update --offline-scan --skip-version-check --disable-telemetry"
-
-
-def advice(bench: Bench, image: str, platforms: str, rule: dict[str, Any], command: str = "verify") -> str:
-    """Return the output of the command."""
-    authorities = [{"name": "release", "keys": [{"pem": bench.key.public_pem}]}]
-    require = [{"name": "document", "platforms": platforms, "onMissing": "Deny", **rule}]
-    file = bench.folder / "policy.yaml"
-    file.write_text(yaml.safe_dump(policy(authorities=authorities, require=require)))
-    return run(command, image, "--policy", file, "--insecure-registry", bench.host).out
 
 
 def paste(bench: Bench, output: str, image: str) -> None:

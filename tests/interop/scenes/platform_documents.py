@@ -130,3 +130,12 @@ def bench(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
     with tools.running_registry(Product.REFERRERS, folder) as registry:
         scanned = push_index(Repository(registry.host, "platforms/scanned"))
         yield Bench(folder, registry.host, cosign, cosign.generate_key("release"), tuple(scanned.items()))
+
+
+def advice(bench: Bench, image: str, platforms: str, rule: dict[str, Any], command: str = "verify") -> str:
+    """Return the output of the command."""
+    authorities = [{"name": "release", "keys": [{"pem": bench.key.public_pem}]}]
+    require = [{"name": "document", "platforms": platforms, "onMissing": "Deny", **rule}]
+    file = bench.folder / "policy.yaml"
+    file.write_text(yaml.safe_dump(policy(authorities=authorities, require=require)))
+    return run(command, image, "--policy", file, "--insecure-registry", bench.host).out
