@@ -343,3 +343,13 @@ async def test_a_distrusted_sbom_without_a_violation_costs_no_request(site: Site
     assert (await site.result())[0] == "Warn"
     platforms = {str(each.digest) for each in site.image.platforms}
     assert not [each for each in site.registry.requests.of(Kind.MANIFEST) if each.path.rpartition("/")[2] in platforms]
+
+
+async def test_an_outage_does_not_hide_the_violation_of_a_listed_platform(site: Site) -> None:
+    site.image = site.images.index("shop/web", "2")
+    site.signer.attest(site.image, OLD, predicate_type=SPDX, predicate=list_of_images(site.image))
+    site.attest(DENIED, image=site.image.platforms[0])
+    site.distrust_old_key()
+    site.registry.inject(faults.status(503), Kind.REFERRERS, path=site.image.platforms[0].digest.hex)
+    report = await site.report()
+    assert (report.verdict, report.undecided) == (Verdict.DENY, True)

@@ -37,6 +37,9 @@ controller/verify/authorities/public_keys.py:
   - function: KeyedAuthority.verify
     checks: ["evidence.format is Format.BUNDLE and isinstance(content, Envelope) and (len(content.signatures) != 1)"]
     reason: "`bundle.parse` has refused such an envelope."
+  - function: KeyedAuthority.verify
+    checks: ["refusal.reason.code is not Code.OUTSIDE_VALIDITY", "not without_end"]
+    reason: They only avoid a second verification that would fail again. The evidence is refused in any case.
 controller/verify/authorities/stored_documents.py:
   - function: DocumentAuthority.verify
     checks: ["holder.signature is None", "not isinstance(evidence.content, Envelope)"]
@@ -45,6 +48,9 @@ controller/verify/authorities/stored_documents.py:
     checks: ["not digests"]
     reason: The next line raises an error in any case.
 controller/verify/authorities/x509.py:
+  - function: X509Authority.verify
+    checks: ["refusal.reason.code is not Code.REVOKED", "not self._trust.revoked"]
+    reason: They only choose whether a refusal carries the content. The evidence is refused in any case.
   - function: _is_listed_profile
     checks: ["not profile_arn"]
     reason: A trusted ARN is not empty and does not start with a slash, so an empty name matches none.
