@@ -106,7 +106,7 @@ class ClusterClient:
         self._responses: WeakSet[ClientResponse] = WeakSet()
         self._renewing = asyncio.Lock()
         self._renewed_at = asyncio.get_running_loop().time()  # when the identity was last read
-        self._retry_at = -math.inf  # the end of the latest pause that the API server has asked for
+        self._retry_at = -math.inf  # the end of the latest delay that the API server has asked for
         self.namespace = namespace
         self.context = context
 
@@ -168,8 +168,8 @@ class ClusterClient:
 
         The caller makes one attempt per deadline, and leaves its loop on success. All times are event loop times.
 
-        The first attempt gets `object_timeout` seconds. It times out if a busy API server asks for a longer pause
-        (`Retry-After`). The next attempt then gets `object_timeout` seconds from the end of that pause (`_retry_at`).
+        The first attempt gets `object_timeout` seconds. It times out if a busy API server asks for a longer delay
+        (`Retry-After`). The next attempt then gets `object_timeout` seconds from the end of that delay (`_retry_at`).
         But it must leave `object_timeout` seconds before `deadline`, the end of the admission request, to verify the images.
         """
         clock, timeout = asyncio.get_running_loop().time, self._limits.object_timeout
@@ -180,7 +180,7 @@ class ClusterClient:
             now = clock()
             has_timed_out = attempt_deadline <= now
             # An attempt that failed before its deadline did not lack time, so more time would not help.
-            # `retry_deadline` is in the past if no pause was asked for recently, or if the admission request is nearly over.
+            # `retry_deadline` is in the past if no delay was asked for recently, or if the admission request is nearly over.
             if not has_timed_out or retry_deadline <= now:
                 return
             attempt_deadline = retry_deadline
@@ -284,7 +284,7 @@ class ClusterClient:
         """Send a request, and repeat a read within its timeout while the API server asks for that.
 
         A write is not repeated here. Only the replica that leads (by a Kubernetes Lease) may write, and it could lose the
-        lead during the pause before the repetition.
+        lead during the delay before the repetition.
         """
         now = asyncio.get_running_loop().time
         total_timeout = request.timeout.total  # None for a watch

@@ -27,7 +27,7 @@ Headers = tuple[tuple[str, str], ...]
 
 
 class ApiLogin(ABC):
-    """An API server, its trusted CA, and our login.
+    """An API server, its trusted CA, and our credentials.
 
     Attributes:
         host: The URL of the API server.
@@ -133,7 +133,7 @@ def own_namespace() -> str:
 
 
 def unreadable_token(error: Exception) -> Undecided:
-    """Return the error for a token that cannot be read. It leaves out the text of `error`, which may quote the token."""
+    """Return the error for a token that cannot be read. It leaves out the message of `error`, which may quote the token."""
     return Undecided(Code.UNAUTHORIZED, "the ServiceAccount's token cannot be read", found=type(error).__name__)
 
 

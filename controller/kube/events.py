@@ -116,7 +116,7 @@ class _Written(Struct):
         namespace: Its namespace.
         name: Its name.
         count: How often it happened.
-        written_count: The value of `count` that needs no additional write.
+        written_count: The value of `count` that does not need another write.
         last_seen: When it happened last.
         patched_at: When the count was written last.
         last_seen_timestamp: `last_seen` as a timestamp of the API.

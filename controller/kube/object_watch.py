@@ -67,7 +67,7 @@ class ObjectWatch:
 
     @property
     def is_running(self) -> bool:
-        """Whether it will report all additional changes, or else ask for a list."""
+        """Whether it will report all later changes, or else ask for a list."""
         return self._task is not None and not self._task.done()
 
     @property

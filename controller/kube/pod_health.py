@@ -19,7 +19,7 @@ _LONGEST_MESSAGE: Final = 300
 
 
 class NotReady(Struct, frozen=True):
-    """The reason as a word for metrics and as a text, and the next step if it is known."""
+    """The reason as a word for metrics and as a message, and the next step if it is known."""
 
     reason: str
     why: str
@@ -71,7 +71,7 @@ def not_ready(pod: Mapping[str, Any]) -> NotReady | None:
     if conditions.get("PodScheduled", {}).get("status") == "False":
         describe = f"kubectl describe pod {pod_arguments}"
         return _from_state(conditions["PodScheduled"], "Unschedulable", "it is not scheduled", describe)
-    # The containers are ready, but the Pod is not. Unless a readiness gate explains that, its node has stopped answering:
+    # The containers are ready, but the Pod is not. Unless a readiness gate explains that, its node has stopped responding:
     # the node controller then sets `Ready` to False, and no kubelet updates `ContainersReady`.
     if is_true("ContainersReady") and not spec.get("readinessGates"):
         node = spec.get("nodeName")

@@ -82,11 +82,11 @@ class PolicyWatch:
         self._telemetry = telemetry
         self._compile = compile
         self._use = use
-        # `_run` waits for a change or a retry, pauses to collect more changes, clears both events, and renews the snapshot.
+        # `_run` waits for a change or a retry, waits to collect more changes, clears both events, and renews the snapshot.
         # - `_any_change` is set by every change, and wakes `_run`.
         # - `_needs_compilation` is set by every change except that of a namespace, and by a failed compilation. It is
         #   cleared when a compilation starts.
-        # - `_cluster_change` is set if a change needs a compilation and is not a tenant's. It shortens the pause.
+        # - `_cluster_change` is set if a change needs a compilation and is not a tenant's. It shortens the delay.
         self._needs_compilation = True
         self._any_change = asyncio.Event()
         self._settle_time = Backoff(_SETTLE, _LONGEST_SETTLE)
@@ -192,10 +192,10 @@ class PolicyWatch:
                 retry_pause.reset()
 
     async def _wait_for_more_changes(self) -> None:
-        """Pause, so that a burst of changes is compiled once.
+        """Wait, so that a burst of changes is compiled once.
 
-        The pause grows while changes keep coming, so a busy tenant can make it long. That must not delay a cluster-scoped
-        change. Such a change cuts the pause short: it waits only for a separate pause, which tenants cannot make longer.
+        The delay grows while changes keep coming, so a busy tenant can make it long. That must not delay a cluster-scoped
+        change. Such a change cuts the delay short: it waits only for a separate delay, which tenants cannot make longer.
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(self._settle_time.next()):

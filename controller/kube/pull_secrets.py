@@ -48,7 +48,7 @@ _CACHED_SOURCES: Final = 1024
 _PARSED_SIZE: Final = 4
 """Memory of a parsed docker config, as a multiple of the length of its text."""
 EARLY_READS_PER_NAMESPACE: Final = 120
-"""How many objects of a namespace are read again per minute before their cache time ends. Dry runs get as many again."""
+"""How many objects of a namespace are read again per minute before their cache time expires. Dry runs get as many again."""
 _EARLY_READS: Final = 1200
 """The same for all namespaces together."""
 _EARLY_READERS: Final = 1024
@@ -118,7 +118,7 @@ class PullSecretSources:
 
     async def _read_all(self, workload: Workload, deadline: float, not_before: float) -> tuple[PullSecret, ...]:
         secrets: tuple[PullSecret, ...] = ()
-        # `attempt_deadlines` yields another deadline only if the attempt timed out during a `Retry-After` pause.
+        # `attempt_deadlines` yields another deadline only if the attempt timed out during a `Retry-After` delay.
         for attempt_deadline in self._client.attempt_deadlines(deadline):
             secrets = await self._pull_secrets(workload, attempt_deadline, not_before)
             if not any(secret.read_failure for secret in secrets):

@@ -39,7 +39,7 @@ from controller.policy.compile.references import (
 )
 
 _POLL: Final = 0.75
-"""Seconds between two requests for the same object. For tenants' objects, the shared limits can make the pause longer."""
+"""Seconds between two requests for the same object. For tenants' objects, the shared limits can make the delay longer."""
 _TICK: Final = 0.02
 """Minimum seconds between two checks of which objects are due."""
 _SETTLE: Final = 0.005
@@ -253,9 +253,9 @@ class ReferenceWatch:
             self._woken.set()
 
     def _charge_bytes(self, namespace: str, length: int) -> None:
-        """Pause the requests of a namespace after a response, so that it stays within its equal share of the byte rate.
+        """Delay the requests of a namespace after a response, so that it stays within its equal share of the byte rate.
 
-        With a share of 100 kB per second, a response of 50 kB causes a pause of half a second. Responses with only metadata
+        With a share of 100 kB per second, a response of 50 kB causes a delay of half a second. Responses with only metadata
         count as well, because annotations can be long.
         """
         now = time.monotonic()
@@ -298,7 +298,7 @@ class ReferenceWatch:
         self._report_change(referenced, old_texts)
 
     def _store_failure(self, referenced: ReferencedObject, reason: Reason) -> None:
-        """Note a failed request, and schedule the next one after a pause that doubles. The last copy stays in use."""
+        """Note a failed request, and schedule the next one after a delay that doubles. The last copy stays in use."""
         self._failed(referenced.resource.plural)
         if referenced.failure is None or referenced.failure.code is not reason.code:
             effect = "there is no copy yet" if referenced.confirmed_at is None else "the last copy stays in use"

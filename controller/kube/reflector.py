@@ -91,7 +91,7 @@ class Reflector(Generic[V]):
         client: Sends the requests.
         watched: The objects to copy.
         changed: Called on the event loop after every change of the copy.
-        limits: Limits and pauses.
+        limits: Limits and delays.
         failed: Called after every failure, with the plural of the resource.
 
     Attributes:

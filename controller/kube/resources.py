@@ -49,12 +49,12 @@ class ApiResource(Struct, frozen=True):
 
 
 def is_name(text: object) -> bool:
-    """Return whether the text is a valid object name (an RFC 1123 subdomain)."""
+    """Return whether the string is a valid object name (an RFC 1123 subdomain)."""
     return isinstance(text, str) and len(text) <= _LONGEST_NAME and _NAME.fullmatch(text) is not None
 
 
 def checked_name(text: str) -> str:
-    """Return the text if it is a valid object name.
+    """Return the string if it is a valid object name.
 
     Raises:
         Invalid: `InvalidReference`.

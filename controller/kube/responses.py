@@ -1,7 +1,7 @@
 """Responses of the API server: reading them within limits, and errors for failed requests.
 
 `ClusterClient` reads a body with `read_body`, and the lines of a watch with `read_lines`. A failure is raised as
-`Undecided`: the response is unknown, which must not be taken for an absent object. `what` always describes the request for
+`Undecided`: the result is unknown, which must not be taken for an absent object. `what` always describes the request for
 error messages, such as `GET /api/v1/namespaces`.
 """
 
@@ -57,14 +57,14 @@ class ApiResponse(Struct, frozen=True):
         """Return the JSON object of the response.
 
         Raises:
-            Undecided: The request failed (`Unauthorized`, `RateLimited`, `ClusterError`), or the response is not JSON
-                object.
+            Undecided: The request failed (`Unauthorized`, `RateLimited`, `ClusterError`), or the response is not a
+                JSON object.
         """
         self._check_status()
         return read_object(self.body, self.what)
 
     def shallow_json(self) -> dict[str, Any]:
-        """Return the JSON object of the response, with a text in place of values that are nested too deeply.
+        """Return the JSON object of the response, with a string in place of values that are nested too deeply.
 
         Use it instead of `json` for objects that tenants write; `read_shallow` explains why. It raises the same errors.
         """
@@ -101,7 +101,7 @@ def read_object(raw: bytes, what: str) -> dict[str, Any]:
 
 
 def read_shallow(raw: bytes, what: str) -> dict[str, Any]:
-    """Decode a JSON object, and replace values that are nested too deeply by a text.
+    """Decode a JSON object, and replace values that are nested too deeply by a string.
 
     A tenant can write an object that is nested too deeply. An error would make the whole list unreadable, and skipping the
     object would make it seem absent. With the placeholder, only this object fails validation, and is reported as invalid.

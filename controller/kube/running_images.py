@@ -24,7 +24,8 @@ class RunningImage(Struct, frozen=True):
         reported: The digest in `imageID`; None if there is none.
         is_reported: Whether the kubelet has reported any `imageID`. It does so when it creates the container.
         is_config: Whether `reported` is the digest of the image's configuration, and not of a manifest.
-        is_second_name: Whether `imageID` names another repository than the spec. The spec's repository may lack the digest.
+        is_second_name: Whether `imageID` names another repository than the spec. The spec's repository may be missing the
+            digest.
     """
 
     written: str
@@ -43,7 +44,7 @@ class RunningImage(Struct, frozen=True):
         return f"{self.written.partition('@')[0]}@{digest}"
 
     def needs_confirmation(self, *, is_mirror: bool) -> bool:
-        """Whether the node may run another image than the spec names today, so that only its report counts.
+        """Whether the node may run another image than the spec names today, so that only its report applies.
 
         The tag of a created container was resolved earlier, and may have moved. The spec of a mirror Pod proves nothing.
         """

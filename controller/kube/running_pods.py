@@ -84,7 +84,7 @@ async def list_objects(
     """Yield the objects of one or all namespaces, page by page.
 
     If the API server forgets the list meanwhile (after five minutes, by the compaction of etcd), it continues with the
-    present state. `on_list_version` gets the version of the first page, from which a watch reports what the list has missed.
+    current state. `on_list_version` gets the version of the first page, from which a watch reports what the list has missed.
 
     Raises:
         Undecided: A page has failed in all its `attempts`, or the list has no end.

@@ -3,7 +3,7 @@
 A list of running Pods misses a Pod that was denied, because that Pod does not exist. It also misses the Pod that a
 controller will create next. So the templates of workloads are verified, too, each in the form of a `Pod`.
 
-A workload is *waiting* if it lacks Pods, or is a CronJob. It is *active* if it is waiting, or would replace a lost Pod.
+A workload is *waiting* if it is missing Pods, or is a CronJob. It is *active* if it is waiting, or would replace a lost Pod.
 """
 
 from collections.abc import Mapping

@@ -21,7 +21,7 @@ FIRST_RETRY_PAUSE: Final = 0.2
 """Seconds before the first retry of a failed request."""
 _MAX_DOUBLINGS: Final = 16
 _SHORT_WATCH: Final = 1.0
-"""Seconds. After a watch that ends earlier, even without an error, there is a pause before the next watch."""
+"""Seconds. After a watch that ends earlier, even without an error, there is a delay before the next watch."""
 _STEADY_WATCH: Final = 5.0
 """Seconds after which an open watch counts as working. The API server may take 3 to report that its cache is behind."""
 
@@ -31,7 +31,7 @@ class Gone(Exception):  # noqa: N818 - a request to list again, not an error
 
 
 class RetryPause:
-    """Pauses before the retries of a watch. The pause doubles with each failure, up to `longest` seconds.
+    """Delays before the retries of a watch. The delay doubles with each failure, up to `longest` seconds.
 
     A random part of it is left out, so that replicas do not retry at the same time.
     """
@@ -41,7 +41,7 @@ class RetryPause:
         self._failures = 0
 
     def reset(self) -> None:
-        """Start with the shortest pause again, after a success."""
+        """Start with the shortest delay again, after a success."""
         self._failures = 0
 
     def next(self) -> float:
@@ -64,7 +64,7 @@ class Watch:
 
     Args:
         client: Sends the requests.
-        limits: Limits and pauses.
+        limits: Limits and delays.
         path: The path of the collection.
         query: The selector of the list.
         accept: The media type to request.
@@ -78,7 +78,7 @@ class Watch:
     Attributes:
         interruption: The last failure since the watch has last worked; None without one.
         version: The `resourceVersion` from which the watch continues.
-        pause: The pauses before retries. They grow until the watch works again.
+        pause: The delays before retries. They grow until the watch works again.
     """
 
     def __init__(
@@ -121,7 +121,7 @@ class Watch:
         """Watch from the version of a list on, and return when a new list is needed.
 
         That is the case if the version is lost, after an invalid event, after each `limits.watchResume` of an interruption,
-        and if `needs_list` says so before an additional request.
+        and if `needs_list` says so before another request.
         """
         self.version, listed_at = version, time.monotonic()
         for earlier_requests in itertools.count():

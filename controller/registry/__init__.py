@@ -7,7 +7,7 @@ Start with `discovery.py` for the places of evidence, and with `client.py` for a
 
 Terms that the whole package uses:
 - *Evidence* is the signatures and attestations that are stored beside an image.
-- A `Source` is the interface for reading manifests, blobs and referrers, from registries or from recorded responses.
+- A `Source` is the interface for reading manifests, blobs and referrers, from registries or from a recording.
 - `Refused` is a final error about the content. `Undecided` means that there was no usable response, so the result is
   unknown.
 """

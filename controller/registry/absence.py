@@ -4,7 +4,7 @@ Two kinds of registries respond with 403 for a tag:
 
 - Artifactory: the tag does not exist, and the login may not read every repository behind a virtual repository
   (https://github.com/google/go-containerregistry/pull/1691, https://github.com/sigstore/cosign/issues/2973);
-- Amazon ECR and similar registries: the login has expired or lacks the right
+- Amazon ECR and similar registries: the login has expired or does not have the permission
   (https://docs.aws.amazon.com/AmazonECR/latest/userguide/common-errors-docker.html#error-403).
 
 Only with the first kind can the same login read the image's manifest in the same repository. `LoginProof` requests that
@@ -75,7 +75,7 @@ class LoginProof:
     """Proves that the login can read an image, by requesting the image's manifest. That request is the *proof*.
 
     A *read* is a request for an evidence tag or for the referrers. Several reads run at the same time, and share a proof.
-    The proof must be sent after the 403 answers that it explains: an earlier proof could succeed just before the login
+    The proof must be sent after the 403 responses that it explains: an earlier proof could succeed just before the login
     expires, and a 403 for the expired login would be taken for "absent". So:
 
     1. `reading` counts a read as *open*, and discards earlier proofs.
@@ -148,7 +148,7 @@ class LoginProof:
             self._open_read()
 
     def _is_from_registry(self, answer: Response) -> bool:
-        """Return whether the request went to the registry itself, and the registry itself answered.
+        """Return whether the request went to the registry itself, and the registry itself responded.
 
         A mirror may redirect to the registry. Such a request carries the mirror's login, so its response proves nothing.
         """
@@ -186,7 +186,7 @@ class LoginProof:
             try:
                 answer = await self._request_manifest(sent_as)
             except Refused as error:
-                if is_block(error):  # the registry blocks the image, which is a final response for the caller
+                if is_block(error):  # the registry blocks the image, which is a final result for the caller
                     raise
                 return None  # the response is too long, for instance: it proves nothing
             if answer.good:

@@ -1,6 +1,6 @@
 """Recognize the responses by which a registry blocks content on purpose. Such a response is final, and is not an outage.
 
-Example: Harbor responds with 412 for an image that violates the vulnerability rule of its project. Only answers that a
+Example: Harbor responds with 412 for an image that violates the vulnerability rule of its project. Only responses that a
 public source documents are recognized (`_RULES`). After every other error, the result stays unknown.
 """
 
@@ -40,8 +40,8 @@ _RULES: Final = (
 
 def check_not_blocked(answer: Response, what: str) -> None:
     """Raise `Refused` (`BlockedByRegistry`) if the response blocks the content that `what` names."""
-    # Responses of the referrers API (`…/referrers/DIGEST`) are skipped. A 405 there means that the registry lacks that API,
-    # and must not be mistaken for Azure's 405 for a locked image.
+    # Responses of the referrers API (`…/referrers/DIGEST`) are skipped. A 405 there means that the registry does not have
+    # that API, and must not be mistaken for Azure's 405 for a locked image.
     if answer.good or answer.url.parent.name == "referrers":
         return
     for rule in _RULES:

@@ -24,7 +24,7 @@ def predicted_payload(layer: Descriptor, repository: Repository, image: Digest) 
     Each known spelling is tried, and accepted only if it has the size and the digest of `layer`. Names and digests contain
     no character that JSON escapes.
     """
-    # The spellings: Docker Hub as `docker.io` or `index.docker.io`, the name with or without `@DIGEST`, and the member
+    # The spellings: Docker Hub as `docker.io` or `index.docker.io`, the name with or without `@DIGEST`, and the field
     # `optional` as `null` or `{}`.
     hosts = [repository.registry]
     if repository.registry == DEFAULT_REGISTRY:

@@ -121,7 +121,7 @@ class Search:
     async def read_place(self, repository: Repository, place: Place) -> Discovery:
         """Fetch the evidence in one place, and close the search. Among the referrers, it reads all kinds of the search.
 
-        A search for signatures alone leaves the referrers that are labeled as attestations to further rounds. So an image
+        A search for signatures alone leaves the referrers that are labeled as attestations to later rounds. So an image
         with a year of nightly scans costs a signature policy no more requests than an image without scans.
         """
         try:
@@ -190,7 +190,7 @@ class Search:
             check_not_index(manifest, what)
         except SigwardError as error:
             is_too_long = error.reason.code is Code.LIMIT_EXCEEDED
-            # `Refused` is a final response: the tag has no usable evidence. An empty listing tells the cache that the
+            # `Refused` is a final result: the tag has no usable evidence. An empty listing tells the cache that the
             # earlier layers are deleted. That would be wrong for a manifest that is too long, which may still contain them.
             if isinstance(error, Refused) and not is_too_long:
                 self._on_listing(Listed(repository, self._digest, suffix, {}))
@@ -246,7 +246,7 @@ class Search:
                 entries.append(_referrer_entry(repository, referrer, listed))
         limit_name, limit = "limits.referrersPerImage", self._limits.referrers_per_image
         wants_attestations = EvidenceKind.ATTESTATIONS in self._evidence_kinds
-        # Additional rounds must be able to read what this round leaves to them.
+        # Later rounds must be able to read what this round leaves to them.
         postpones_attestations &= len(entries) <= limit * (self._limits.evidence_rounds - 1)
         findings = await self._read_newest(
             entries,

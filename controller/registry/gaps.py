@@ -20,8 +20,8 @@ def gap_for_manifest(entry: UnreadEntry, error: SigwardError) -> Gap:
 def gap_for_referrers(source: str, error: SigwardError) -> Gap:
     """Return the gap for a listing of referrers that could not be read.
 
-    A single bad referrer can get the whole listing refused, and so hide the remaining referrers. But a response that is no
-    listing at all, such as a web page, hides nothing.
+    A single bad referrer can get the whole listing refused, and so hide the remaining referrers. But a response that is not
+    a listing at all, such as a web page, hides nothing.
     """
     is_no_listing = error.reason.trait is Trait.NO_LISTING
     return gap_for_error(source, error, hides_attestations=isinstance(error, Refused) and not is_no_listing)

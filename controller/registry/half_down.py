@@ -39,7 +39,7 @@ def check_not_half_down(answer: Response, what: str) -> None:
 
 def _problem(answer: Response) -> str:
     if answer.has_empty_challenge:
-        # Harbor responds so to every error in looking up the project, also to "project NAME not found".
+        # Harbor responds this way to every error in looking up the project, also to "project NAME not found".
         code, message = _first_error(answer)
         sign = _DATABASE_FAILURE.match(message)
         if code == "UNAUTHORIZED" and sign and not _could_be_echo(sign[0], answer.sent_as.login):
@@ -48,7 +48,7 @@ def _problem(answer: Response) -> str:
         if _UNKNOWN_SERVICE_KEY.fullmatch(answer.body):
             return "does not accept its own tokens, because its service key has expired"
     elif answer.status == HTTPStatus.METHOD_NOT_ALLOWED:
-        # From the referrers API, a 405 otherwise means that the registry lacks that API, and so lists nothing.
+        # From the referrers API, a 405 otherwise means that the registry does not have that API, and so lists nothing.
         code, message = _first_error(answer)
         if code == "DENIED" and message.startswith(_READ_ONLY) and not _could_be_echo(_READ_ONLY, answer.sent_as.login):
             return "is in read-only mode, in to which its proxy cache does not respond"

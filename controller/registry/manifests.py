@@ -2,7 +2,7 @@
 
 If one program reads a document as an image and another reads it as an index, the checked image may differ from the running
 image (CVE-2021-41190). This is possible because the image specification allows documents without `mediaType` and with
-unknown members, and because Go programs ignore the case of member names.
+unknown fields, and because Go programs ignore the case of field names.
 """
 
 import re
@@ -24,11 +24,11 @@ _FALLBACK_TAG_CHARACTERS: Final = 64
 _BLAKE3: Final = re.compile(r"blake3:[0-9a-f]{64}")
 """A valid digest that Sigward cannot compute (image specification, "Registered algorithms")."""
 
-# Members that show the kind of a document. An image or index that has a member of another kind is ambiguous.
+# Fields that show the kind of a document. An image or index that has a field of another kind is ambiguous.
 _IMAGE_ONLY: Final = frozenset({"config", "layers"})
 _INDEX_ONLY: Final = frozenset({"manifests"})
 _OTHER_KINDS: Final = frozenset({"fsLayers", "history", "signatures", "blobs"})
-"""The first three members belong to Docker schema 1, and `blobs` belongs to an OCI artifact manifest."""
+"""The first three fields belong to Docker schema 1, and `blobs` belongs to an OCI artifact manifest."""
 
 
 def _by_folded_name(*names: str) -> Mapping[str, str]:
@@ -44,7 +44,7 @@ _DESCRIPTOR_NAMES: Final = _by_folded_name(
 )
 _PLATFORM_NAMES: Final = _by_folded_name("architecture", "os", "os.version", "os.features", "variant", "features")
 IN_FALLBACK_TAG: Final = "sigwardInFallbackTag"
-"""The member that keeps `Descriptor.in_fallback_tag` in a listing that Sigward has written."""
+"""The field that keeps `Descriptor.in_fallback_tag` in a listing that Sigward has written."""
 IN_BOTH_LISTINGS: Final = "sigwardInBothListings"
 """The same for `Descriptor.in_both_listings`."""
 LISTED_BY: Final = "sigwardListedBy"
@@ -107,7 +107,7 @@ def fallback_tag(digest: Digest) -> str:
 
 
 def _decode_document(raw: bytes, limits: Limits, what: str) -> dict[str, Any]:
-    """Decode a manifest or listing within the limits, and check the names of its members and its `schemaVersion`."""
+    """Decode a manifest or listing within the limits, and check the names of its fields and its `schemaVersion`."""
     if len(raw) > limits.manifest_bytes:
         raise over_limit(what, "limits.manifestBytes", limits.manifest_bytes, len(raw))
     # Parsed, a document such as `[{},{},…]` needs forty times its length in memory. So its values are counted first. Every
@@ -134,9 +134,9 @@ def over_limit(what: str, name: str, limit: int, found: int | str) -> Refused:
 
 
 def _check_image_or_index(document: Mapping[str, Any], content_media_type: str) -> None:
-    """Refuse a document unless its members show either an image or an index, and its media type agrees with them.
+    """Refuse a document unless its fields show either an image or an index, and its media type agrees with them.
 
-    The media type is the member `mediaType`, or else `content_media_type` from the Content-Type header.
+    The media type is the field `mediaType`, or else `content_media_type` from the Content-Type header.
     """
     declared_type = strict_json.optional_string_member(document, "mediaType", "manifest")
     is_supported_type = declared_type in media_types.IMAGES or declared_type in media_types.INDEXES
@@ -198,7 +198,7 @@ def _read_artifact(document: Mapping[str, Any], digest: Digest, raw: bytes, limi
 def _read_index(document: Mapping[str, Any], digest: Digest, raw: bytes, limits: Limits, content_type: str) -> Manifest:
     """Read an index. BLAKE3 digests are listed as `unsupported`. An index that has only BLAKE3 entries is refused."""
     children = _read_descriptors(document, "manifests", "index", limits.manifest_layers, limit_name="limits.manifestLayers")
-    entries = document["manifests"] or ()  # the member may be null
+    entries = document["manifests"] or ()  # the field may be null
     unsupported = tuple(entry["digest"] for entry in entries if _has_blake3_digest(entry))
     if unsupported and not children:
         raise unsupported_digest(unsupported[0])
@@ -242,7 +242,7 @@ def _read_descriptors(
 def _has_blake3_digest(entry: Any) -> bool:
     """Whether a descriptor has a BLAKE3 digest, so that it is skipped.
 
-    Such a descriptor is still refused if it also has a member such as `Digest`: a Go program could use that member instead.
+    Such a descriptor is still refused if it also has a field such as `Digest`: a Go program could use that field instead.
     """
     digest = entry.get("digest") if isinstance(entry, dict) else None
     if not isinstance(digest, str) or not _BLAKE3.fullmatch(digest):

@@ -19,7 +19,7 @@ _ERROR_DOCUMENT: Final = re.compile(rb'\s*\{\s*"errors"\s*:\s*\[')
 async def after_redirect(transport: RegistryTransport, call: Call, answer: Response) -> Response:
     """Return the response to use for a request that was redirected to another host, and got a 401 or 404 there.
 
-    If that host is a registry, its challenge is responded with an anonymous token: the credentials are for the first host.
+    If that host is a registry, its challenge is answered with an anonymous token: the credentials are for the first host.
 
     Raises:
         Undecided: The 404 does not prove absence, or the token service gave no token.
@@ -32,8 +32,8 @@ async def after_redirect(transport: RegistryTransport, call: Call, answer: Respo
                 transport.authenticator.drop_token(header)
             # `sent_as` must keep naming the first host and its credentials. Callers compare it with the host that responded.
             answer = replace(repeated, sent_as=answer.sent_as)
-    # A 404 that does not prove absence is an error. A HEAD is exempt: its response has no body to judge by, so the caller
-    # repeats the request with GET, and that answer is checked here.
+    # A 404 that does not prove absence is an error. A HEAD is exempt: its response has no body to check, so the caller
+    # repeats the request with GET, and that response is checked here.
     if answer.status == HTTPStatus.NOT_FOUND and not call.head and not _proves_absence(call, answer):
         raise undecided(answer, call.what)
     return answer

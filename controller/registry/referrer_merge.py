@@ -1,7 +1,7 @@
 """Join the listings of referrers (ADR 0087). No I/O.
 
-A referrer is read if any listing that responds calls it evidence. A listing of the registry that fails counts with its last
-response. So a listing can add a referrer or a kind of evidence, and never take one away.
+A referrer is read if any available listing calls it evidence. If a listing of the registry fails, its last response is
+used. So a listing can add a referrer or a kind of evidence, and never take one away.
 """
 
 from collections.abc import Sequence

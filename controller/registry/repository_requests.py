@@ -108,7 +108,7 @@ class RepositoryRequests(Struct, frozen=True):
         # The response to a HEAD has no body, and so needs no limit.
         call = Call(self.endpoint, url, what, limit=0, limit_name="", accept=media_types.ACCEPT_MANIFEST, head=True)
         answer = await self._send(call)
-        # A "final" answer is an error that a GET would only repeat. Any other unusable answer leads to the GET at the end.
+        # A "final" response is an error that a GET would only repeat. Any other unusable answer leads to the GET at the end.
         if answer.is_final_for_head:
             if answer.absent:
                 await self.confirm_absence(answer, tag, what)
@@ -206,7 +206,7 @@ class RepositoryRequests(Struct, frozen=True):
 
         `path` is a path below the repository, or a complete URL. By default, the response may be as long as a manifest.
         The request carries the token of `sent_as`, by default the current token of the login. `see_other` says whether a
-        redirect with status 303 is followed. `limit_name` names the limit in the error for a longer answer.
+        redirect with status 303 is followed. `limit_name` names the limit in the error for a longer response.
         """
         url = self.url_of(path) if isinstance(path, str) else path
         if limit is None:

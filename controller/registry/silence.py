@@ -1,4 +1,4 @@
-"""Establishes that a registry's hosts do not respond at all, and notices when they answer again (ADR 0057).
+"""Establishes that a registry's hosts do not respond at all, and notices when they respond again (ADR 0057).
 
 A *probe* is `GET /v2/` without a login. Every HTTP status is a response, also 401, 429 and 503. Probes have their own
 connections and queues, so that a tenant (a namespace) cannot make a host look silent by filling the queues with requests.
@@ -78,7 +78,7 @@ class _ProbedHost:
 
 
 class SilentHosts:
-    """Probes the hosts of slow registries until they answer.
+    """Probes the hosts of slow registries until they respond.
 
     Args:
         settings: Registries and limits. A probe waits for only half of `limits.readTimeout`, so that the probes fail
@@ -126,7 +126,7 @@ class SilentHosts:
         return True
 
     def is_host_silent(self, name: str) -> bool:
-        """Whether a single host is silent, such as a registry whose mirrors answer."""
+        """Whether a single host is silent, such as a registry whose mirrors respond."""
         host = self._hosts.get(name)
         if host is None or not host.is_silent:
             return False

@@ -1,8 +1,8 @@
 """Tell zot's 404 during a failure of its storage from a deletion (ADR 0088).
 
 zot takes every error of its storage for a missing repository. It then responds with 404 `NAME_UNKNOWN` for manifests, and
-lists no referrers. Only its catalog fails openly, with 500. A deleted image or signature is `MANIFEST_UNKNOWN`, and counts
-at once.
+lists no referrers. Only its catalog fails openly, with 500. A deleted image or signature is `MANIFEST_UNKNOWN`, and takes
+effect at once.
 
 The catalog is requested only for a known image, whose earlier evidence the 404 would erase. So an invented name costs no
 request, and cannot become an outage.
@@ -47,7 +47,7 @@ async def may_hide_known_image(answer: Response, name: Digest | str, had_content
 async def check_storage(
     transport: RegistryTransport, endpoint: Endpoint, repository: Repository, answer: Response, what: str
 ) -> None:
-    """Raise `Undecided` (`RegistryError`) if a 404 is due to the storage. If that cannot be shown, the 404 stands.
+    """Raise `Undecided` (`RegistryError`) if a 404 is due to the storage. If that cannot be shown, the 404 remains.
 
     Both requests carry the header that got the 404, and answer no challenge: the credentials need no right to the catalog.
     """
@@ -56,7 +56,7 @@ async def check_storage(
 
     async def get(call: Call) -> Response | None:
         try:
-            # The registry has just answered, so a timeout here must not count as an outage.
+            # The registry has just responded, so a timeout here must not count as an outage.
             with current_requesters().waiting(CONFIRMING_ABSENCE):
                 return await transport.fetch(call)
         except SigwardError as error:

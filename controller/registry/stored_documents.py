@@ -166,8 +166,8 @@ class DocumentSearch:
         results = await self._read_manifests(manifests)
         if self._index_signatures and self._index_signatures.older_referrers:
             # The index has older referrers, so it may have a signature that was not fetched. `_read_older_signatures` pairs
-            # such a signature only with the manifests of the first round. The manifests of this later round may thus lack a
-            # signature for good, and their results get a gap that no round closes.
+            # such a signature only with the manifests of the first round. The manifests of this later round may thus be
+            # missing a signature for good, and their results get a gap that no round closes.
             gap = _without_entries(self._index_signatures.older_referrers)
             results = {entry_id: replace(result, gaps=(*result.gaps, gap)) for entry_id, result in results.items()}
         if older_referrers := [entry for entry in entries if is_holder_signature_entry(entry.listed)]:

@@ -1,7 +1,7 @@
 """Send HTTP requests to registries. No other module opens connections to them.
 
 Body length, time, redirects and repetitions are limited. `addresses.py` decides which addresses may be called. A redirect to
-another origin does not receive the credentials. `fetch` returns answers with any status; the caller interprets the status.
+another origin does not receive the credentials. `fetch` returns responses with any status; the caller interprets the status.
 
 `fetch` repeats a request, `_follow_redirects` follows its redirects, and `_exchange` sends a single HTTP request, after
 `_request_slot` has queued it fairly among namespaces.
@@ -96,7 +96,7 @@ class RegistryTransport:
         resolver: Resolves names; by default the system's resolver. The transport closes it.
         report_quota: Receives the quotas that registries announce.
         on_answer: Receives the host of every response, whatever its status.
-        is_silent: Whether a host is known not to answer at all (`silence.py`).
+        is_silent: Whether a host is known not to respond at all (`silence.py`).
         extends_rejections: The argument `extends` of `RejectedPasswords`. Only the operator sets it.
     """
 
@@ -250,7 +250,7 @@ class RegistryTransport:
         except (ClientError, OSError, ValueError) as error:  # TimeoutError is an OSError
             log_result(type(error).__name__)
             # Four causes are raised, in this order: a delay in Sigward's own queues, its lag, a failure of the proxy, and an
-            # error that a repetition would not cure. Anything else is a broken connection, which `fetch` may repeat.
+            # error that a repetition would not fix. Anything else is a broken connection, which `fetch` may repeat.
             # The timeouts for connecting and reading start after the queue, so an earlier wait has taken none of their time.
             timeout = self.limits.lookup_timeout if sent is None or lookup_time.expired() else now() - sent
             failure = busy_error(call, host, error, lookup.requesters, timeout=timeout, has_left_queue=sent is not None)

@@ -53,7 +53,7 @@ class SignedContent(Struct, frozen=True):
         claim: Whether they are a signature or an attestation.
         predicate_type: The predicate type of a statement.
         predicate: The predicate of an attestation.
-        statement: Additional members of an attestation, by their names in the CEL expressions of policies.
+        statement: Additional fields of an attestation, by their names in the CEL expressions of policies.
         annotations: The signed annotations with string values.
         payload_sha256: The SHA-256 (hex) of an attestation's bytes.
         problem: Why an attestation is malformed. Then only its type and its subject are known.

@@ -1,7 +1,7 @@
 """Read the repository that a signature names. It matters only to policies that set the field `signature.signedName`.
 
-An invalid name is not an error here: images may be copied, so a signature counts whatever its name, unless a policy asks for
-it.
+An invalid name is not an error here: images may be copied, so a signature is accepted whatever its name, unless a policy
+asks for it.
 
 `signed_content.py` calls both functions. `shared` returns one object for equal sets, because many cached results name the
 same repository.

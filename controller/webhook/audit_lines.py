@@ -18,7 +18,7 @@ _REMEMBERED_REPORTS: Final = 1024
 
 
 class PolicyDetails:
-    """Writes the member `policies` of an image, only once for a cached report that admits it."""
+    """Writes the field `policies` of an image, only once for a cached report that admits it."""
 
     def __init__(self) -> None:
         # By the identity of `Report.policies`, which all copies of a cached report share. The entry keeps this tuple alive,
@@ -26,7 +26,7 @@ class PolicyDetails:
         self._remembered: dict[int, tuple[object, list[dict[str, Any]]]] = {}
 
     def of(self, report: Report) -> list[dict[str, Any]]:
-        """Return the member. The caller must not change it."""
+        """Return the field. The caller must not change it."""
         if known := self._remembered.get(id(report.policies)):
             return known[1]
         details = [_policy(result) for result in report.policies]

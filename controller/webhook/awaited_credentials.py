@@ -148,7 +148,7 @@ def _will_match_pods(
 
 
 def _tells_pods_from_template(policy: CompiledPolicy, reference: Reference) -> bool:
-    """Whether a policy selects by something that a Pod has and its template lacks: the digest, or a controller's label."""
+    """Whether a policy selects by something that a Pod has and its template does not have: the digest, or a controller's label."""
     scope = policy.scope
     if scope.conditions and not reference.digest and not _CHANGED_BY_PINNING.isdisjoint(policy.cel_variables):
         return True

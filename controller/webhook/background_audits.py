@@ -3,8 +3,8 @@
 No evidence can deny such an image, so the response to the API server need not wait for a slow registry.
 
 `handler.py` first gets a *provisional* report for such an image, which says that it was not evaluated. The real evaluation
-starts as a task. If it ends within `limits.auditWait`, its reports are used for the response. Otherwise the response uses
-the provisional reports, and `handler.py` writes the request's line in the audit log when the task ends.
+starts as a task. If it finishes within `limits.auditWait`, its reports are used for the response. Otherwise the response
+uses the provisional reports, and `handler.py` writes the request's line in the audit log when the task finishes.
 """
 
 import asyncio

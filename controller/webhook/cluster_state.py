@@ -125,7 +125,7 @@ class ReplicaCluster:
         name = workload.namespace
         if not needs_namespace(snapshot, name):
             return snapshot
-        # Usually there is one attempt. Another follows if the API server has asked for a pause and there is time left.
+        # Usually there is one attempt. Another follows if the API server has asked for a delay and there is time left.
         for attempt_deadline in self._client.attempt_deadlines(deadline):
             with suppress(SigwardError):
                 namespace = await self._namespace_lookups.join(

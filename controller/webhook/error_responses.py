@@ -30,7 +30,7 @@ def deny(error: BaseException, uid: str, help_text: str, telemetry: Telemetry) -
 
 
 def reject(error: BaseException, telemetry: Telemetry) -> web.Response:
-    """Answer a request without a readable uid: HTTP 400, which the API server counts as a failed call."""
+    """Respond to a request without a readable uid: HTTP 400, which the API server counts as a failed call."""
     if isinstance(error, SigwardError):
         telemetry.admission_errors.labels(error.reason.code).inc()
         message = clean(str(error), MAX_MESSAGE)
@@ -46,5 +46,5 @@ def reject(error: BaseException, telemetry: Telemetry) -> web.Response:
 
 
 def plain_text(status: HTTPStatus, text: str) -> web.Response:
-    """Answer with a line of text instead of an AdmissionReview."""
+    """Respond with a line of text instead of an AdmissionReview."""
     return web.Response(status=status, text=f"{text}\n")

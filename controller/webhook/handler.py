@@ -1,7 +1,7 @@
-"""The webhook: answers the AdmissionReviews of the API server.
+"""The webhook: responds to the AdmissionReviews of the API server.
 
-Every request is responded with a verdict under its uid, whatever fails in between. If the uid is unreadable, the response is
-HTTP 400. The response is never HTTP 500, and an error never admits. Only this module catches all exceptions.
+Every request gets a response with a verdict under its uid, whatever fails in between. If the uid is unreadable, the response
+is HTTP 400. The response is never HTTP 500, and an error never admits. Only this module catches all exceptions.
 
 `/mutate` *pins* images: it adds the digest to `app:1`. `/validate` admits or denies images. `/policies` checks policies.
 A `Subject` is an image in a request, and a `Snapshot` is the current set of compiled policies.
@@ -74,7 +74,7 @@ class _Call(Struct):
 
 
 class AdmissionHandler:
-    """Answers `/validate`, `/mutate` and `/policies`.
+    """Responds to `/validate`, `/mutate` and `/policies`.
 
     Args:
         evaluator: Evaluates the images.
@@ -112,7 +112,7 @@ class AdmissionHandler:
         self._policy_reviews.close()
 
     async def __call__(self, request: web.BaseRequest) -> web.Response:
-        """Answer a request."""
+        """Respond to a request."""
         path = request.path
         if path not in self._routes:
             return error_responses.plain_text(HTTPStatus.NOT_FOUND, "no such path")
@@ -155,7 +155,7 @@ class AdmissionHandler:
         if call.pending_audit is None:
             self._record(call, header, answer, seconds)
         else:
-            # Answer at once, but write the audit line only when the background evaluation has its results.
+            # Respond at once, but write the audit line only when the background evaluation has its results.
             call.pending_audit.task.add_done_callback(lambda _: self._record(call, header, answer, seconds))
         return web.Response(body=encode(call.header, answer), content_type="application/json")
 

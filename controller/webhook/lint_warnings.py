@@ -53,7 +53,7 @@ class LintWarnings:
     """Lints valid objects before they are stored.
 
     Cluster-scoped objects have a separate worker, so that tenants cannot delay them. All namespaces share a second worker.
-    While an object of a namespace is being linted, additional objects of that namespace get no warnings. Their findings
+    While an object of a namespace is being linted, other objects of that namespace get no warnings. Their findings
     appear only in their status.
     """
 
@@ -157,7 +157,7 @@ def _with_stored_texts(fetched: Document, stored: Sequence[Document]) -> Documen
 
 
 def _with_creation_timestamp(document: Document, now: float) -> Document:
-    """Return the object with a `creationTimestamp`. A new object may lack it, and a TrustException needs it to compile."""
+    """Return the object with a `creationTimestamp`. A new object may not have it, and a TrustException needs it to compile."""
     metadata = document.value["metadata"]
     created = metadata.get("creationTimestamp") or datetime.fromtimestamp(now, UTC).isoformat(timespec="seconds")
     return Document({**document.value, "metadata": {**metadata, "creationTimestamp": created}})

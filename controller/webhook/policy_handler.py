@@ -120,7 +120,7 @@ class PolicyReviews:
             return await asyncio.get_running_loop().run_in_executor(thread, self._check, review)
 
     def _may_wait(self, namespace: str) -> bool:
-        """Whether an additional review may wait for a unit. The number is limited, because a review stays in memory."""
+        """Whether another review may wait for a unit. The number is limited, because a review stays in memory."""
         if not namespace or self._waiting_reviews >= self._limits.policy_reviews_in_flight:
             return False
         return self._namespaced_budget.queued(namespace) < self._max_waiting_per_namespace
@@ -243,7 +243,7 @@ class PolicyReviews:
         return f"spec.namespaceModes: there is no namespace {shorten(unknown)}" if unknown else ""
 
     def _check_exception_count(self, exception: TrustException) -> None:
-        """Refuse an additional unexpired exception beyond the limit. If it were stored, it could displace one in force."""
+        """Refuse another unexpired exception beyond the limit. If it were stored, it could displace one in force."""
         snapshot, now, allowed = self._snapshot(), self._clock(), self._limits.exceptions
         if snapshot is None or exception.until <= now:
             return
@@ -254,7 +254,7 @@ class PolicyReviews:
             raise Invalid(Code.LIMIT_EXCEEDED, "no additional TrustException is allowed in the cluster", expected=expected)
 
     def _check_feed_count(self, document: Document) -> None:
-        """Refuse an additional feed beyond the limit. If it were stored, it could displace a feed that is in use."""
+        """Refuse another feed beyond the limit. If it were stored, it could displace a feed that is in use."""
         snapshot, allowed = self._snapshot(), self._limits.advisory_feeds
         if snapshot is not None and document.name not in snapshot.feeds and len(snapshot.feeds) >= allowed:
             expected = f"at most {allowed} (limits.advisoryFeeds)"

@@ -253,10 +253,10 @@ class Replica:
         return await self._evaluator.evaluate(subjects, snapshot, deadline)
 
     async def stop(self, *, wait: bool = True) -> None:
-        """Report that the replica is not ready, answer the remaining requests, and stop.
+        """Report that the replica is not ready, respond to the remaining requests, and stop.
 
         Args:
-            wait: Whether to keep answering for `limits.lameDuck` seconds, until the API servers have noticed the stop.
+            wait: Whether to keep responding for `limits.lameDuck` seconds, until the API servers have noticed the stop.
         """
         self._stopping = True
         await self._admission.drain(wait=wait)
@@ -271,7 +271,7 @@ class Replica:
         await self._health.stop()
 
     def _on_verdict(self, review: Review, reports: Sequence[Report], line: Mapping[str, Any]) -> None:
-        """Send notifications and write Events for an answered review. `line` holds the fields of its audit log line."""
+        """Send notifications and write Events for a completed review. `line` holds the fields of its audit log line."""
         try:
             if self._notifier is not None and not line["allowed"]:
                 self._notifier.notify("Refused", line)

@@ -1,4 +1,4 @@
-"""Finds a sudden rise of refused requests in a namespace. Each replica counts the requests that it responds.
+"""Finds a sudden rise of refused requests in a namespace. Each replica counts the requests that it handles.
 
 A rise is at least 30 refusals within 10 minutes, at a rate at least 5 times that of the hour before. Example: after 60
 refusals in an hour, which is 10 per 10 minutes, it takes 50.
@@ -19,7 +19,7 @@ _MIN_FACTOR: Final = 5
 
 class _Refusals(Struct):
     by_minute: Counter[int] = field(default_factory=Counter)
-    quiet_until: int = 0  # the minute before which no additional rise is reported
+    quiet_until: int = 0  # the minute before which no other rise is reported
 
 
 class RefusalRise:

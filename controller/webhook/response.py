@@ -35,7 +35,8 @@ def build_response(reports: Sequence[Report], general_help: Help = NO_HELP, refu
     return ReviewResponse(allowed=Verdict.DENY not in verdicts, message=refusal, has_lines=True, warnings=lines, audit=audit)
 
 
-# The Pods of a workload arrive together and get the same texts. The cache is small, because it keeps its reports in memory.
+# The Pods of a workload arrive together and get the same messages. The cache is small, because it keeps its reports in
+# memory.
 @lru_cache(maxsize=8)
 def _texts(reports: tuple[Report, ...], general_help: Help, refusal_ttl: float) -> tuple[str, tuple[str, ...]]:
     denied = [report for report in reports if report.verdict is Verdict.DENY]

@@ -45,7 +45,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
     Connections are kept open for many requests, but not longer than `limits.connectionAge`.
 
     Args:
-        handler: Answers requests.
+        handler: Responds to requests.
         context: TLS.
         limits: `connection_age`, `lame_duck`, `drain` and the sizes.
     """
@@ -125,7 +125,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         """Stop without failing a request. The process must already report that it is not ready.
 
         API servers keep sending requests for a while after this process has begun to stop. So for `limits.lame_duck` seconds
-        all requests are still answered, and every response closes its connection. Then no new connection is accepted, and
+        all requests are still served, and every response closes its connection. Then no new connection is accepted, and
         requests in progress have `limits.drain` seconds.
 
         Args:

@@ -12,7 +12,7 @@ from controller.base.units import duration
 _MAX_QUERY: Final = 256
 """Longest query that is read, in characters. The API server's query is `timeout=10s`."""
 _ANSWER_FACTOR: Final = 2
-"""Answering the requests of a burst takes up to this many times as long as reading them."""
+"""Responding to the requests of a burst takes up to this many times as long as reading them."""
 _LARGEST_MARGIN_SHARE: Final = 0.9
 
 
@@ -30,7 +30,7 @@ def read_timeout(query: str, limits: Limits) -> tuple[float, float]:
 def margin_for_lag(total: float, unread: float) -> float:
     """Return how many of `total` seconds a lagging replica cannot use, if the request may have been `unread` so long.
 
-    The API server's time has been running meanwhile, and the response will wait behind other answers.
+    The API server's time has been running meanwhile, and the response will wait behind other responses.
     """
     return min(unread * (1 + _ANSWER_FACTOR), total * _LARGEST_MARGIN_SHARE)
 

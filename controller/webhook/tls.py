@@ -96,7 +96,7 @@ def server_context(client_ca: Path | None) -> ssl.SSLContext:
 @contextlib.contextmanager
 def _memory_file(content: bytes) -> Iterator[str]:
     """Return the path of a file that exists only in memory (Linux), because OpenSSL reads only files."""
-    has_memfd = hasattr(os, "memfd_create")  # builds of Python for old C libraries lack it
+    has_memfd = hasattr(os, "memfd_create")  # builds of Python for old C libraries do not have it
     with os.fdopen(os.memfd_create("pem"), "wb") if has_memfd else tempfile.TemporaryFile(dir="/dev/shm") as file:
         file.write(content)
         file.flush()

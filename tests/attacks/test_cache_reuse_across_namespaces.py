@@ -99,7 +99,7 @@ async def test_a_validation_that_reads_the_request_is_evaluated_for_each_request
 async def test_an_error_does_not_get_the_cached_result_of_a_missing_field(
     registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, *, warmed: bool
 ) -> None:
-    """`has(a.b.c)` is false where `a.b` lacks `c`, and an error where `a` lacks `b`."""
+    """`has(a.b.c)` is false where `a.b` does not have `c`, and an error where `a` does not have `b`."""
     image = images.image("shop/web", "1")
     signer.attest(image, RELEASE, predicate_type=TYPE, predicate={})
     policies = snapshot(with_validation("!has(object.spec.securityContext.privileged)"))

@@ -98,7 +98,7 @@ async def test_constant_changes_by_a_tenant_do_not_delay_changes_of_cluster_keys
         await becomes(webhook, signed, (True, []))
         policies = webhook.app.policies
         assert isinstance(policies, PolicyWatch)
-        policies._settle_time = Backoff(60, 60)  # longer than the pause after many changes
+        policies._settle_time = Backoff(60, 60)  # longer than the delay after many changes
         put(api, keys("shop", "own"))
         await until(policies._any_change.is_set)
         put(api, holds("corp", "sec", NEXT.public_pem.encode()))

@@ -102,7 +102,7 @@ async def test_each_namespace_gets_an_event_for_its_break_glass(
                 assert (await webhook.validate(pod_review(image, namespace))).allowed
         assert (await webhook.validate(pod_review(bad[0], "night"))).allowed
         await until(lambda: found("night") and found("shop") and found("evil"))
-        now[0] = 0.4  # the series of Events has not ended yet
+        now[0] = 0.4  # the series of Events has not expired yet
         await until(lambda: "series" in found("evil")[0])
     (evil,) = found("evil")
     assert evil["series"]["count"] == 3

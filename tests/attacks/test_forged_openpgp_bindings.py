@@ -1,4 +1,4 @@
-"""An attacker can add packets to a published OpenPGP key. A packet counts only if the key itself has signed it."""
+"""An attacker can add packets to a published OpenPGP key. A packet is accepted only if the key itself has signed it."""
 
 import time
 

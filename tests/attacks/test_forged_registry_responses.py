@@ -215,7 +215,7 @@ async def test_the_media_type_in_the_document_overrides_the_header(registry: Fau
         manifest = await _resolve(registry, image.reference)
         assert (manifest.media_type, manifest.is_index) == (kind, kind in media_types.INDEXES)
         registry.heal()
-        # Without one inside, a header that contradicts the members is a second reading.
+        # Without one inside, a header that contradicts the fields is a second reading.
         registry.inject(faults.status(200, {"Content-Type": header}, json.dumps(document).encode()), Kind.MANIFEST)
         assert (await _refusal(registry, image.reference)).reason.code is Code.AMBIGUOUS
         registry.heal()

@@ -187,7 +187,7 @@ def test_unusual_valid_tokens_are_accepted(stamp_spec: TimestampSpec) -> None:
 
 
 def test_a_certificate_for_more_than_timestamps_is_rejected() -> None:
-    """RFC 3161 section 2.3: the extended key usage must be critical, and list no additional purpose."""
+    """RFC 3161 section 2.3: the extended key usage must be critical, and list no other purpose."""
     causes: dict[str, Any] = {
         "as critical": {"usages_critical": False},
         "timestamps alone": {"usages": (TIME_STAMPING, CODE_SIGNING)},

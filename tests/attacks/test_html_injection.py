@@ -69,7 +69,7 @@ def read(page: str) -> Reader:
 
 
 def everywhere(text: str) -> Report:
-    """A report in which every text that users or registries control is `text`."""
+    """A report in which every string that users or registries control is `text`."""
     reason = Reason(Code.WRONG_KEY, text, text, text)
     exception = TrustException(text, (), None, None, None, 0.0, 2e9, text, text, text)
     checks = (Check(text, text, text, text, text), Check(text, text, text, text, text, reason))

@@ -1,4 +1,4 @@
-"""A tenant slows a replica down, so that a registry seems not to answer and `onUnavailable: Warn` admits an unsigned image.
+"""A tenant slows a replica down, so that a registry seems not to respond and `onUnavailable: Warn` admits an unsigned image.
 
 tests/simulation checks the same for earlier evidence, silent hosts and all kinds of policies.
 """

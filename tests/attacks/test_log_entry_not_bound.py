@@ -249,7 +249,7 @@ def test_a_changed_payload_under_a_valid_entry_is_rejected() -> None:
 
 
 def test_an_entry_with_unknown_or_missing_members_is_rejected() -> None:
-    """An unknown member may be a restriction. cosign's annotation with a signed entry timestamp alone is not an entry."""
+    """An unknown field may be a restriction. cosign's annotation with a signed entry timestamp alone is not an entry."""
     sigstore = PrivateSigstore()
     document = sigstore.sign_statement(["dsse"])
     entries = document["verificationMaterial"]["tlogEntries"]

@@ -209,7 +209,7 @@ async def test_silent_dns_servers_cannot_use_up_the_resolver_threads(monkeypatch
 async def test_long_envelopes_are_parsed_in_another_thread(
     registry: EmbeddedRegistry, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Decoding 60 MB of base64 takes most of a second. Concurrent requests are answered meanwhile."""
+    """Decoding 60 MB of base64 takes most of a second. Concurrent requests are served meanwhile."""
     where: dict[str, str] = {}
 
     def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:

@@ -189,7 +189,7 @@ async def test_a_more_exact_type_in_the_fallback_tag_makes_no_entry_missing(nigh
     listing = {"schemaVersion": 2, "manifests": [{**entry, "artifactType": "application/vnd.oci.empty.v1+json"}]}
     night.registry.inject(faults.content(json.dumps(listing).encode()), Kind.REFERRERS, times=1)
     night.registry.inject(faults.status(503), Kind.REFERRERS)
-    for _ in range(6):  # longer than earlier evidence counts
+    for _ in range(6):  # longer than earlier evidence is accepted
         assert await night.result("All") == ADMITTED
         night.running_gate.clock.pass_(6 * 3600)
 

@@ -1,4 +1,4 @@
-"""A replica has asked only the usual place of signatures. Then an additional policy needs the second place, which is down."""
+"""A replica has asked only the usual place of signatures. Then another policy needs the second place, which is down."""
 
 from typing import Any
 

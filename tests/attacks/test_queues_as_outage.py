@@ -1,4 +1,4 @@
-"""A tenant fills a queue of the replica, so that a healthy source seems not to answer. The result must be `Busy`.
+"""A tenant fills a queue of the replica, so that a healthy source seems not to respond. The result must be `Busy`.
 
 In an outage, `onUnavailable: Warn` would admit an unsigned image, and `revocation: Soft` a revoked signer.
 """

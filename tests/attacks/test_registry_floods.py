@@ -1,4 +1,4 @@
-"""Attacks 7 and 8: endless or huge answers. Requests, memory and time stay limited, and the reason names the limit."""
+"""Attacks 7 and 8: endless or huge responses. Requests, memory and time stay limited, and the reason names the limit."""
 
 import asyncio
 import gc
@@ -99,7 +99,7 @@ async def test_endless_signatures_are_limited(count: int, suffix: str, limit: st
 
 @pytest.mark.parametrize("count", [65, 1000])
 async def test_the_last_of_many_signatures_are_read(count: int) -> None:
-    """An image signed every night has hundreds of signatures in a year. If none counts, the reason names the limit."""
+    """An image signed every night has hundreds of signatures in a year. If none is accepted, the reason names the limit."""
     async with FaultyRegistry() as registry:
         image = ImageBuilder(registry).image("shop/web", "1.4")
         for number in range(count):

@@ -150,7 +150,7 @@ async def test_a_pod_whose_verification_timed_out_is_verified_again(api: ApiServ
 
 
 async def test_a_retry_that_falls_due_during_other_work_is_not_forgotten(api: ApiServer, tmp_path: Path) -> None:
-    """The operator gathers changes for longer than the pause before the retry, and nothing wakes it afterwards."""
+    """The operator gathers changes for longer than the delay before the retry, and nothing wakes it afterwards."""
     limits = QUICK.model_copy(update={"lookup_timeout": 1.0, "follow_timeout": 0.3})
     settings = ReverificationSettings(delay=0.1, follow=1.1)
 

@@ -1,4 +1,4 @@
-"""Attack 45: the thief of a revoked key publishes a feed that lacks a record."""
+"""Attack 45: the thief of a revoked key publishes a feed that is missing a record."""
 
 from pathlib import Path
 from typing import Any

@@ -1,6 +1,6 @@
-"""A faulty answer "revoked" counted as no response: with `revocation: Soft` the revoked signer's signature passed.
+"""A faulty response "revoked" counted as no response: with `revocation: Soft` the revoked signer's signature passed.
 
-All faults are tried in answers about a revoked and about a good certificate. No fault hides a
+All faults are tried in responses about a revoked and about a good certificate. No fault hides a
 revocation. The tables list the faults with which a response may still mean "good".
 """
 

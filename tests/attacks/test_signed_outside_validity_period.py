@@ -1,6 +1,6 @@
 """Attacks 5 and 11: signed while a key, certificate, log or authority was not yet, or no longer, valid (CVE-2026-54787).
 
-Every proven time must be within every validity period, including both ends. Without a proven time, the current time counts.
+Every proven time must be within every validity period, including both ends. Without a proven time, the current time applies.
 """
 
 import copy
@@ -116,7 +116,7 @@ def test_a_time_from_an_untrusted_authority_does_not_count() -> None:
 
 
 def test_removing_the_timestamp_does_not_help() -> None:
-    """Without a timestamp, the current time counts, and the key's validity period is over."""
+    """Without a timestamp, the current time applies, and the key's validity period is over."""
     window = Window(T0 - 100, T0 + 5)
     bundle = keyed_bundle(stamp=T0 + 6)
     assert refusal_reason(verifier_with_root(window=window), bundle_evidence(bundle)).code is Code.OUTSIDE_VALIDITY

@@ -72,7 +72,7 @@ async def test_a_reference_to_an_internal_host_is_not_contacted(host: str) -> No
 
 
 async def test_an_internal_signature_repository_is_contacted_only_while_a_cluster_policy_names_it(tmp_path: Path) -> None:
-    """The rule for registries applies to signature repositories, too. The settings only state that both hosts lack TLS."""
+    """The rule for registries applies to signature repositories, too. The settings only state that both hosts does not have TLS."""
     release = signing_key("release")
     async with FaultyRegistry() as registry, FaultyRegistry() as sigs:
         image = ImageBuilder(registry).image("shop/web", "1", content=b"web")

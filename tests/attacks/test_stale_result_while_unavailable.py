@@ -1,7 +1,7 @@
 """Earlier results are used while a registry is unavailable, so an attacker makes the registry seem unavailable.
 
 A registry is unavailable only if it was contacted and gave no response. If a namespace has used up its share of lookups, the
-registry was not contacted. A response that the registry did give counts even if another response is missing.
+registry was not contacted. A response that the registry did give applies even if another response is missing.
 """
 
 from collections.abc import AsyncIterator

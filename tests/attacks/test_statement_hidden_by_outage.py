@@ -76,7 +76,7 @@ async def test_a_statement_counts_in_a_listing_that_the_earlier_answer_has_not_r
 
 
 class Secretive(TokenAuthentication):
-    """Answers 404 to requests without a token if it `hides`, and requires none if it `is_open`."""
+    """Respond with 404 to requests without a token if it `hides`, and requires none if it `is_open`."""
 
     hides = False
     is_open = False

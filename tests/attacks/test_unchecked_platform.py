@@ -1,6 +1,6 @@
 """An exception waives the failure of a platform, and so hides a second platform with an unavailable manifest.
 
-Only an exception that names the requirement lifts the result of an unchecked platform. A report that depends on it is not
+Only an exception that names the requirement waives the result of an unchecked platform. A report that depends on it is not
 cached.
 """
 

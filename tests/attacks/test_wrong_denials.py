@@ -1,4 +1,4 @@
-"""Wrong denials: formats and answers of real signers, scanners and registries that Sigward once rejected."""
+"""Wrong denials: formats and responses of real signers, scanners and registries that Sigward once rejected."""
 
 import json
 from collections.abc import AsyncIterator

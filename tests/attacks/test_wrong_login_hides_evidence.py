@@ -1,7 +1,7 @@
 """Attack 43: a tenant adds a pull secret that the registry rejects.
 
-`onUnavailable: Warn` admits images while a registry is unavailable. The kubelet tries the next login and pulls the image, so
-Sigward does the same: no pull secret hides evidence that the controller can read without it.
+`onUnavailable: Warn` admits images while a registry is unavailable. The kubelet tries the next credentials and pulls the
+image, so Sigward does the same: no pull secret hides evidence that the controller can read without it.
 """
 
 import base64
@@ -40,7 +40,7 @@ def corp(*require: dict[str, Any]) -> dict[str, Any]:
 
 
 def for_the_tenants_login(behavior: Behavior) -> Behavior:
-    """The registry responds to the tenant's login with `behavior`, and the remaining requests normally."""
+    """The registry responds to the tenant's credentials with `behavior`, and the remaining requests normally."""
 
     async def behave(call: Call) -> web.StreamResponse:
         tenant = call.request.headers.get("Authorization") == HEADER
@@ -64,7 +64,7 @@ async def closed() -> AsyncIterator[FaultyRegistry]:
 
 @pytest.fixture
 def settings(closed: FaultyRegistry, tmp_path: Path) -> Settings:
-    """A controller with its own login for the registry."""
+    """A controller with its own credentials for the registry."""
     return local(closed.host, limits=LIMITS, docker_config=own_config(tmp_path, closed.host))
 
 
@@ -112,7 +112,7 @@ async def test_a_wrong_pull_secret_admits_no_unsigned_image_of_a_public_registry
 async def test_a_login_that_gets_404_hides_no_failing_statement(
     api: ApiServer, tmp_path: Path, closed: FaultyRegistry, settings: Settings
 ) -> None:
-    """GitHub responds to a login without rights with 404. The SBOM would be missing, and `onMissing` admits that."""
+    """GitHub responds with 404 to credentials without access. The SBOM would be missing, and `onMissing` admits that."""
     closed.inject(for_the_tenants_login(faults.status(404)), before_authentication=True)
     put(api, corp(BILL), pull_secret("wrong", closed.host, TENANT))
     image, _ = images(closed)

@@ -170,7 +170,7 @@ class BearerTokens:
             if answer.good:
                 return _read_token(answer, call.what)
         except Refused as error:
-            # A malformed token answer says nothing about the image, so it must not be cached as a refusal of the image.
+            # A malformed token response says nothing about the image, so it must not be cached as a refusal of the image.
             raise Undecided(
                 Code.REGISTRY_ERROR, f"{call.what}: {host} gave no token", source=host, found=str(error.reason)[:160]
             ) from None

@@ -219,7 +219,7 @@ class Authenticator:
     async def _answer_challenge(
         self, challenge: Challenge, endpoint: Endpoint, repository: Repository, credential: Credential | None
     ) -> str:
-        """Return the header that responds `challenge`."""
+        """Return the header that answers `challenge`."""
         if credential and credential.cloud:
             # A cloud login has no password yet. `authorize` fetches it, and calls this method with an ordinary credential.
             realm = challenge.parameters["realm"] if challenge.scheme == "bearer" else ""

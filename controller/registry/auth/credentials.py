@@ -263,7 +263,7 @@ def _read_json(raw: bytes, name: str) -> Any:
 
 
 def _lowercase_members(value: Any, what: str) -> dict[str, Any]:
-    """Return the members of an object with names in lower case: Go's decoder ignores their case."""
+    """Return the fields of an object with names in lower case: Go's decoder ignores their case."""
     if not isinstance(value, dict):
         raise Invalid(Code.INVALID_SETTINGS, f"{what} is not a JSON object", found=strict_json.json_type(value))
     return {name.lower(): member for name, member in value.items()}
@@ -301,7 +301,7 @@ def _read_credential(value: Any, what: str) -> Credential | None:
 
 
 def _decode_auth(auth: str, what: str) -> tuple[str, str]:
-    """Return the user name and the password in the member `auth`."""
+    """Return the user name and the password in the field `auth`."""
     auth = auth.replace("\n", "").replace("\r", "")  # the kubelet accepts line breaks and missing padding
     padding = "" if auth.endswith("=") else "=" * (-len(auth) % 4)
     try:

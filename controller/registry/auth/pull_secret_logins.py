@@ -127,6 +127,6 @@ class PullSecrets:
         return "; ".join(filter(None, (of_secrets, self._controller_credentials.note(repository))))
 
     def secrets_note(self, repository: Repository) -> str:
-        """Return why the secrets may have no login for a repository. The text names them."""
+        """Return why the secrets may have no login for a repository. The message names them."""
         notes = [secret.config.note(repository) if secret.config else secret.note for secret in self._secrets]
         return "; ".join(dict.fromkeys(note for note in notes if note))

@@ -1,1 +1,1 @@
-"""The parts of an HTTP request to a registry: hosts, requests and answers, allowed addresses, proxies, retries, quotas."""
+"""The parts of an HTTP request to a registry: hosts, requests and responses, allowed addresses, proxies, retries, quotas."""

@@ -2,7 +2,7 @@
 
 `transport.py` sends a `Call` and returns the `Response`.
 
-Only two answers mean that the content is absent: a 404, and a 403 for a login that has been proven to work, which is how
+Only two responses mean that the content is absent: a 404, and a 403 for a login that has been proven to work, which is how
 Artifactory reports a missing tag (`Response.login_proven`). Any other error leaves it unknown whether the content exists.
 """
 
@@ -80,7 +80,7 @@ class Call(Struct, frozen=True):
         endpoint: The registry or mirror for which the request is sent.
         url: The address.
         what: Names the requested content in error messages.
-        limit: The maximum length of the body of a 200 answer, in bytes.
+        limit: The maximum length of the body of a 200 response, in bytes.
         limit_name: The setting that holds `limit`.
         accept: The `Accept` header.
         authorization: The `Authorization` header. It is sent to the origin of `url` only.
@@ -146,7 +146,7 @@ class Response(Struct, frozen=True):
         url: The address that responded, after redirects.
         sent_as: The login of the request.
         login_proven: Whether this is a 403 for an image's evidence, although the same login can read the image.
-            Artifactory responds so for a tag that does not exist (`absence.py`).
+            Artifactory responds this way for a tag that does not exist (`absence.py`).
         phrase: The text after the status in the status line.
     """
 
@@ -252,8 +252,8 @@ def unreachable(what: str, host: str, found: str) -> NoResponse:
 def undecided(answer: Response, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
     """Return the error for a response that is neither good nor "not found".
 
-    Docker Hub and GitHub answer 401 and 403 for repositories that do not exist, so these statuses do not show whether the
-    content exists.
+    Docker Hub and GitHub respond with 401 and 403 for repositories that do not exist, so these statuses do not show whether
+    the content exists.
 
     Args:
         answer: The response.

@@ -1,6 +1,6 @@
 """The address check for requests through an HTTP proxy. Sigward must not be made to call private addresses.
 
-A proxy resolves names itself, and may get another response than Sigward. So there are two kinds of routes (ADR 0029):
+A proxy resolves names itself, and may get a different address than Sigward. So there are two kinds of routes (ADR 0029):
 
 - By address, for a registry that a tenant has chosen: the proxy gets the checked address in place of the name.
 - By name, for a *trusted* registry with its token service and redirect targets: many proxies admit requests by name, and

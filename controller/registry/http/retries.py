@@ -1,4 +1,4 @@
-"""Decide whether a failed request to a registry is repeated, and after which pause."""
+"""Decide whether a failed request to a registry is repeated, and after which delay."""
 
 import email.utils
 import random
@@ -15,7 +15,7 @@ _TOO_MANY_REQUESTS: Final = 429
 def pause_before_retry(attempt: int, limits: Limits, *, error_answer: Response | None = None) -> float | None:
     """Return the seconds to wait before the next attempt; None if the request is not repeated.
 
-    The pause doubles with each attempt. It is random, so that the callers of a failing registry do not return at the
+    The delay doubles with each attempt. It is random, so that the callers of a failing registry do not return at the
     same time, and never shorter than the registry demands.
 
     Args:

@@ -13,7 +13,7 @@ from controller.registry.kms.access import NO_SUCH_KEY, NOT_FOR_SIGNING, WHAT, K
 
 # `TrentService` is AWS's internal name for KMS.
 _HEADERS: Final = {"content-type": "application/x-amz-json-1.1", "x-amz-target": "TrentService.GetPublicKey"}
-# Errors that say something about the key itself. They are returned as the response; all other errors are raised.
+# Errors that say something about the key itself. They are returned as the result; all other errors are raised.
 _FINAL_ERRORS: Final[dict[str, KmsAnswer]] = {
     "DisabledException": DisabledKey(),
     "KMSInvalidStateException": DisabledKey(),  # its deletion is scheduled, for example

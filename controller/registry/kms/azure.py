@@ -44,7 +44,7 @@ async def fetch_from_azure(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
         return NO_SUCH_KEY
     if "KeyDisabled" in error_names(answer):
         return DisabledKey()
-    # `check` returns the body of a successful answer. Otherwise it raises an error, which may name the required role.
+    # `check` returns the body of a successful response. Otherwise it raises an error, which may name the required role.
     role = "Managed HSM Crypto Auditor" if ".managedhsm." in vault_host else "Key Vault Reader"
     document = json.loads(check(answer, f"the role {role} for {account.name}", WHAT))
     if document["attributes"]["enabled"] is not True:

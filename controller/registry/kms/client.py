@@ -38,9 +38,9 @@ class KmsClient:
         self._queue = asyncio.Semaphore(_MAX_CONCURRENT_FETCHES)
 
     async def fetch(self, name: KmsKeyName) -> KmsAnswer:
-        """Return the response of the key's service: the key as PEM, `DisabledKey`, or the reason why there is no usable key.
+        """Return the result from the key's service: the key as PEM, `DisabledKey`, or the reason why there is no usable key.
 
-        The caller replaces its cached key with any of these responses. After an exception, it may keep the cached key.
+        The caller replaces its cached key with any of these results. After an exception, it may keep the cached key.
 
         Raises:
             Undecided: `KeyUnavailable` if the service said nothing about the key. `LimitExceeded` if its response is too

@@ -92,6 +92,6 @@ def blob_key(repository: Repository, descriptor: Descriptor) -> bytes:
 def absence_keys(source: Source, repository: Repository, descriptor: Descriptor) -> Keys:
     """Return the keys of the answer that a blob does not exist.
 
-    They have a scope, because a registry may also answer 404 to a login that only lacks rights.
+    They have a scope, because a registry may also respond with 404 to a login that is only missing permissions.
     """
     return answer_keys(source, "absent blob", repository, descriptor.digest)

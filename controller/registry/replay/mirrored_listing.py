@@ -17,7 +17,7 @@ class MirroredListing(Struct, frozen=True):
 
     Attributes:
         entries: The referrers that a replica must read.
-        lacking: Those of them that no answering listing has.
+        lacking: Those of them that no available listing has.
         has_last_answer: Whether entries come from the registry's stored answer. The listing is then as old as that answer.
     """
 
@@ -58,7 +58,7 @@ def mirrored_listing(
 
 
 def _updated(stored: Descriptor, present: Descriptor | None, failed: set[bool]) -> Descriptor:
-    """Return a stored entry, with what the answering listings say about it."""
+    """Return a stored entry, with what the available listings say about it."""
     listings = (registry_listings(stored) & failed) | (registry_listings(present) if present else set())
     entry = widened(stored, places_of(present or stored))
     if listings and entry.is_only_in_mirrors:

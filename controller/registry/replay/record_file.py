@@ -1,7 +1,7 @@
 """The file `record.json`: the requests about an image and their results, next to an OCI layout with the content.
 
-A layout alone shows only which content exists. For content that the layout lacks, the record tells whether the registry
-did not have it, or whether it was never requested.
+A layout alone shows only which content exists. For content that the layout does not have, the record tells whether the
+registry did not have it, or whether it was never requested.
 """
 
 import base64

@@ -80,7 +80,7 @@ class RecordedSource(LayoutSource):
                 raise self._not_recorded(what)
             return manifest
         answer = self._recorded_answer("manifest", repository, name, what)
-        if not answer.digest:  # the registry responded that the manifest does not exist
+        if not answer.digest:  # the registry reported that the manifest does not exist
             return None
         digest = Digest.parse(answer.digest)
         # index.json has the media type that the registry sent, which is needed for a manifest without `mediaType`.

@@ -3,7 +3,8 @@
 `sigward record` evaluates an image through a `Recorder`, and then calls `Recorder.write`. `recorded_source.py` repeats the
 answers later without a network.
 
-A record contains only the content that the evaluation has requested, so it lacks the file system layers of the image.
+A record contains only the content that the evaluation has requested, so it does not have the file system layers of the
+image.
 """
 
 import json

@@ -280,7 +280,7 @@ class KeylessAuthority:
 
 
 def _expiry_warning(valid_until: float) -> Reason:
-    """Return the warning for a signature without a proven time, which counts only while its certificate is valid."""
+    """Return the warning for a signature without a proven time, which is accepted only while its certificate is valid."""
     message = f"the signature is valid only until {validity.format_time(valid_until)}, because nothing proves its time"
     return Reason(Code.TIME_NOT_PROVEN, message, trait=Trait.REPLACEABLE)
 

@@ -74,7 +74,7 @@ class OpenPgpAuthority:
         The message is verified with the key ring first. Only then is its claim read and compared with `digest`.
 
         Returns:
-            Exactly one fact. It counts only for images of the signed name.
+            Exactly one fact. It is accepted only for images of the signed name.
 
         Raises:
             Refused: A check failed.
@@ -132,9 +132,9 @@ def _key_hashes(certificate: OpenPgpCertificate) -> frozenset[str]:
 
 
 def _read_claim(content: bytes, digest: Digest, limits: Limits) -> tuple[Reference, Mapping[str, str]]:
-    """Read a claim about the image `digest`; return the signed image name and the string members of `optional`.
+    """Read a claim about the image `digest`; return the signed image name and the string fields of `optional`.
 
-    Unknown members under `critical` are refused, because a later version may define a member that limits the claim
+    Unknown fields under `critical` are refused, because a later version may define a field that limits the claim
     (containers-signature(5), "JSON processing and forward compatibility").
 
     Raises:
@@ -170,7 +170,7 @@ def _required_object(document: Mapping[str, Any], name: str) -> Mapping[str, Any
 
 
 def _check_members(document: Mapping[str, Any], names: set[str], what: str) -> None:
-    """Check that a JSON object has exactly the members `names`."""
+    """Check that a JSON object has exactly the fields `names`."""
     if set(document) != names:
         missing_or_unknown = sorted(repr(name[:40]) for name in set(document) ^ names)
         found = ", ".join(missing_or_unknown[:4])

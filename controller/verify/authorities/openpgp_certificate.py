@@ -1,6 +1,6 @@
 """Decide which keys of an OpenPGP certificate may sign, and until when (RFC 9580 sections 5.2.3.10 and 10.1).
 
-The newest valid self-signature counts, also for messages that were signed before it. gpg replaces the self-signature when
+The newest valid self-signature applies, also for messages that were signed before it. gpg replaces the self-signature when
 the expiry changes, so the earlier state of a key is not known.
 
 `keyring.py` calls `read` with the packets of a key ring. A certificate is a sequence of packets like this:
@@ -9,7 +9,7 @@ the expiry changes, so the earlier state of a key is not known.
     UserID         followed by self-signatures, which state the expiry and the usage of the primary key
     PublicSubkey   followed by a binding: the primary key's signature over both keys, with the subkey's expiry and usage
 
-A revocation is an additional signature. `key.framed` is a key in the form in which signatures cover it. So `primary.framed`
+A revocation is another signature. `key.framed` is a key in the form in which signatures cover it. So `primary.framed`
 identifies a primary key as the target of a revocation, and `primary.framed + subkey.framed` identifies a subkey.
 Post-quantum signatures are verified by the library `pysequoia`.
 """
@@ -167,7 +167,7 @@ def _group_packets(packets: Iterable[tuple[str, bytes]]) -> list[_PacketGroup]:
 
 
 def _signature_type(body: bytes) -> int:
-    """Read the type from the raw packet, because a revocation counts even if the rest of it cannot be parsed."""
+    """Read the type from the raw packet, because a revocation applies even if the rest of it cannot be parsed."""
     if body.startswith(_VERSION_3):
         return int.from_bytes(body[2:3])  # section 5.2.2
     return int.from_bytes(body[1:2])
@@ -191,7 +191,7 @@ def _find_revoked_keys(revocation: _Revocation, groups: list[_PacketGroup]) -> l
     signature = SignaturePacket.parse(revocation.body)
     if signature is None:
         # Steps 1 and 2 need the parsed packet. The issuer can still be recognized by its key ID in the raw bytes.
-        # If the revocation stands outside its issuer's certificate, step 3 could leave the real target valid. So refuse.
+        # If the revocation is stored outside its issuer's certificate, step 3 could leave the real target valid. So refuse.
         for group in groups:
             is_issuer = key_id(group.key.fingerprint) in revocation.body.hex()
             if is_issuer and not preceding_key.startswith(group.key.framed):

@@ -95,7 +95,7 @@ class KeyedAuthority:
         Args:
             name: The authority's name in its policy.
             keys: At least one.
-            root: The trusted logs and timestamp authorities. Without it, no log entry counts and no time is proven.
+            root: The trusted logs and timestamp authorities. Without it, no log entry is accepted and no time is proven.
             log_required: Whether a log of `root` must contain the signature, and its time must be proven.
             limits: Bounds for the evidence.
 
@@ -256,7 +256,7 @@ class KeyedAuthority:
     ) -> _KeyedSignatureValidity:
         """Verify the proofs of a valid signature, and that its key was valid at every proven time.
 
-        A signature with a proven time counts forever. Other signatures count while their key is valid.
+        A signature with a proven time is accepted forever. Other signatures count while their key is valid.
 
         Raises:
             Refused: A proof is missing or invalid, or the key was not valid.

@@ -36,7 +36,7 @@ def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:  # noq
         return (cosign.attestation(attachment, limits),)
     if media_types.IN_TOTO_NAMED.fullmatch(media_type):
         # An in-toto type with `+dsse` is a signed envelope. With `+json` it usually is an unsigned statement, such as
-        # BuildKit's. But some tools use `+json` for a signed envelope, which is recognized by its member `payloadType`.
+        # BuildKit's. But some tools use `+json` for a signed envelope, which is recognized by its field `payloadType`.
         is_envelope = media_type.endswith("+dsse") or _ENVELOPE_MEMBER in attachment.payload
         return (cosign.attestation(attachment, limits),) if is_envelope else ()
     if media_type in {notation.JWS, notation.COSE} and artifact_type == notation.ARTIFACT:

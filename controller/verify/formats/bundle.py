@@ -2,12 +2,12 @@
 
 The JSON mapping of protobuf allows several spellings of the same message. This module accepts:
 
-- names in lowerCamelCase, not the original names in snake_case: otherwise a member could be given twice;
+- names in lowerCamelCase, not the original names in snake_case: otherwise a field could be given twice;
 - base64 in either alphabet;
 - enum values by name or number;
-- null for an absent member.
+- null for an absent field.
 
-An unknown member is refused, as in sigstore-go. A later version may define it as a restriction that must not be ignored.
+An unknown field is refused, as in sigstore-go. A later version may define it as a restriction that must not be ignored.
 """
 
 from collections.abc import Collection, Mapping
@@ -72,7 +72,7 @@ def parse(attachment: Attachment, limits: Limits) -> Evidence:
 def known_material(document: dict[str, Any], limits: Limits) -> Material:
     """Return the certificates, log entries and timestamps of a bundle that `parse` has rejected.
 
-    Unknown members of `verificationMaterial` are skipped. The result shows whether a trusted signer made the bundle. If so,
+    Unknown fields of `verificationMaterial` are skipped. The result shows whether a trusted signer made the bundle. If so,
     the attestation is reported as malformed instead of missing. The bundle is refused in either case.
 
     Raises:
@@ -187,7 +187,7 @@ def _read_certificate(value: Any, what: str) -> bytes:
 
 
 def _only_member(value: Any, name: str, what: str) -> str:
-    """Return the text `name` of an object that has no other members."""
+    """Return the string `name` of an object that has no other fields."""
     if not isinstance(value, dict):
         raise Refused(Code.MALFORMED, f"{what} must be an object", found=json_type(value))
     check_known(value, (name,), what)
@@ -195,7 +195,7 @@ def _only_member(value: Any, name: str, what: str) -> str:
 
 
 def _choose_one(document: Mapping[str, Any], names: Collection[str], what: str) -> str:
-    """Return the member of a protobuf `oneof` that is set."""
+    """Return the field of a protobuf `oneof` that is set."""
     present = [name for name in names if document.get(name) is not None]
     if not present:
         raise Refused(Code.MALFORMED, f"{what} is incomplete", expected=" or ".join(names))

@@ -1,7 +1,7 @@
 """Parse Notary Project signatures in the COSE encoding (RFC 9052 section 4.2, COSE_Sign1; signature-envelope-cose.md).
 
 An envelope is the CBOR array [protected headers, unprotected headers, payload, signature] under tag 18. Only the protected
-headers are signed; they are CBOR again, inside a byte string. The name of a header is its *label*, a number or a text.
+headers are signed; they are CBOR again, inside a byte string. The name of a header is its *label*, a number or a string.
 Nothing is verified here: `authorities/notation.py` does that with the result.
 """
 

@@ -46,7 +46,7 @@ def read(attachment: Attachment, defect: Reason, limits: Limits) -> tuple[Eviden
 
 
 def _read_envelope(envelope_json: Any, limits: Limits) -> Envelope | None:
-    """Parse an envelope leniently: allow line breaks in base64, and drop signatures that are no objects or too many."""
+    """Parse an envelope leniently: allow line breaks in base64, and drop signatures that are not objects or exceed the limit."""
     if not isinstance(envelope_json, dict):
         return None
     signatures = envelope_json.get("signatures")
@@ -65,7 +65,7 @@ def _read_envelope(envelope_json: Any, limits: Limits) -> Envelope | None:
 
 
 def _without_line_breaks(document: dict[str, Any], name: str) -> dict[str, Any]:
-    """Return the object without line breaks in its member `name`. The program `base64` writes them."""
+    """Return the object without line breaks in its field `name`. The program `base64` writes them."""
     text = document.get(name)
     if not isinstance(text, str):
         return document

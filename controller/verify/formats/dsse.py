@@ -42,7 +42,7 @@ def parse(raw: bytes, limits: Limits) -> Envelope:
 def from_document(document: dict[str, Any], limits: Limits) -> Envelope:
     """Parse an envelope from decoded JSON, such as a part of a bundle.
 
-    Unknown members are ignored, as envelope.md demands. Any payload type is accepted: it is checked after the signature.
+    Unknown fields are ignored, as envelope.md demands. Any payload type is accepted: it is checked after the signature.
 
     Raises:
         Refused: `Malformed`; `LimitExceeded` for too many signatures.

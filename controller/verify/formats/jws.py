@@ -1,9 +1,9 @@
 """Parse Notary Project signatures in the JWS encoding (RFC 7515 section 7.2.2, flattened; signature-envelope-jws.md).
 
-An envelope is a JSON object with the members `protected` (the signed headers), `header` (unsigned: the certificates and the
+An envelope is a JSON object with the fields `protected` (the signed headers), `header` (unsigned: the certificates and the
 timestamp), `payload` and `signature`. Nothing is verified here: `authorities/notation.py` does that with the result.
 
-`WHAT` and the arguments `what` name the document or its member in error messages.
+`WHAT` and the arguments `what` name the document or its field in error messages.
 """
 
 import datetime as dt

@@ -37,7 +37,7 @@ MEMBERS: Final[Mapping[str, tuple[str, ...]]] = {
     "inclusionProof": ("logIndex", "rootHash", "treeSize", "hashes", "checkpoint"),
     "canonicalizedBody": (),
 }
-"""The members of an entry in a bundle, with their nested members. Unknown members are refused."""
+"""The fields of an entry in a bundle, with their nested fields. Unknown fields are refused."""
 
 
 def entries(material: Material, limits: Limits) -> Iterator[LogEntry]:
@@ -63,7 +63,7 @@ def from_annotation(raw: bytes, limits: Limits) -> LogEntry:
         Refused: `Malformed`, `Ambiguous` or `LimitExceeded`.
     """
     document = read_object(raw, _WHAT, limit=limits.attestation_bytes)
-    # Cosign writes the member `Payload`. An annotation without it is accepted if it is a `TransparencyLogEntry`.
+    # Cosign writes the field `Payload`. An annotation without it is accepted if it is a `TransparencyLogEntry`.
     if "Payload" not in document:
         return from_bundle(document, limits)
     payload = object_member(document, "Payload", _WHAT)

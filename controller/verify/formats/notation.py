@@ -149,7 +149,7 @@ def _refuse_plugin(headers: SignedHeaders, plugin_headers: frozenset[str]) -> No
         if not _PLUGIN_HEADER.fullmatch(label):
             continue
         # The caller puts the headers of AWS Signer into `plugin_headers` if the policy has `x509.signingProfiles`.
-        # If AWS Signer's plugin header gets here, the policy lacks that field, so the error advises to add it.
+        # If AWS Signer's plugin header gets here, the policy is missing that field, so the error advises to add it.
         if label == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN:
             message = "a signature of AWS Signer is trusted only by its signing profile"
             error = Refused(Code.PLUGIN_REQUIRED, message, found=label)

@@ -73,7 +73,7 @@ def is_payload_type(payload_type: str) -> bool:
 def parse(raw: bytes, limits: Limits) -> Statement:
     """Parse a statement of version 0.1 or 1.
 
-    Members like `subject` and `Subject` side by side are refused: Go programs ignore the case, and could read either member.
+    Fields like `subject` and `Subject` side by side are refused: Go programs ignore the case, and could read either field.
     This does not apply inside the predicate, which has a format of its own.
 
     Raises:
@@ -125,7 +125,7 @@ def claimed_predicate_type(payload: bytes) -> str:
     """
     near_start: list[bytes] = _PREDICATE_TYPE.findall(payload[:_SEARCHED_BYTES])
     near_end: list[bytes] = _PREDICATE_TYPE.findall(payload[-_SEARCHED_BYTES:])
-    # The predicate may have a member of the same name. So guess: take the match nearest to the start, or else to the end.
+    # The predicate may have a field of the same name. So guess: take the match nearest to the start, or else to the end.
     if near_start:
         return near_start[0].decode()
     return near_end[-1].decode() if near_end else ""

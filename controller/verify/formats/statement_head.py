@@ -2,7 +2,7 @@
 
 They show which requirement the statement fails, and for which image. Nothing in such a statement can admit an image.
 
-These two members are called the *head*. They are found by a text search, so the rest need not be valid JSON. For
+These two fields are called the *head*. They are found by a text search, so the rest need not be valid JSON. For
 `{"predicateType": "T", "subject": [{"digest": {"sha256": "ab…"}}], "predicate": {broken`, the head has the type `T` and the
 digest `sha256:ab…`.
 """
@@ -21,8 +21,8 @@ from controller.base.units import MIB
 _HEAD_MEMBER_NAME: Final = re.compile(rb'[{,]\s*"(predicateType|subject)"\s*:\s*', re.IGNORECASE)
 _STRING: Final = re.compile(rb'"[^"]*"')
 _MAX_MEMBERS: Final = 8
-"""How many members named `predicateType` or `subject` are read. A malformed statement may repeat them."""
-_MAX_VALUE_BYTES: Final = 8 * MIB  # the most that is read of a member's value
+"""How many fields named `predicateType` or `subject` are read. A malformed statement may repeat them."""
+_MAX_VALUE_BYTES: Final = 8 * MIB  # the most that is read of a field's value
 
 
 class Head(Struct, frozen=True):
@@ -61,7 +61,7 @@ def _digests_of(subject: object) -> list[str]:
 def _outer_members(raw: bytes) -> Iterator[tuple[bytes, Any]]:
     """Yield name (in lower case) and value of each `predicateType` and `subject` of the outermost object.
 
-    Members of the same name inside the predicate are skipped: the brackets before each match give its depth. The value is
+    Fields of the same name inside the predicate are skipped: the brackets before each match give its depth. The value is
     None if it is not JSON.
     """
     depth = 0  # 1 is directly inside the outermost object

@@ -66,7 +66,7 @@ def signature_entries(held: HeldDocuments, pieces: Iterable[Evidence]) -> list[t
 
 
 def signatures_in(attachment: Attachment, limits: Limits) -> list[Evidence]:
-    """Parse an attachment of a holder. Attestations are no signatures, and are left out."""
+    """Parse an attachment of a holder. Attestations are not signatures, and are left out."""
     try:
         # A signature has no predicate type, or the special type with which cosign 3 writes signatures as statements.
         return [parsed for parsed in formats.read(attachment, limits) if parsed.claimed_type in {"", COSIGN_SIGN_PREDICATE}]
@@ -179,7 +179,7 @@ def _pair_with_signatures(held: HeldDocuments, layer: DocumentLayer, signatures:
 def _is_signed_envelope(content: bytes) -> bool:
     """Whether a layer with the media type of a statement contains a signed DSSE envelope instead, as some tools store it.
 
-    An envelope has the member `payloadType`, and no member `predicateType`.
+    An envelope has the field `payloadType`, and no field `predicateType`.
     """
     return _ENVELOPE_MEMBER in content and not statement_head.read(content).predicate_type
 

@@ -318,7 +318,7 @@ def _pss_scheme(key: rsa.RSAPublicKey, hash_name: str) -> Scheme:
 
 
 def _ed25519ph_scheme(key: Ed25519PublicKey) -> Scheme:
-    """Return the scheme Ed25519ph, which `cryptography` lacks and libsodium has."""
+    """Return the scheme Ed25519ph, which `cryptography` does not have and libsodium has."""
     point = key.public_bytes_raw()
 
     def check(signature: bytes, message: bytes) -> None:

@@ -5,7 +5,7 @@ changes since a full list.
 
 A list that its issuer did not sign is refused. A list with a lesser *fault* is accepted as *inconclusive*: it can show that
 a certificate is revoked, but not that it is good. For example, the list has expired, covers different certificates, has an
-unknown critical extension (X.509, "CRL extensions"), or its issuer lacks the key usage `cRLSign`.
+unknown critical extension (X.509, "CRL extensions"), or its issuer is missing the key usage `cRLSign`.
 """
 
 import base64

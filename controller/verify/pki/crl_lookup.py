@@ -6,7 +6,7 @@ There are three results:
 - Good (`NotListed`): there is no entry, and the list is current and would have to contain the certificate.
 - Unknown: there is no entry, but the list is *inconclusive*, for example because it has expired.
 
-A *delta list* has the changes since a full list. A *hold* is a revocation that a later list may lift.
+A *delta list* has the changes since a full list. A *hold* is a revocation that a later list may release.
 """
 
 import math
@@ -67,8 +67,8 @@ def check_delta_list(
 ) -> NotListed:
     """Look `certificate` up in a delta list that continues `full_list`.
 
-    `hold_error` is the error of `check_full_list` if the certificate is on hold. A delta list lifts the hold with an entry
-    `removeFromCRL`.
+    `hold_error` is the error of `check_full_list` if the certificate is on hold. A delta list releases the hold with an
+    entry `removeFromCRL`.
 
     Do not call this function if the full list revokes the certificate permanently. A delta list also has `removeFromCRL` for
     a revoked certificate that has expired (RFC 5280 section 5.3.1). That entry must not undo the revocation, because
@@ -88,7 +88,8 @@ def check_delta_list(
         raise delta_list.inconclusive
     is_hold_lifted = entry is not None and entry.reason is x509.ReasonFlags.remove_from_crl
     if hold_error and not is_hold_lifted:
-        # `until` is the time at which to verify again. The next delta list may lift the hold before the next full list does.
+        # `until` is the time at which to verify again. The next delta list may release the hold before the next full list
+        # does.
         hold_error.until = min(hold_error.until, delta_list.next_update)
         raise hold_error
     # A delta list has only the changes. So the certificate is good only if the full list is readable and conclusive, too.
@@ -169,12 +170,12 @@ def _refuse_if_revoked(
 ) -> None:
     """Raise `CertificateRevoked`, except in the three cases in which an entry does not revoke the certificate."""
     if entry.reason is x509.ReasonFlags.remove_from_crl:
-        return  # the entry lifts a hold
+        return  # the entry releases a hold
     if existed_by is not None and entry.invalid_since is not None and existed_by < entry.invalid_since:
         return  # the image was signed before the key was compromised
     is_on_hold = entry.reason is x509.ReasonFlags.certificate_hold
     if is_on_hold and revocation_list.is_outdated:
-        # The hold may have been lifted since. An outdated list is inconclusive, so the status becomes unknown and not good
+        # The hold may have been released since. An outdated list is inconclusive, so the status becomes unknown and not good
         # (Notary Project, trust-store-trust-policy.md, "Revocation Checking with CRL", 3.2).
         return
     reason = entry.reason.value if entry.reason else "no reason given"

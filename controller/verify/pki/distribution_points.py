@@ -127,7 +127,7 @@ def require_usable_urls(urls: tuple[str, ...], certificate: Certificate, limits:
 
 
 def is_usable(url: str) -> bool:
-    """Return whether `url` is a valid URL with plain HTTP. TLS is not needed: answers are signed (RFC 5280 section 8)."""
+    """Return whether `url` is a valid URL with plain HTTP. TLS is not needed: responses are signed (RFC 5280 section 8)."""
     try:
         parts = urlsplit(url)
         return (

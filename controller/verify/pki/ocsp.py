@@ -71,7 +71,7 @@ class _ResponseFields(Struct, frozen=True):
 def build_request(certificate: Certificate, issuer: Certificate) -> bytes:
     """Return an OCSP request for the status of a certificate.
 
-    SHA-1 only identifies the issuer here, and many responders support no additional hash (RFC 5019 section 2.1.1). The
+    SHA-1 only identifies the issuer here, and many responders support no other hash (RFC 5019 section 2.1.1). The
     request has no nonce, so that the response serves every image that was signed under the certificate.
     """
     builder = ocsp.OCSPRequestBuilder().add_certificate(certificate.parsed, issuer.parsed, hashes.SHA1())  # noqa: S303
@@ -274,7 +274,7 @@ def _refuse_if_revoked(
         return  # the image was signed before the key was compromised
     stated_reason = _read_reason(single)
     is_on_hold = stated_reason is x509.ReasonFlags.certificate_hold
-    # A hold is a revocation that may be lifted. If the response is outdated, that may have happened. The status does not
+    # A hold is a revocation that may be withdrawn. If the response is outdated, that may have happened. The status does not
     # become "good" by this: `_check_good` then refuses the outdated response.
     if is_on_hold and now > next_update:
         return

@@ -17,7 +17,7 @@ from controller.verify.certificates import Certificate
 from controller.verify.keys import Message
 from controller.verify.keys.work import hashing_work, spend_work
 
-_SHA1: Final = hashes.SHA1()  # noqa: S303 - accepted only in answers that revoke, see `verify`
+_SHA1: Final = hashes.SHA1()  # noqa: S303 - accepted only in responses that revoke, see `verify`
 # The hash of each signature algorithm, by the algorithm's object identifier.
 _ECDSA: Final[dict[str, hashes.HashAlgorithm]] = {
     "1.2.840.10045.4.1": _SHA1,
@@ -53,7 +53,7 @@ def verify(signer: Certificate, algorithm: der.Element, signature: bytes, signed
     """Verify a signature by `signer` over `signed`.
 
     SHA-1 is accepted here, but the caller lets such a response only revoke a certificate, never clear it (`is_weak`). With a
-    collision, an attacker could have the signer sign one answer, and use the signature for a forged answer "good".
+    collision, an attacker could have the signer sign one response, and use the signature for a forged response "good".
 
     Args:
         signer: The certificate whose key signed.

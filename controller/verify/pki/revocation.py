@@ -1,4 +1,4 @@
-"""Check a certificate chain for revocation, with answers that the caller fetches. This module does no I/O.
+"""Check a certificate chain for revocation, with responses that the caller fetches. This module does no I/O.
 
 The specification is the Notary Project's trust-store-trust-policy.md, "Certificate Revocation Evaluation". Certificates are
 checked from the root to the leaf. OCSP comes first, then revocation lists (CRLs) if OCSP does not settle the status. A
@@ -94,7 +94,7 @@ class _Unanswered(Exception):  # noqa: N818 - not an error
 
 
 class _AnswerFailures:
-    """Collects why answers about a certificate did not show a good status, so that a loop can go on to the next response."""
+    """Collects why responses about a certificate did not show a good status, so that a loop can go on to the next response."""
 
     def __init__(self, certificate: Certificate) -> None:
         self._certificate = certificate
@@ -120,7 +120,8 @@ class _AnswerFailures:
             if error.reason.code is Code.CERTIFICATE_REVOKED:
                 raise
             # The number of signature verifications per image signature is limited. If `error` is due to that limit, it
-            # must not count as an unusable answer. `spend_work(0)` raises `LimitExceeded` then, and otherwise does nothing.
+            # must not count as an unusable response. `spend_work(0)` raises `LimitExceeded` then, and otherwise does
+            # nothing.
             spend_work(0)
             self._errors.append(self._unknown_status(str(error.reason)))
 
@@ -283,7 +284,7 @@ def _require_lists(
 def _check_list(
     request: StatusRequest, point: Point, certificate: Certificate, ca_chain: Chain, inquiry: Inquiry
 ) -> crl_lookup.NotListed:
-    """Check the full list that responds `request`, and its delta lists."""
+    """Check the full list that was returned for `request`, and its delta lists."""
     full_list = crl.read(inquiry.answer(request), point, certificate, ca_chain, inquiry.now, inquiry.limits)
     delta_points = full_list.delta_points or distribution_points.for_delta_lists(certificate)
     if not delta_points:
@@ -295,13 +296,13 @@ def _check_list(
     except Undecided:
         if hold_error is None:
             raise
-        # No delta list is usable, so the hold stays in force. Check again soon: a delta list may then lift the hold.
+        # No delta list is usable, so the hold stays in force. Check again soon: a delta list may then release the hold.
         hold_error.until = min(hold_error.until, inquiry.now + inquiry.limits.revocation_retry)
         raise hold_error from None
 
 
 def _find_hold(certificate: Certificate, full_list: crl.RevocationList, inquiry: Inquiry) -> Refused | None:
-    """Return the error for a hold in a full list, or None. A hold is a revocation that a delta list may lift.
+    """Return the error for a hold in a full list, or None. A hold is a revocation that a delta list may release.
 
     Raises:
         Refused: `CertificateRevoked` if the full list revokes the certificate permanently.

@@ -21,7 +21,7 @@ PARSE_ERRORS: Final = (
 
 
 def revoked_error(certificate: Certificate, found: str, *, until: float = math.inf) -> Refused:
-    """Return the error for a revoked certificate. `until` is finite if the revocation may be lifted."""
+    """Return the error for a revoked certificate. `until` is finite if the revocation may be withdrawn."""
     message = f"certificate {certificate.subject[:120]} was revoked"
     return Refused(Code.CERTIFICATE_REVOKED, message, found=found, until=until)
 

@@ -1,6 +1,6 @@
 """Read a trusted root from JSON. Keys and certificates are parsed strictly and only once.
 
-An unknown JSON member is an error, because it could be a restriction.
+An unknown JSON field is an error, because it could be a restriction.
 
 A log with an unsupported type of key stays in the root, with the key None, and proves nothing. Dropping it could weaken the
 verification: if no certificate transparency log were left, certificates would need no signed certificate timestamp.
@@ -45,7 +45,7 @@ MEDIA_TYPES: Final = (
     "application/vnd.dev.sigstore.trustedroot.v0.2+json",
 )
 _RFC_3339_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d{1,9})?([Zz]|[+-]\d\d:\d\d)", re.ASCII)
-# The members that each kind of object may have.
+# The fields that each kind of object may have.
 _ROOT_MEMBERS: Final = {"mediaType", "tlogs", "certificateAuthorities", "ctlogs", "timestampAuthorities"}
 _LOG_MEMBERS: Final = {"baseUrl", "hashAlgorithm", "publicKey", "logId", "checkpointKeyId", "operator"}
 _KEY_MEMBERS: Final = {"rawBytes", "keyDetails", "validFor"}
@@ -62,7 +62,7 @@ def parse(raw: bytes, name: str, limits: Limits) -> TrustedRoot:
         limits: `trusted_root_bytes`, `trusted_root_entries`, `certificates_per_chain`, `certificate_bytes`.
 
     Raises:
-        Invalid: `InvalidTrustedRoot`; the message names the invalid member.
+        Invalid: `InvalidTrustedRoot`; the message names the invalid field.
     """
     try:
         return _read_root(read_object(raw, "document", limit=limits.trusted_root_bytes), name, limits)
@@ -211,7 +211,7 @@ def _read_validity(parent: _Object, path: str) -> Window:
 
 
 def _read_time(value: _Object, name: str, path: str) -> float | None:
-    """Return the RFC 3339 time in the member `name` as POSIX seconds; None if the member is absent."""
+    """Return the RFC 3339 time in the field `name` as POSIX seconds; None if the field is absent."""
     text = optional_string_member(value, name, f"{path}.validFor")
     if value.get(name) is None:
         return None
@@ -248,7 +248,7 @@ def _require_object(value: object, path: str) -> _Object:
 
 
 def _check_members(document: _Object, allowed: set[str], path: str) -> None:
-    """Check that an object has only `allowed` members."""
+    """Check that an object has only `allowed` fields."""
     unknown = sorted(set(document) - allowed)
     if unknown:
         raise _invalid(path, "has an unknown field", expected=", ".join(sorted(allowed)), found=unknown[0][:64])

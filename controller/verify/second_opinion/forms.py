@@ -4,8 +4,8 @@
 of evidence, and its exceptions do not tell an unsupported form from a forgery. So `find_unsupported_feature` decides
 beforehand. The `_unsupported_in_…` functions return the unsupported feature of their part in words, or "" if there is none.
 
-Evidence that lacks something that the authority requires, such as a log entry, is reported as supported. Sigward should have
-refused it, and the library must get the chance to disagree.
+Evidence that is missing something that the authority requires, such as a log entry, is reported as supported. Sigward should
+have refused it, and the library must get the chance to disagree.
 """
 
 from collections.abc import Sequence

@@ -55,9 +55,9 @@ def verify(evidence: Evidence, digest: Digest, signer: Signer, root: TrustedRoot
 
 @lru_cache(maxsize=_CACHED_VERIFIERS)
 def _verifier(document: bytes) -> Verifier:
-    """Return a verifier for the JSON of a trusted root. Members that only the library requires get neutral values."""
+    """Return a verifier for the JSON of a trusted root. Fields that only the library requires get neutral values."""
     root = json.loads(document)
-    root["mediaType"] = LibraryRoot.TrustedRootType.TRUSTED_ROOT_0_1.value  # later versions only add optional members
+    root["mediaType"] = LibraryRoot.TrustedRootType.TRUSTED_ROOT_0_1.value  # later versions only add optional fields
     log_defaults = {"baseUrl": "", "hashAlgorithm": "SHA2_256", "logId": {"keyId": ""}}
     for name in ("tlogs", "ctlogs"):
         logs = root.get(name) or ()

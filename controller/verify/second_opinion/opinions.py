@@ -1,4 +1,4 @@
-"""Ask sigstore-python about verified facts, and apply its response.
+"""Ask sigstore-python about verified facts, and apply its result.
 
 For the keyless facts of Sigward's own verification, `add` has the library verify the same evidence again, and records its
 *opinion* in the fact: agreed, disagreed, or unchecked if the library does not support the form. The opinion changes a

@@ -190,7 +190,7 @@ def _missing_proof(expected: str) -> Refused:
 def _check_signed_entry_timestamp(entry: LogEntry, key: PublicKey) -> None:
     """Check the signature over the entry in canonical JSON (rekor, openapi.yaml, `SignedEntryTimestamp`; RFC 8785).
 
-    All members are integers, or ASCII strings without escapes. For these, sorted compact JSON is canonical.
+    All fields are integers, or ASCII strings without escapes. For these, sorted compact JSON is canonical.
     """
     if entry.integrated_time is None:
         raise Refused(Code.SET_INVALID, "signed entry timestamp without a time")

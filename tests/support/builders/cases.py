@@ -1,6 +1,6 @@
 """Cases as JSON files: an image in a registry, its evidence, a policy, and the expected result of `sigward verify`.
 
-`tests/data/cases/README.md` describes the members of a file.
+`tests/data/cases/README.md` describes the fields of a file.
 """
 
 import json
@@ -35,7 +35,7 @@ class Case:
 
     @property
     def expected(self) -> Mapping[str, Any]:
-        """The expected verdict, result, reason codes and texts."""
+        """The expected verdict, result, reason codes and messages."""
         expected: Mapping[str, Any] = self.document["expect"]
         return expected
 

@@ -6,7 +6,7 @@
 
 Each image is an index of two platforms with a keyless bundle. An image with documents also has an SBOM on each platform, and
 seven nightly scans. Each Deployment has three Pods. The first image is the sidecar of all Pods, and each other image runs
-in one namespace, unless there are more namespaces than images. Each namespace has its own login for the registry.
+in one namespace, unless there are more namespaces than images. Each namespace has its own credentials for the registry.
 """
 
 import math
@@ -46,7 +46,7 @@ from tests.support.signers.sigstore import PrivateSigstore, raw_signature
 Document = dict[str, Any]
 
 READER: Final = Account("reader", "password-of-reader")
-"""The login of a person who runs commands."""
+"""The credentials of a person who runs commands."""
 PULL_SECRET: Final = "registry"
 RARE_PACKAGE: Final = "left-pad"
 

@@ -58,7 +58,7 @@ def statement(predicate_type: str, predicate: object = None, *digests: Digest, k
 
 
 def bill(predicate_type: str, **changes: Any) -> dict[str, Any]:
-    """A minimal SBOM of a type with one package. `changes` are members of the package. Other types give an empty SBOM."""
+    """A minimal SBOM of a type with one package. `changes` are fields of the package. Other types give an empty SBOM."""
     if predicate_type.startswith("https://cyclonedx.org"):
         package = {"type": "library", "name": "express", "version": "4.21.2", "purl": "pkg:npm/express@4.21.2", **changes}
         return {"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [package]}

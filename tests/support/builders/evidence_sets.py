@@ -102,7 +102,7 @@ def _piece(random: Random, who: str) -> Kind:
 
 
 def authorities(random: Random) -> list[dict[str, Any]]:
-    """Three authorities with keys, which may overlap, and some of additional kinds. An authority has at most one role."""
+    """Three authorities with keys, which may overlap, and some of other kinds. An authority has at most one role."""
     known = [authority_for(name, *{name: 1, random.choice(KEYED): 2}) for name in KEYED]
     known += [each for each in _others() if random.random() < 0.4]
     return [{**each, "role": random.choice(["dev", "qa"])} if random.random() < 0.6 else each for each in known]

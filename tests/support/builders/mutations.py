@@ -47,7 +47,7 @@ def leaves(value: Any, path: Place = ()) -> Iterator[Place]:
 
 
 def replaced(document: dict[str, Any], path: Place, change: random.Random) -> dict[str, Any]:
-    """A copy with a single change at `path`: a changed letter or number, another value, or the member removed."""
+    """A copy with a single change at `path`: a changed letter or number, another value, or the field removed."""
     copied = copy.deepcopy(document)
     place: Any = copied
     for step in path[:-1]:

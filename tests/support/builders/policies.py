@@ -78,13 +78,13 @@ def trust_root(name: str, document: Mapping[str, Any]) -> Document:
 
 
 def config_map(name: str, namespace: str = "sec", **data: str) -> Document:
-    """A ConfigMap with these texts."""
+    """A ConfigMap with these strings."""
     metadata = {"name": name, "namespace": namespace}
     return Document({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
 
 
 def secret(name: str, namespace: str = "sec", **data: str) -> Document:
-    """A Secret with these texts."""
+    """A Secret with these strings."""
     metadata = {"name": name, "namespace": namespace}
     encoded = {key: base64.b64encode(text.encode()).decode() for key, text in data.items()}
     return Document({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": encoded})

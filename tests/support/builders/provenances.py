@@ -1,4 +1,4 @@
-"""Provenance of a build of `SHOP` at `MAIN` in the formats of the build tools, with the members that policies read."""
+"""Provenance of a build of `SHOP` at `MAIN` in the formats of the build tools, with the fields that policies read."""
 
 import copy
 from collections.abc import Mapping
@@ -10,13 +10,13 @@ MAIN: Final = "refs/heads/main"
 BUILDER: Final = "https://ci.example.com/builder"
 COMMIT: Final = "9f8e7d6c5b4a39281706f5e4d3c2b1a098765432"
 ABSENT: Final = object()
-"""A value for `changed` that removes the member."""
+"""A value for `changed` that removes the field."""
 GENERATOR: Final = "https://github.com/slsa-framework/slsa-github-generator"
 _IMAGE: Final = {"uri": "oci://registry.example.com/tools/builder", "digest": {"sha256": "3f" * 32}}
 
 
 def with_value(document: Mapping[str, Any], path: str, value: Any) -> dict[str, Any]:
-    """A copy with another value at a path such as `materials/0/uri`, or without the member."""
+    """A copy with another value at a path such as `materials/0/uri`, or without the field."""
     whole = copy.deepcopy(dict(document))
     inner: Any = whole
     *outer, last = [int(name) if name.isdecimal() else name for name in path.split("/")]

@@ -1,4 +1,4 @@
-"""Pull secrets, ServiceAccounts that list them, and the logins that a registry received."""
+"""Pull secrets, ServiceAccounts that list them, and the credentials that a registry received."""
 
 import base64
 import json

@@ -23,7 +23,7 @@ KINDS: dict[str, tuple[str, str, tuple[str, ...]]] = {
 
 
 def pod_spec(*images: str, **more: Any) -> Document:
-    """A pod spec with a container per image, named c0, c1…. `more` are additional members."""
+    """A pod spec with a container per image, named c0, c1…. `more` are additional fields."""
     return {"containers": [{"name": f"c{number}", "image": image} for number, image in enumerate(images)], **more}
 
 
@@ -51,7 +51,7 @@ def review(
     version: str = "admission.k8s.io/v1",
     **request: Any,
 ) -> Document:
-    """A review of `document`. `request` replaces or adds members of the request."""
+    """A review of `document`. `request` replaces or adds fields of the request."""
     shown = document or old or {"kind": "Pod", "apiVersion": "v1"}
     group, _, api_version = str(shown["apiVersion"]).rpartition("/")
     kind = {"group": group, "version": api_version, "kind": shown["kind"]}

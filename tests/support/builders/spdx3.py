@@ -12,7 +12,7 @@ LISTED: Final = "https://spdx.org/licenses/"
 
 
 def node(kind: str, name: str, /, **members: Any) -> dict[str, Any]:
-    """An element of the graph. Members that are None are left out."""
+    """An element of the graph. Fields that are None are left out."""
     whole = {"type": kind, "spdxId": f"SPDXRef:{name}", "creationInfo": "_:CreationInfo-1", **members}
     return {key: value for key, value in whole.items() if value is not None}
 

@@ -68,7 +68,7 @@ def _parsed(made: Mapping[str, str]) -> Iterator[Document]:
 
 @functools.cache
 def _pickled(text: str) -> bytes:
-    """Parse a text once, because most values change few templates. Each caller unpickles its own copy."""
+    """Parse a document once, because most values change few templates. Each caller unpickles its own copy."""
     return pickle.dumps([document for document in yaml.load_all(text, Loader=yaml.CSafeLoader) if document])
 
 

@@ -6,7 +6,7 @@ from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.registry.transport import RegistryTransport
 
 QUICK = Limits(retry_base=0.001, connect_timeout=60, read_timeout=60, lookup_timeout=60)
-"""Limits with short pauses, so that tests of retries are fast."""
+"""Limits with short delays, so that tests of retries are fast."""
 
 
 class Hosted(Protocol):

@@ -58,7 +58,7 @@ def replica_deployment(wanted: int, ready: int, failure: str = "") -> dict[str, 
 
 
 def answer_checks(api: ApiServer, error: str = "") -> None:
-    """Answer the installation check as an API server does if a replica denies it, or if the call ends with `error`."""
+    """Respond to the installation check as an API server does if a replica denies it, or if the call ends with `error`."""
     denial = f'admission webhook "{POLICY_WEBHOOK}" denied the request: invalid key'
     message = f'Internal error occurred: failed calling webhook "{POLICY_WEBHOOK}": {error}' if error else denial
     code = 500 if error else 400

@@ -18,7 +18,7 @@ class UnforeseenError(Exception):
 
 
 class NativePanicError(BaseException):
-    """Like the exception that pyo3 raises after a panic in Rust. It is no `Exception` (CVE-2026-44310)."""
+    """Like the exception that pyo3 raises after a panic in Rust. It is not an `Exception` (CVE-2026-44310)."""
 
 
 def called(work: Callable[[], object]) -> tuple[CodeType, ...]:

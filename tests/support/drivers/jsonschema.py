@@ -1,7 +1,7 @@
 """Validates JSON against the part of JSON Schema that docs/reference/output.schema.json uses; any other keyword is an error.
 
-It is stricter than the schema because it refuses unknown members. The schema allows future members, but a test must
-find a new member that is not documented.
+It is stricter than the schema because it refuses unknown fields. The schema allows future fields, but a test must
+find a new field that is not documented.
 """
 
 from collections.abc import Iterator

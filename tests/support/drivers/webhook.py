@@ -66,7 +66,7 @@ class Webhook:
 
     Args:
         folder: An empty directory for policies and certificate.
-        policies: Documents (mappings or YAML texts). They are written to separate files, see `write_policy`.
+        policies: Documents (mappings or YAML strings). They are written to separate files, see `write_policy`.
         settings: The settings. By default a policy must name private registries on this machine.
         clock: POSIX seconds for the app.
         within: The cluster with the policies. The directory's policies are then ignored.

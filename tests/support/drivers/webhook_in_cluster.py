@@ -18,14 +18,14 @@ from tests.support.drivers.webhook import Webhook, reasons
 from tests.support.servers.apiserver import ApiServer
 
 QUICK: Final = Limits(lame_duck=0, drain=5, watch_retry_longest=0.2)
-"""Limits with a short maximum pause before a broken watch restarts."""
+"""Limits with a short maximum delay before a broken watch restarts."""
 
 PATIENCE: Final = float(os.environ.get("SIGWARD_PATIENCE", "60"))
 """Seconds to wait for an event on a busy machine. Only failing tests wait this long, so `make test-package` sets less."""
 
 _FIRST_PAUSE: Final = 0.005
 _LONGEST_PAUSE: Final = 0.05
-"""Seconds between two checks of a condition. The pause grows, so that a long wait needs little CPU time."""
+"""Seconds between two checks of a condition. The delay grows, so that a long wait needs little CPU time."""
 
 _PLURALS: Final = {
     "ClusterTrustPolicy": "clustertrustpolicies",

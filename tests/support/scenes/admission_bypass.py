@@ -1,4 +1,4 @@
-"""Malformed AdmissionReviews: without a possible answer, or with a refusal as the response."""
+"""Malformed AdmissionReviews: with no possible response, or with a refusal as the response."""
 
 import json
 from typing import Any

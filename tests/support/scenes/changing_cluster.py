@@ -179,7 +179,7 @@ class ChangingCluster:
         self._put("namespaces", namespace, {part: entries})
 
     def _put_workload(self, namespace: str, name: str, pods: int) -> None:
-        """Give a workload a new template, and replace this many Pods. It may be idle, or lack Pods."""
+        """Give a workload a new template, and replace this many Pods. It may be idle, or be missing Pods."""
         spec, labels, wanted = self._some_spec(), self._some_labels(), self._chance.choice(self._replicas)
         owners: list[Document] = []
         for kind in _CHAINS[name]:

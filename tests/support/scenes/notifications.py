@@ -14,7 +14,7 @@ KEY = b"a shared secret"
 
 
 class Receiver:
-    """Store received notifications. Answer with the statuses in `answers`, then 204, but only while `hold` is set."""
+    """Store received notifications. Respond with the statuses in `answers`, then 204, but only while `hold` is set."""
 
     def __init__(self, folder: Path) -> None:
         folder.mkdir(exist_ok=True)

@@ -49,7 +49,7 @@ def status_request(certificate: Issued, by: X509Authority, wanted: EnvelopeSpec 
 
 
 def resumed(needs: NeedsStatus, responses: Responses) -> tuple[Verified, ...]:
-    """Answer requests by their URLs. A URL without a response is unreachable."""
+    """Respond to requests by their URLs. A URL without a response is unreachable."""
     for _ in range(4):
         try:
             return needs.resume({question: responses.get(question.url, UNREACHABLE) for question in needs.requests})

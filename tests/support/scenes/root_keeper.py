@@ -1,4 +1,4 @@
-"""A fake TUF mirror with prepared answers, for the refresh of trusted roots."""
+"""A fake TUF mirror with prepared responses, for the refresh of trusted roots."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A replica that has verified an image an hour ago, and registries that stop answering."""
+"""A replica that has verified an image an hour ago, and registries that stop responding."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -19,7 +19,7 @@ _GUARD = 60.0
 
 
 class Outage:
-    """Faults for `replica`. Lookups are held: they hang until `release`, and then get the registry's true answer."""
+    """Faults for `replica`. Lookups are held: they hang until `release`, and then get the registry's true response."""
 
     def __init__(self, site: Installation, replica: Webhook) -> None:
         self.site = site
@@ -28,7 +28,7 @@ class Outage:
         self._released = asyncio.Event()
 
     def hold(self, registry: FaultyRegistry, probe: faults.Behavior | None = None, path: str = "") -> None:
-        """Hold the lookups with this path, and treat probes as `probe` does; by default they get their response."""
+        """Hold the lookups with this path, and treat probes as `probe` does; by default they get a response."""
         registry.heal()
         if probe:
             registry.inject(probe, Kind.PING, before_authentication=True)

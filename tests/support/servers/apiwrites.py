@@ -105,7 +105,7 @@ def _patch(
 
 
 def _merged(old: Any, new: Any, whole: Collection[str]) -> Any:
-    """Merge `new` into `old`: mappings by key, lists of named items by name. Members in `whole` are replaced."""
+    """Merge `new` into `old`: mappings by key, lists of named items by name. Fields in `whole` are replaced."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         kept = dict(old)
         for key, value in new.items():

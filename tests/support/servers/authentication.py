@@ -46,13 +46,13 @@ class BasicAuthentication:
         self.realm = realm
 
     def challenge(self, request: web.Request, scope: TokenScope) -> str | None:
-        """Return the challenge for a request that lacks a valid login."""
+        """Return the challenge for a request that does not have valid credentials."""
         account = self._accounts.of(request.headers.get("Authorization", ""))
         known = account is not None and bool(account.name or scope.actions)
         return None if known and account and account.allowed(scope) == scope.actions else f'Basic realm="{self.realm}"'
 
     async def token(self, request: web.Request) -> web.StreamResponse:
-        """Answer 404: this scheme has no tokens."""
+        """Respond with 404: this scheme has no tokens."""
         raise web.HTTPNotFound(text=f"{request.path}: this registry uses Basic authentication")
 
 
@@ -85,7 +85,7 @@ class TokenAuthentication:
         self.realm = realm
 
     def challenge(self, request: web.Request, scope: TokenScope) -> str | None:
-        """Return the challenge for a request that lacks a valid login.
+        """Return the challenge for a request that does not have valid credentials.
 
         It comes with the parameters of the distribution token specification.
         """

@@ -59,7 +59,7 @@ def slow(seconds: float) -> Behavior:
 
 
 def hang() -> Behavior:
-    """The request is read and never responded."""
+    """The request is read and never gets a response."""
 
     async def behave(call: Call) -> web.StreamResponse:
         await call.stopping.wait()
@@ -93,7 +93,7 @@ def reset() -> Behavior:
 
 
 def status(code: int, headers: dict[str, str] | None = None, body: bytes = b"") -> Behavior:
-    """A fixed answer: any status, any headers, any body."""
+    """A fixed response: any status, any headers, any body."""
 
     async def behave(_: Call) -> web.StreamResponse:
         return web.Response(status=code, headers=headers, body=body)
@@ -102,7 +102,7 @@ def status(code: int, headers: dict[str, str] | None = None, body: bytes = b"") 
 
 
 def instead_of_404(code: int, body: bytes = b"") -> Behavior:
-    """Answer `code` instead of 404 for missing content, as Artifactory responds with 403."""
+    """Respond with `code` instead of 404 for missing content, as Artifactory responds with 403."""
 
     async def behave(call: Call) -> web.StreamResponse:
         try:

@@ -36,7 +36,7 @@ class KeyServices:
     Attributes:
         key: The key.
         is_disabled: Whether the services report it as disabled.
-        failure: A status with which the key services and AWS Signer answer; 0 for none.
+        failure: A status with which the key services and AWS Signer respond; 0 for none.
         revoked: The ARNs and certificate hashes that AWS Signer has revoked.
         requests: The requests so far.
         settings: The settings with which Sigward reaches the services.

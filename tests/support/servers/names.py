@@ -9,7 +9,7 @@ from aiohttp.abc import AbstractResolver, ResolveResult
 class Names(AbstractResolver):
     """Resolves `names` as given and nothing else.
 
-    A name may have several answers. A query gets the next response, and the last response repeats. This simulates DNS
+    A name may have several answers. A query gets the next answer, and the last answer repeats. This simulates DNS
     rebinding.
     """
 

@@ -63,7 +63,7 @@ class Recorder:
 
 
 class HangingListener:
-    """A port that accepts connections in the kernel but never reads or answers."""
+    """A port that accepts connections in the kernel but never reads or responds."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_STREAM)

@@ -88,7 +88,7 @@ class _Tokens(TokenAuthentication):
 
 
 class _Storage(EmbeddedRegistry):
-    """Serves the content of a registry without a login, under a longer path."""
+    """Serves the content of a registry without authentication, under a longer path."""
 
     def __init__(self, front: "ZooRegistry") -> None:
         super().__init__()
@@ -109,7 +109,7 @@ class _Storage(EmbeddedRegistry):
 
 
 class ZooRegistry(EmbeddedRegistry):
-    """Anonymous clients may read `shop/*`, and the login of `settings` also `private/*`.
+    """Anonymous clients may read `shop/*`, and the credentials of `settings` also `private/*`.
 
     Attributes:
         pulls: The `GET`s of manifests that counted towards the quota. Requests for missing manifests count, too.
@@ -135,7 +135,7 @@ class ZooRegistry(EmbeddedRegistry):
             self.authentication = self._tokens if self.profile.login == "token" else BasicAuthentication(*accounts)
 
     def disable_robot(self) -> None:
-        """Reject the login of `settings` from here on, as after it has expired or its password has changed."""
+        """Reject the credentials of `settings` from here on, as if they have expired or the password has changed."""
         realm = self._tokens.realm
         self._use_accounts(_ANONYMOUS)
         self._tokens.realm = realm
@@ -154,7 +154,7 @@ class ZooRegistry(EmbeddedRegistry):
         self._recovered.clear()
 
     def recover(self) -> None:
-        """End the failure, and answer the requests that hang."""
+        """End the failure, and respond to the requests that hang."""
         self._failure = None
         self._recovered.set()
 
@@ -164,7 +164,7 @@ class ZooRegistry(EmbeddedRegistry):
         return self.token_service.host.replace("127.0.0.1", "localhost")
 
     def settings(self, folder: Path | None = None, hosts: tuple[str, ...] | None = None, **changes: Any) -> Settings:
-        """Return settings that list `hosts`, by default all. With `folder`, they have a login, which is stored there."""
+        """Return settings that list `hosts`, by default all. With `folder`, they have credentials, which are stored there."""
         if folder:
             login = {"username": ROBOT.name, "password": ROBOT.password}
             changes["docker_config"] = folder / "config.json"
@@ -197,7 +197,7 @@ class ZooRegistry(EmbeddedRegistry):
         return (*listed, *([tag] if tag and self._has(Oddity.LISTS_SIG_TAGS) else []))
 
     async def serve(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Answer as the profile and the current failure say."""
+        """Respond as the profile and the current failure say."""
         if self._failure is None:
             return await self._serve_healthy(request, handler)
         healthy = partial(self._answer_or_error, request, handler)

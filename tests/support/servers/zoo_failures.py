@@ -1,4 +1,4 @@
-"""How registry products answer while a part of them is down. `ZooRegistry.fail` begins such a state.
+"""How registry products respond while a part of them is down. `ZooRegistry.fail` begins such a state.
 
 The responses were recorded from the real products, unless `Failure.is_observed` is false. docs/reference/registries.md lists
 them.

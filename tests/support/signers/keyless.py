@@ -95,7 +95,7 @@ def github_claims(subject: str) -> dict[str, str]:
 
 
 def trusting(**changes: Any) -> dict[str, Any]:
-    """A keyless authority with TrustRoot `private`. `changes` are members of its identity."""
+    """A keyless authority with TrustRoot `private`. `changes` are fields of its identity."""
     identity = {"issuer": {"exact": ISSUER}, "subject": {"exact": SUBJECT}, **changes}
     return {"name": "ci", "keyless": {"trustRoot": "private", "identities": [identity]}}
 

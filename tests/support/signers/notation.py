@@ -41,7 +41,7 @@ class EnvelopeSpec:
     """The content of an envelope. The defaults follow notation.
 
     `headers` replace or add protected headers by JWS name; None omits a header. `critical` replaces the list. `stamp` makes
-    a timestamp token for the signature. `payload` replaces the payload's bytes, `artifact` members of its target.
+    a timestamp token for the signature. `payload` replaces the payload's bytes, `artifact` fields of its target.
     """
 
     scheme: str = X509

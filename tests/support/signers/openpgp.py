@@ -57,7 +57,7 @@ def keyring_verifier(*keys: Tsk | bytes, name: str = "vendor", limits: Limits = 
 
 
 def claim(digest: Digest | str = IMAGE, name: str = NAME, **changes: Any) -> dict[str, Any]:
-    """A claim as podman writes it; `changes` replace members of `critical`."""
+    """A claim as podman writes it; `changes` replace fields of `critical`."""
     critical = {
         "identity": {"docker-reference": name},
         "image": {"docker-manifest-digest": str(digest)},

@@ -87,7 +87,7 @@ class OpensslCa:
         return (self.folder / f"{name}.crl").read_bytes()
 
     def responder(self, signer: str = "Root", *options: str) -> Callable[[bytes], bytes]:
-        """Return a function that responds OCSP requests with `openssl ocsp` and the current state."""
+        """Return a function that responds to OCSP requests with `openssl ocsp` and the current state."""
 
         def answer(request: bytes) -> bytes:
             (self.folder / "request.der").write_bytes(request)

@@ -98,7 +98,7 @@ class Aws(CloudIdentity):
         body = await self.context.services.call(
             url, f"{needed_permissions} for {self._account.name}", headers=headers, body=b"{}"
         )
-        with reading(url):  # turns a parsing error into `Unauthorized`, without quoting the secret answer
+        with reading(url):  # turns a parsing error into `Unauthorized`, without quoting the secret response
             data = json.loads(body)["authorizationData"]
             if not self._is_public:  # the private API wraps the object in a list
                 data = data[0]

@@ -143,7 +143,7 @@ class AwsAccount:
         advice = f"sts:AssumeRoleWithWebIdentity for Sigward's ServiceAccounts in the trust policy of {self._role}"
         body = await self._services.call(url, advice, body=form)
         with reading(url):
-            document = ET.fromstring(body)  # noqa: S314 - a short answer of the cloud; expat limits the expansion of entities
+            document = ET.fromstring(body)  # noqa: S314 - a short response of the cloud; expat limits the expansion of entities
             names = ("AccessKeyId", "SecretAccessKey", "SessionToken")
             # `.//{*}NAME` finds the element at any depth and in any XML namespace.
             values = [document.findtext(f".//{{*}}{name}", "").strip() for name in names]

@@ -65,7 +65,7 @@ DEFAULT_PARTITION: Final = PARTITIONS[0]
 
 
 def partition_of(region: str) -> Partition | None:
-    """Return the partition of a region; None if the text is not the name of a region."""
+    """Return the partition of a region; None if the string is not the name of a region."""
     return next((partition for partition in PARTITIONS if re.fullmatch(partition.regions, region)), None)
 
 

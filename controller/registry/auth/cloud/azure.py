@@ -70,7 +70,8 @@ class Azure(CloudIdentity):
         try:
             answer = await context.fetch(call)
         except Refused as error:
-            # A malformed answer to a login says nothing about the image, so it must not be cached as a refusal of the image.
+            # A malformed response to a login says nothing about the image, so it must not be cached as a refusal of the
+            # image.
             raise Undecided(Code.UNAUTHORIZED, error.reason.message, source=self.endpoint.name) from None
         body = check(answer, advice="an identity in the registry's tenant")
         with reading(url):

@@ -113,8 +113,8 @@ class _Login:
         await self._renew_password()
         answer = await repeat() or answer  # `repeat` returns None if it has no newer `Authorization` header
         if answer.status == HTTPStatus.BAD_REQUEST and any(word in answer.body for word in (b"DENIED", b"expired")):
-            # ECR rejects a login with 400. If we returned that answer, the reader of referrers would take the 400 for "this
-            # registry has no referrers API", and would miss the evidence.
+            # ECR rejects a login with 400. If we returned that response, the reader of referrers would take the 400 for
+            # "this registry has no referrers API", and would miss the evidence.
             hint = "the cloud credentials were renewed and are still rejected"
             raise undecided(answer, what, hint=hint, refused=True).noting(Clue.REMARK, hint)
         return answer

@@ -106,12 +106,12 @@ class IdentityServices:
             local: Whether the service runs on the node, so that no proxy is used for it.
             ca_bundle: The CAs of the service (PEM), in place of the system's.
             what: The purpose, for error messages.
-            max_bytes: Replaces `limits.tokenBytes`. A longer answer is cut after this size and returned, so the caller
+            max_bytes: Replaces `limits.tokenBytes`. A longer response is cut after this size and returned, so the caller
                 must compare its length.
 
         Raises:
             Undecided: `Unreachable` without a response. `Unauthorized` if the response is too long, as for any unusable
-                answer.
+                response.
         """
         limits = self._limits
         proxy = None if local else self._proxies.proxy_for(url)
@@ -175,7 +175,7 @@ class IdentityServices:
             if busy := shortage_error(what, host_and_port(url), error):
                 raise busy from None
             return _NoResponse(str(error)[:200])
-        except (ClientError, ValueError) as error:  # their texts may quote a header
+        except (ClientError, ValueError) as error:  # their messages may quote a header
             return _NoResponse(type(error).__name__)
         finally:
             await session.close()

@@ -1,4 +1,4 @@
-"""The documents of this directory, and the correct responses to questions about them, from the contents of the software."""
+"""The documents of this directory, and the correct answers to questions about them, from the contents of the software."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,6 +1,6 @@
 """Shorten the output of a generator to a few components: the arguments are `OUTPUT SHORT NAME...`.
 
-README.md lists the omitted members. The remaining members stay as the tool wrote them, except for e-mail addresses.
+README.md lists the omitted fields. The remaining fields stay as the tool wrote them, except for e-mail addresses.
 """
 
 import json

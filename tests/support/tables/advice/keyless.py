@@ -324,7 +324,7 @@ def revoked_timestamp_authority(scenario: Scenario) -> Iterator[None]:
 
 @TABLE.row(Code.LOG_REQUIRED)
 def private_repository_of_github(scenario: Scenario) -> Iterator[None]:
-    """Only GitHub has the keys of its root, so the cure trusts an instance with the same name of its CA."""
+    """Only GitHub has the keys of its root, so the fix trusts an instance with the same name of its CA."""
     ci = Pipeline(scenario)
     name_ca_as_github(ci)
     ci.sign(logs=(), stamps=1)

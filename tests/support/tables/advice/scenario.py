@@ -40,7 +40,7 @@ OTHER: Final = signing_key("other")
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """Whether the image was admitted, the text for people, and the reason codes for programs."""
+    """Whether the image was admitted, the message for people, and the reason codes for programs."""
 
     admitted: bool
     text: str

@@ -1,1 +1,1 @@
-"""Meanings of members of tools' documents: the rows of the table in docs/reference/formats.md."""
+"""Meanings of fields of tools' documents: the rows of the table in docs/reference/formats.md."""

@@ -27,7 +27,7 @@ LATER: Final = "2026-11-21T00:00:00Z"
 
 
 def _statement(member: str, meaning: str, absent: str, good: Any, bad: Any, without: Any, without_code: str) -> Row:
-    """A row about a member of a statement: `good`, `bad` and `without` are lists of statements."""
+    """A row about a field of a statement: `good`, `bad` and `without` are lists of statements."""
     return Row(
         field=FIELD,
         tool="OpenVEX",

@@ -1,4 +1,4 @@
-"""Rows about provenance: most tools have a document in which a member is changed, and then removed."""
+"""Rows about provenance: most tools have a document in which a field is changed, and then removed."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -49,7 +49,7 @@ def row(
     codes: tuple[str, str] = ("WrongSource", "WrongSource"),
     missing: Any = ABSENT,
 ) -> Row:
-    """A row about the member at `path` of `good`: `bad` and `missing` are other values of it, `codes` their results."""
+    """A row about the field at `path` of `good`: `bad` and `missing` are other values of it, `codes` their results."""
     version = "v1" if "buildDefinition" in good else "v0.2"
     member = ".".join("[]" if name.isdecimal() else name for name in path.split("/")).replace(".[]", "[]")
     return Row(
@@ -70,5 +70,5 @@ def row(
 
 
 def names_repository(tool: str, path: str, meaning: str, link: str, good: Mapping[str, Any]) -> Row:
-    """A row about the member that names the repository."""
+    """A row about the field that names the repository."""
     return row("source.repository", tool, path, meaning, link, NONE, good, f"git+{OTHER}@{MAIN}")

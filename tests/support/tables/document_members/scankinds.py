@@ -1,4 +1,4 @@
-"""Rows of the table of meanings: in-toto's predicate for scans, and the members of Trivy's results beside the findings."""
+"""Rows of the table of meanings: in-toto's predicate for scans, and the fields of Trivy's results beside the findings."""
 
 from typing import Final
 

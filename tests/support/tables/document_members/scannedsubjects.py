@@ -23,7 +23,7 @@ SCHEMA: Final = {"name": "aquasecurity:trivy:SchemaVersion", "value": "2"}
 
 
 def _row(tool: str, member: str, meaning: str, link: str, absent: str, *documents: Any, **codes: str) -> Row:
-    """A row with three `documents`: good, bad, and without the member."""
+    """A row with three `documents`: good, bad, and without the field."""
     good, bad, without = (one if "bomFormat" in one else predicate(one) for one in documents)
     return Row(
         field="vulnerabilities",

@@ -28,7 +28,7 @@ KEV: Final = {"method": "other", "score": 1.0, "source": {"name": "CISA KEV Cata
 def _row(
     field: str, tool: str, member: str, meaning: str, link: str, absent: str, require: Any, *documents: Any, **codes: str
 ) -> Row:
-    """A row with three `documents`: good, bad, and without the member."""
+    """A row with three `documents`: good, bad, and without the field."""
     good, bad, without = (one if "bomFormat" in one else predicate(one) for one in documents)
     return Row(
         field=f"vulnerabilities.{field}",
