@@ -79,7 +79,7 @@ def kubeconfig_context(path: Path, wanted: str) -> tuple[str, str]:
 
 
 def _unusable(path: Path, error: Exception) -> Invalid:
-    """Return the error for a kubeconfig. Only the message of a `ConfigException` is shown: a YAML error may quote a token."""
+    """Return the error for a kubeconfig. Only a `ConfigException`'s message is shown: a YAML error may quote a token."""
     problem = str(error)[:120] if isinstance(error, ConfigException) else "not the YAML of a kubeconfig"
     details = [text for text in (problem, _encoding_problem(path)) if text]
     return Invalid(Code.INVALID_SETTINGS, f"kubeconfig {path} cannot be used", found="; ".join(details))

@@ -106,8 +106,8 @@ class ObjectWatch:
 
         A quiet cluster is silent, too, and must not be listed for that. The shortest page of a list has the current version.
         """
-        answer = await self._client.get(self.resource.path(), {"limit": "1"}, accept=METADATA_MEDIA_TYPE.format("List"))
-        current = str((answer.shallow_json().get("metadata") or {}).get("resourceVersion"))
+        response = await self._client.get(self.resource.path(), {"limit": "1"}, accept=METADATA_MEDIA_TYPE.format("List"))
+        current = str((response.shallow_json().get("metadata") or {}).get("resourceVersion"))
         if current.isdecimal() and version.isdecimal() and int(current) < int(version):
             raise Gone
 

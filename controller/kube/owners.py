@@ -73,8 +73,8 @@ class Owners:
         owner = self._listed.get(regarding) or self._cache.get(regarding)
         if owner is None:
             try:
-                answer = await self._client.get(resource.path(regarding.namespace, regarding.name))
-                metadata = answer.json()["metadata"]
+                response = await self._client.get(resource.path(regarding.namespace, regarding.name))
+                metadata = response.json()["metadata"]
             except SigwardError:
                 return regarding
             # The Pod's creator may have named any ReplicaSet or Job. Follow it to its owner only if the uid matches, too.

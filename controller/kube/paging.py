@@ -47,7 +47,7 @@ async def read_page(
     while True:
         max_bytes, may_repeat = longest if size > 1 else limits.cluster_list_bytes, failures + 1 < attempts
         try:
-            answer = await client.get(path, {**query, "limit": str(size)}, accept=accept, limit=max_bytes)
+            response = await client.get(path, {**query, "limit": str(size)}, accept=accept, limit=max_bytes)
         except Undecided as error:
             if size > 1 and error.reason.code is Code.LIMIT_EXCEEDED:
                 size //= 2
@@ -55,9 +55,11 @@ async def read_page(
             if not may_repeat:
                 raise
         else:
-            has_failed = answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR or answer.status == HTTPStatus.TOO_MANY_REQUESTS
+            has_failed = (
+                response.status >= HTTPStatus.INTERNAL_SERVER_ERROR or response.status == HTTPStatus.TOO_MANY_REQUESTS
+            )
             if not (has_failed and may_repeat):
-                return answer, min(size * 2, limits.cluster_page)  # after a success, a halved size grows again
+                return response, min(size * 2, limits.cluster_page)  # after a success, a halved size grows again
         await asyncio.sleep(min(2**failures, limits.watch_retry_longest))
         failures += 1
 
@@ -79,11 +81,11 @@ async def read_items(
     """
     size = limits.cluster_page
     for _ in range(_MAX_PAGES):
-        answer, size = await read_page(client, path, query, size, limits, longest=longest, accept=accept)
-        page = parse(answer)
+        response, size = await read_page(client, path, query, size, limits, longest=longest, accept=accept)
+        page = parse(response)
         items = page.get("items") or []
         if not isinstance(items, list):
-            raise unexpected_response(answer.what, "no listing")
+            raise unexpected_response(response.what, "no listing")
         for item in items:
             yield item
         token = (page.get("metadata") or {}).get("continue")

@@ -222,16 +222,16 @@ class PullSecretSources:
         It is not raised as an error, so that the result is cached and the request is not repeated for every workload.
         """
         try:
-            answer = await self._client.get(resource.path(namespace, name))
+            response = await self._client.get(resource.path(namespace, name))
         except Undecided as error:
             if error.reason.code is not Code.LIMIT_EXCEEDED:
                 raise
             return _unusable_secret(f"{object_name} is too long to be read")
-        if answer.status == NOT_FOUND:
+        if response.status == NOT_FOUND:
             return _MissingObject(cache_key="", note=f"{object_name} does not exist")
-        if answer.status == FORBIDDEN:  # the Helm value `rbac.secrets` may give Sigward no access in this namespace
+        if response.status == FORBIDDEN:  # the Helm value `rbac.secrets` may give Sigward no access in this namespace
             return _unusable_secret(f"{object_name} may not be read by Sigward (rbac.secrets)")
-        value = answer.shallow_json()
+        value = response.shallow_json()
         if resource is resources.SERVICE_ACCOUNTS:
             items = value.get("imagePullSecrets")
             if not isinstance(items, list):

@@ -232,13 +232,13 @@ class ReferenceWatch:
         with_data, requested_keys = referenced.needs_data, referenced.keys
         try:
             accept = "application/json" if with_data else METADATA_MEDIA_TYPE.format("")  # "": one object, not a list
-            answer = await self._client.get(referenced.path, accept=accept)
+            response = await self._client.get(referenced.path, accept=accept)
             if referenced.scope != CLUSTER:
-                self._charge_bytes(referenced.scope, len(answer.body))
+                self._charge_bytes(referenced.scope, len(response.body))
             # `follow` may have replaced the wanted keys during the request. Then the response is dropped, and the object is
             # read again.
             if requested_keys is referenced.keys:
-                self._store(referenced, answer, with_data=with_data)
+                self._store(referenced, response, with_data=with_data)
         except SigwardError as error:
             self._store_failure(referenced, error.reason)
         except Exception as error:  # noqa: BLE001 - an internal error must not end the loop
@@ -263,16 +263,16 @@ class ReferenceWatch:
         self._paused_until = {name: until for name, until in self._paused_until.items() if until > now}
         self._paused_until[namespace] = self._paused_until.get(namespace, now) + length / bytes_per_second
 
-    def _store(self, referenced: ReferencedObject, answer: ApiResponse, *, with_data: bool) -> None:
+    def _store(self, referenced: ReferencedObject, response: ApiResponse, *, with_data: bool) -> None:
         """Store a response: the absence of the object, its data, or its metadata, which show whether the data changed."""
         old_texts = referenced.texts
-        if answer.status == NOT_FOUND:
+        if response.status == NOT_FOUND:
             referenced.version = ""
             referenced.texts = None
             referenced.length = 0
             referenced.is_over_limit = referenced.needs_data = False
         else:
-            value = answer.shallow_json()
+            value = response.shallow_json()
             version = _version(value, referenced)
             if with_data:
                 referenced.texts = keep_referenced_texts(value, referenced.keys, secret=referenced.ref.kind == SECRET)

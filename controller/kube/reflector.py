@@ -218,20 +218,20 @@ class Reflector(Generic[V]):
         query = {**watched.query, "continue": token} if token else watched.query
         accept = watched.accept(listing=True)
         longest = limits.cluster_page_bytes
-        answer, size = await read_page(self._client, watched.path, query, size, limits, longest=longest, accept=accept)
-        if answer.status == GONE:
+        response, size = await read_page(self._client, watched.path, query, size, limits, longest=longest, accept=accept)
+        if response.status == GONE:
             raise Gone
-        if watched.is_optional and not self._copy and answer.status in {NOT_FOUND, FORBIDDEN}:
-            reason = status_error(answer.what, answer.status, answer.message()).reason
+        if watched.is_optional and not self._copy and response.status in {NOT_FOUND, FORBIDDEN}:
+            reason = status_error(response.what, response.status, response.message()).reason
             raise _OutOfReach(reason.code, reason.message, found=reason.found)
-        if answer.status == NOT_FOUND:  # for a collection: the API server does not know the resource
+        if response.status == NOT_FOUND:  # for a collection: the API server does not know the resource
             plural = watched.resource.plural
             expected = f"the CustomResourceDefinition {plural}.{watched.resource.group}"
             raise Undecided(Code.NOT_FOUND, f"the API server does not know {plural}", expected=expected)
-        value = answer.shallow_json()
+        value = response.shallow_json()
         metadata, items = value.get("metadata"), value.get("items", [])
         if not isinstance(metadata, dict) or not isinstance(items, list | None):
-            raise unexpected_response(answer.what, "no list")
+            raise unexpected_response(response.what, "no list")
         return metadata, items or [], size
 
     def _receive(self, event: WatchEvent) -> None:

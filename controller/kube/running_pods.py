@@ -94,24 +94,24 @@ async def list_objects(
     size = limits.cluster_page
     for _ in range(_MAX_PAGES):
         query = {**selector, "continue": token} if token else selector
-        answer, size = await read_page(
+        response, size = await read_page(
             client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes, attempts=attempts
         )
         # 410 Gone means that the token has expired. The response offers a replacement, which continues in the current state
-        # of the cluster. If the replacement itself gets 410, `answer.json()` below raises the error.
-        if answer.status == GONE and token != replacement_token:
-            metadata = read_object(answer.body, answer.what).get("metadata")
+        # of the cluster. If the replacement itself gets 410, `response.json()` below raises the error.
+        if response.status == GONE and token != replacement_token:
+            metadata = read_object(response.body, response.what).get("metadata")
             replacement_token = _text(metadata, "continue") if isinstance(metadata, dict) else ""
             if replacement_token:
                 token = replacement_token
                 continue
-        value = answer.shallow_json()
+        value = response.shallow_json()
         metadata = value.get("metadata")
         if not token and isinstance(metadata, dict):  # the first page
             on_list_version(str(metadata.get("resourceVersion") or ""))
         for item in value.get("items") or ():
             yield item
-        del answer, value  # or two parsed pages would be in memory at once
+        del response, value  # or two parsed pages would be in memory at once
         token = str(metadata.get("continue") or "") if isinstance(metadata, dict) else ""
         if not token:
             return

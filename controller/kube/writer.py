@@ -121,30 +121,30 @@ class Writer:
             raise Undecided(Code.BUSY, "the Lease is not held any more; nothing is written")
         rbac_resource = f"{resource.plural}/{subresource}" if subresource else resource.plural
         try:
-            answer = await self._client.request(method, path, value, query=query, content_type=content_type)
-            if answer.ok:
+            response = await self._client.request(method, path, value, query=query, content_type=content_type)
+            if response.ok:
                 self._missing_permissions.discard((verb, rbac_resource))
-                return answer.json()
-            raise self._error(answer, verb, rbac_resource, resource.group or "core")
+                return response.json()
+            raise self._error(response, verb, rbac_resource, resource.group or "core")
         except NamespaceTerminating:
             raise
         except SigwardError as error:
             self._telemetry.count_write_error(rbac_resource, error.reason.code)
             raise
 
-    def _error(self, answer: ApiResponse, verb: str, rbac_resource: str, group: str) -> Undecided:
+    def _error(self, response: ApiResponse, verb: str, rbac_resource: str, group: str) -> Undecided:
         """Return the error for a failed request, and log a missing permission.
 
         A 403 does not always mean a missing permission. It is also the response for a namespace that is being deleted, and
         for an object that admission control refuses.
         """
-        error = status_error(answer.what, answer.status, answer.message())
-        if answer.status != FORBIDDEN:
+        error = status_error(response.what, response.status, response.message())
+        if response.status != FORBIDDEN:
             return error
         reason = error.reason
-        if _TERMINATING in answer.body:
+        if _TERMINATING in response.body:
             return NamespaceTerminating(Code.NOT_FOUND, reason.message, source=error.source, found=reason.found)
-        if _BY_ADMISSION.search(answer.body):
+        if _BY_ADMISSION.search(response.body):
             return Undecided(Code.CLUSTER_ERROR, reason.message, source=error.source, found=reason.found)
         if (verb, rbac_resource) not in self._missing_permissions:
             self._missing_permissions.add((verb, rbac_resource))

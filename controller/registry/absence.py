@@ -106,11 +106,11 @@ class LoginProof:
         finally:
             self._close_read()
 
-    def can_explain(self, answer: Response) -> bool:
+    def can_explain(self, response: Response) -> bool:
         """Return whether this is a 403 of the registry itself, not of a mirror or of storage behind a redirect."""
-        return answer.status == _FORBIDDEN and self._is_from_registry(answer)
+        return response.status == _FORBIDDEN and self._is_from_registry(response)
 
-    async def explain(self, answer: Response, repeat_as: Callable[[SentAs], Awaitable[Response]]) -> Response:
+    async def explain(self, response: Response, repeat_as: Callable[[SentAs], Awaitable[Response]]) -> Response:
         """Return the response for an evidence tag, with `login_proven` set if its 403 means "absent".
 
         Call this inside `reading`. `repeat_as` repeats the request with the renewed login, which may read the tag.
@@ -120,20 +120,20 @@ class LoginProof:
             Undecided: The registry did not say whether the credentials can read the image.
         """
         for _ in range(_ATTEMPTS):
-            if answer.status == _NOT_FOUND and self._is_from_registry(answer):
+            if response.status == _NOT_FOUND and self._is_from_registry(response):
                 self.uses_404 = True
-            if not self.can_explain(answer):
+            if not self.can_explain(response):
                 break
-            working_login = await self._find_working_login(answer.sent_as)
+            working_login = await self._find_working_login(response.sent_as)
             if working_login is None:
                 break
             # The very token that got the 403 can read the image, so the 403 means that the tag is absent.
-            if working_login == answer.sent_as:
-                return replace(answer, login_proven=True)
+            if working_login == response.sent_as:
+                return replace(response, login_proven=True)
             # Only a renewed token reads the image, so the 403 may have been due to the old one. Ask for the tag again.
             self._proof_requests.clear()  # the repeated request needs a proof that follows its response
-            answer = await repeat_as(working_login)
-        return answer
+            response = await repeat_as(working_login)
+        return response
 
     async def wait_for_reads(self) -> None:
         """Wait until every other read has its response, or is itself waiting here or for the proof.
@@ -147,12 +147,12 @@ class LoginProof:
         finally:
             self._open_read()
 
-    def _is_from_registry(self, answer: Response) -> bool:
+    def _is_from_registry(self, response: Response) -> bool:
         """Return whether the request went to the registry itself, and the registry itself responded.
 
         A mirror may redirect to the registry. Such a request carries the mirror's login, so its response proves nothing.
         """
-        return answer.host == answer.sent_as.host == self._searched.host
+        return response.host == response.sent_as.host == self._searched.host
 
     async def _find_working_login(self, sent_as: SentAs) -> SentAs | None:
         """Return the login that reads the image: `sent_as`, or `sent_as` with a renewed token. None if both fail.
@@ -184,20 +184,20 @@ class LoginProof:
         """Request the image's manifest, after a 403 once more with a new token. Return the login that read it, or None."""
         for _ in range(_ATTEMPTS):
             try:
-                answer = await self._request_manifest(sent_as)
+                response = await self._request_manifest(sent_as)
             except Refused as error:
                 if is_block(error):  # the registry blocks the image, which is a final result for the caller
                     raise
                 return None  # the response is too long, for instance: it proves nothing
-            if answer.good:
-                return answer.sent_as if self._is_manifest(answer) else None
-            if answer.status in {_UNAUTHORIZED, _NOT_FOUND}:
+            if response.good:
+                return response.sent_as if self._is_manifest(response) else None
+            if response.status in {_UNAUTHORIZED, _NOT_FOUND}:
                 return None
-            if answer.status != _FORBIDDEN:
+            if response.status != _FORBIDDEN:
                 raise undecided(
-                    answer, f"whether the credentials can read {self._digest.short} in {self._searched.repository}"
+                    response, f"whether the credentials can read {self._digest.short} in {self._searched.repository}"
                 )
-            renewed = await self._searched.renew(answer.sent_as)
+            renewed = await self._searched.renew(response.sent_as)
             if renewed is None:
                 return None
             sent_as = renewed
@@ -216,25 +216,25 @@ class LoginProof:
             return listing
         return await self._searched.get(f"manifests/{tag}", listing.sent_as)
 
-    def _is_manifest(self, answer: Response) -> bool:
+    def _is_manifest(self, response: Response) -> bool:
         """Return whether the response is the requested manifest, and not a web page with a login form."""
         if self._searched.holds_image:
-            return Digest.of(answer.body, self._digest.algorithm) == self._digest
+            return Digest.of(response.body, self._digest.algorithm) == self._digest
         try:
-            read_manifest(answer.body, self._searched.limits, content_type=answer.headers.get("Content-Type", ""))
+            read_manifest(response.body, self._searched.limits, content_type=response.headers.get("Content-Type", ""))
         except Refused:
             return False
         return True
 
 
-def first_tag(answer: Response, repository: Repository, limits: Limits) -> str:
+def first_tag(response: Response, repository: Repository, limits: Limits) -> str:
     """Return the first tag of a listing (distribution specification, "Listing Tags").
 
     The result is empty if the listing is empty or malformed, or if its first entry is not a tag.
     """
     limit = limits.manifest_bytes
     try:
-        tags = array_member(read_object(answer.body, "tags", limit=limit), "tags", "tags", limit=limit)
+        tags = array_member(read_object(response.body, "tags", limit=limit), "tags", "tags", limit=limit)
         if not tags:
             return ""
         return Reference.parse(f"{repository}:{tags[0]}").tag or ""

@@ -38,15 +38,17 @@ _RULES: Final = (
 )
 
 
-def check_not_blocked(answer: Response, what: str) -> None:
+def check_not_blocked(response: Response, what: str) -> None:
     """Raise `Refused` (`BlockedByRegistry`) if the response blocks the content that `what` names."""
     # Responses of the referrers API (`…/referrers/DIGEST`) are skipped. A 405 there means that the registry does not have
     # that API, and must not be mistaken for Azure's 405 for a locked image.
-    if answer.good or answer.url.parent.name == "referrers":
+    if response.good or response.url.parent.name == "referrers":
         return
     for rule in _RULES:
-        if answer.status in rule.statuses and re.search(rule.pattern, f"{answer.phrase} {answer.body!r}", re.IGNORECASE):
-            raise Refused(Code.BLOCKED, f"{what}: {answer.host} blocks it", found=describe_error(answer))
+        if response.status in rule.statuses and re.search(
+            rule.pattern, f"{response.phrase} {response.body!r}", re.IGNORECASE
+        ):
+            raise Refused(Code.BLOCKED, f"{what}: {response.host} blocks it", found=describe_error(response))
 
 
 def is_block(error: SigwardError) -> bool:

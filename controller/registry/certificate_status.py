@@ -50,7 +50,7 @@ class StatusSource(Protocol):
 
 
 class StatusClient:
-    """Fetches responses over the network. The hosts in the settings may have private addresses, as in a company's network."""
+    """Fetches responses over the network. Hosts in the settings may have private addresses, as in a company's network."""
 
     def __init__(self, settings: Settings) -> None:
         """Use the hosts and limits in `settings`."""

@@ -25,32 +25,32 @@ _READ_ONLY: Final = "System is currently read-only."
 """Quay's response for a disabled namespace has the same status and code, so only the message is a sign."""
 
 
-def check_not_half_down(answer: Response, what: str) -> None:
+def check_not_half_down(response: Response, what: str) -> None:
     """Raise `Undecided` (`RegistryError`) if the response is an outage in spite of its status.
 
     Call this only after the response's challenge was answered, so that Quay has had the chance to issue a new token.
     """
-    if answer.good or answer.host != answer.sent_as.host:
+    if response.good or response.host != response.sent_as.host:
         return
-    if problem := _problem(answer):
-        message = f"{what}: {answer.host} {problem}"
-        raise Undecided(Code.REGISTRY_ERROR, message, source=answer.host, found=describe_error(answer))
+    if problem := _problem(response):
+        message = f"{what}: {response.host} {problem}"
+        raise Undecided(Code.REGISTRY_ERROR, message, source=response.host, found=describe_error(response))
 
 
-def _problem(answer: Response) -> str:
-    if answer.has_empty_challenge:
+def _problem(response: Response) -> str:
+    if response.has_empty_challenge:
         # Harbor responds this way to every error in looking up the project, also to "project NAME not found".
-        code, message = _first_error(answer)
+        code, message = _first_error(response)
         sign = _DATABASE_FAILURE.match(message)
-        if code == "UNAUTHORIZED" and sign and not _could_be_echo(sign[0], answer.sent_as.login):
+        if code == "UNAUTHORIZED" and sign and not _could_be_echo(sign[0], response.sent_as.login):
             return "cannot reach its database"
-    elif answer.may_reject_own_token:
-        if _UNKNOWN_SERVICE_KEY.fullmatch(answer.body):
+    elif response.may_reject_own_token:
+        if _UNKNOWN_SERVICE_KEY.fullmatch(response.body):
             return "does not accept its own tokens, because its service key has expired"
-    elif answer.status == HTTPStatus.METHOD_NOT_ALLOWED:
+    elif response.status == HTTPStatus.METHOD_NOT_ALLOWED:
         # From the referrers API, a 405 otherwise means that the registry does not have that API, and so lists nothing.
-        code, message = _first_error(answer)
-        if code == "DENIED" and message.startswith(_READ_ONLY) and not _could_be_echo(_READ_ONLY, answer.sent_as.login):
+        code, message = _first_error(response)
+        if code == "DENIED" and message.startswith(_READ_ONLY) and not _could_be_echo(_READ_ONLY, response.sent_as.login):
             return "is in read-only mode, in to which its proxy cache does not respond"
     return ""
 
@@ -62,15 +62,15 @@ def _could_be_echo(sign: str, login: Login) -> bool:
     return sign in f"{login.username}:{login.password} {login.identity_token} {login.registry_token}"
 
 
-def is_unknown_repository(answer: Response) -> bool:
+def is_unknown_repository(response: Response) -> bool:
     """Whether a 404 is about the whole repository. zot says the same of every repository while its storage fails."""
-    code, _ = _first_error(answer)
-    return answer.status == HTTPStatus.NOT_FOUND and code == "NAME_UNKNOWN"
+    code, _ = _first_error(response)
+    return response.status == HTTPStatus.NOT_FOUND and code == "NAME_UNKNOWN"
 
 
-def _first_error(answer: Response) -> tuple[str, str]:
+def _first_error(response: Response) -> tuple[str, str]:
     """Return the code and the message of an OCI error document; both are empty for any other body."""
     with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        error = json.loads(answer.body)["errors"][0]
+        error = json.loads(response.body)["errors"][0]
         return str(error.get("code", "")), str(error.get("message", ""))
     return "", ""

@@ -66,12 +66,12 @@ class Lookaside:
         what = f"{name} of {digest.short} on {self._endpoint.name}"
         folder = f"{self._repository.path}@{digest.algorithm}={digest.hex}"
         url = URL(f"{self._endpoint.url}/{folder}/{name}", encoded=True)
-        answer = await self._fetch(Call(self._endpoint, url, what, self._limits.signature_bytes, "limits.signatureBytes"))
-        if answer.status == _NOT_FOUND:
+        response = await self._fetch(Call(self._endpoint, url, what, self._limits.signature_bytes, "limits.signatureBytes"))
+        if response.status == _NOT_FOUND:
             return None
-        if not answer.good:
-            raise undecided(answer, what)
-        return StoredSignature(name, answer.body)
+        if not response.good:
+            raise undecided(response, what)
+        return StoredSignature(name, response.body)
 
 
 class SignatureExtension(Struct, frozen=True):
@@ -100,18 +100,18 @@ class SignatureExtension(Struct, frozen=True):
         what_is_probed = f"extensions of {self.endpoint.name}"
         root = self.endpoint.url.join(URL("/v2/"))
         call = Call(self.endpoint, root, what_is_probed, self.limits.error_body_bytes, "limits.errorBodyBytes")
-        answer = await self.fetch(call)
-        if not answer.good and answer.status != _UNAUTHORIZED:
-            raise undecided(answer, what_is_probed)
-        if answer.headers.get(_SUPPORT_HEADER, "") != "1":
+        response = await self.fetch(call)
+        if not response.good and response.status != _UNAUTHORIZED:
+            raise undecided(response, what_is_probed)
+        if response.headers.get(_SUPPORT_HEADER, "") != "1":
             return ()
         what = f"signatures of {digest.short} in {self.repository}"
         url = self.endpoint.url.join(URL(f"/extensions/v2/{self.repository.path}/signatures/{digest}", encoded=True))
         listing = await self.fetch_with_login(url, what)
-        return _parse_extension_answer(listing.body, what, self.limits) if listing else ()
+        return _parse_extension_response(listing.body, what, self.limits) if listing else ()
 
 
-def _parse_extension_answer(body: bytes, what: str, limits: Limits) -> tuple[StoredSignature, ...]:
+def _parse_extension_response(body: bytes, what: str, limits: Limits) -> tuple[StoredSignature, ...]:
     """Read the response of the extension. Entries with a different version or type are skipped, as containers/image does.
 
     Raises:

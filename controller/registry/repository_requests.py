@@ -84,18 +84,18 @@ class RepositoryRequests(Struct, frozen=True):
         if is_image_tag and not self.saves_pulls:
             # Send a GET directly. To save pull quota, `request` might send a HEAD first and return a cached manifest.
             url, limit = self.url_of(f"manifests/{name}"), self.transport.limits.manifest_bytes
-            answer = await self._send(Call(self.endpoint, url, what, limit, _MANIFEST_LIMIT_NAME, accept))
+            response = await self._send(Call(self.endpoint, url, what, limit, _MANIFEST_LIMIT_NAME, accept))
         else:
-            answer = await self.request(f"manifests/{name}", what, accept=accept, proof=proof)
-        if answer.absent:
-            await self.confirm_absence(answer, None if known else name, what)
+            response = await self.request(f"manifests/{name}", what, accept=accept, proof=proof)
+        if response.absent:
+            await self.confirm_absence(response, None if known else name, what)
             return None
-        self.check_status(answer, what)
+        self.check_status(response, what)
         expected = name if isinstance(name, Digest) else None
         manifest = read_manifest(
-            answer.body, self.transport.limits, content_type=answer.headers.get("Content-Type", ""), expected=expected
+            response.body, self.transport.limits, content_type=response.headers.get("Content-Type", ""), expected=expected
         )
-        _check_announced_digest(answer, what)
+        _check_announced_digest(response, what)
         if expected and manifest.subject:
             self.transport.referrers.put(
                 referrer_key, (manifest.media_type, manifest.raw), since=0, weight=len(manifest.raw)
@@ -107,17 +107,17 @@ class RepositoryRequests(Struct, frozen=True):
         what, url = f"manifest {tag} of {self.repository}", self.url_of(f"manifests/{tag}")
         # The response to a HEAD has no body, and so needs no limit.
         call = Call(self.endpoint, url, what, limit=0, limit_name="", accept=media_types.ACCEPT_MANIFEST, head=True)
-        answer = await self._send(call)
-        # A "final" response is an error that a GET would only repeat. Any other unusable answer leads to the GET at the end.
-        if answer.is_final_for_head:
-            if answer.absent:
-                await self.confirm_absence(answer, tag, what)
+        response = await self._send(call)
+        # A "final" response is an error that a GET would only repeat. Any other unusable one leads to the GET at the end.
+        if response.is_final_for_head:
+            if response.absent:
+                await self.confirm_absence(response, tag, what)
                 return None
-            self.check_status(answer, what)
-        media_type = answer.headers.get("Content-Type", "").partition(";")[0].strip()
-        if answer.good and media_type in media_types.IMAGES | media_types.INDEXES:
+            self.check_status(response, what)
+        media_type = response.headers.get("Content-Type", "").partition(";")[0].strip()
+        if response.good and media_type in media_types.IMAGES | media_types.INDEXES:
             with suppress(Invalid):
-                digest = Digest.parse(answer.headers.get("Docker-Content-Digest", ""))
+                digest = Digest.parse(response.headers.get("Docker-Content-Digest", ""))
                 if digest.algorithm == "sha256":  # evidence is stored under the sha256 digest, which a GET would yield
                     return digest
         return await self.manifest(tag)
@@ -125,20 +125,20 @@ class RepositoryRequests(Struct, frozen=True):
     async def can_read_image(self, image: Digest) -> bool:
         """Return whether the credentials can read the manifest of an image."""
         what = f"manifest {image.short} of {self.repository}"
-        answer = await self.request(f"manifests/{image}", what, accept=media_types.ACCEPT_MANIFEST)
-        if answer.absent:
+        response = await self.request(f"manifests/{image}", what, accept=media_types.ACCEPT_MANIFEST)
+        if response.absent:
             return False
-        self.check_status(answer, what)
-        return Digest.of(answer.body, image.algorithm) == image  # false for a web page with a login form
+        self.check_status(response, what)
+        return Digest.of(response.body, image.algorithm) == image  # false for a web page with a login form
 
     async def can_list_tags(self) -> bool:
         """Return whether the login gets at least one tag. A registry may send an empty listing to a login without rights."""
         what = f"tags of {self.repository}"
-        answer = await self.request("tags/list?n=1", what)
-        if answer.absent:
+        response = await self.request("tags/list?n=1", what)
+        if response.absent:
             return False
-        self.check_status(answer, what)
-        return bool(first_tag(answer, self.repository, self.transport.limits))
+        self.check_status(response, what)
+        return bool(first_tag(response, self.repository, self.transport.limits))
 
     async def blob(self, descriptor: Descriptor, limit: int) -> bytes | None:
         """Return a blob of at most `limit` bytes; None if it is absent."""
@@ -150,31 +150,35 @@ class RepositoryRequests(Struct, frozen=True):
         call = Call(
             self.endpoint, url, what, limit=descriptor.size, limit_name="the size in its descriptor", is_long=is_long
         )
-        head_answer, host_and_login = None, (self.endpoint.name, self.login)
+        head_response, host_and_login = None, (self.endpoint.name, self.login)
         if descriptor.is_known and host_and_login not in self.transport.refuses_blob_head:
-            head_answer = await self._head(call)
-            if _confirms(head_answer, descriptor.digest, descriptor.size):
+            head_response = await self._head(call)
+            if _confirms(head_response, descriptor.digest, descriptor.size):
                 return UNCHANGED
-        answer = await self._send(call)
-        if answer.absent:
-            await self.confirm_absence(answer, None, what)
+        response = await self._send(call)
+        if response.absent:
+            await self.confirm_absence(response, None, what)
             return None
-        self.check_status(answer, what)
-        descriptor.digest.check(answer.body, what)
+        self.check_status(response, what)
+        descriptor.digest.check(response.body, what)
         # If the GET needed a new token, the HEAD was refused for its token, and not for its method.
-        if head_answer and head_answer.status in _REFUSED_METHOD and head_answer.sent_as == answer.sent_as:
+        if head_response and head_response.status in _REFUSED_METHOD and head_response.sent_as == response.sent_as:
             self.transport.refuses_blob_head[host_and_login] = True
-        return answer.body
+        return response.body
 
-    async def confirm_absence(self, answer: Response, name: Digest | str | None, what: str) -> None:
+    async def confirm_absence(self, response: Response, name: Digest | str | None, what: str) -> None:
         """Raise `Undecided` if the 404 for the manifest `name` is a failure of the storage (`storage_failures.py`).
 
         None stands for content that the repository is known to have had, such as the layer of a signature.
         """
-        if self.had_content is None or answer.status != _NOT_FOUND or self.endpoint.name in self.transport.quotas.registries:
+        if (
+            self.had_content is None
+            or response.status != _NOT_FOUND
+            or self.endpoint.name in self.transport.quotas.registries
+        ):
             return  # zot announces no quota, and other registries would charge a pull for the confirmation
-        if name is None or await may_hide_known_image(answer, name, self.had_content):
-            await check_storage(self.transport, self.endpoint, self.repository, answer, what)
+        if name is None or await may_hide_known_image(response, name, self.had_content):
+            await check_storage(self.transport, self.endpoint, self.repository, response, what)
 
     async def _head(self, call: Call) -> Response:
         """Ask whether known content exists (distribution specification, "Checking if content exists in the registry").
@@ -185,10 +189,10 @@ class RepositoryRequests(Struct, frozen=True):
         Raises:
             Undecided: The host has an outage.
         """
-        answer = await self._send(replace(call, head=True, is_long=False), renews=False)
-        if answer.status in RETRIED_STATUSES and answer.status != _SERVER_ERROR:  # a 500 may be due to the method
-            self.check_status(answer, call.what)
-        return answer
+        response = await self._send(replace(call, head=True, is_long=False), renews=False)
+        if response.status in RETRIED_STATUSES and response.status != _SERVER_ERROR:  # a 500 may be due to the method
+            self.check_status(response, call.what)
+        return response
 
     async def request(
         self,
@@ -213,29 +217,29 @@ class RepositoryRequests(Struct, frozen=True):
             limit = self.transport.limits.manifest_bytes
         call = Call(self.endpoint, url, what, limit, limit_name, accept, see_other=see_other)
         if isinstance(path, str) and path.startswith("manifests/"):
-            answer = await self._pull_manifest(call, path.removeprefix("manifests/"), sent_as)
+            response = await self._pull_manifest(call, path.removeprefix("manifests/"), sent_as)
         else:
-            answer = await self._send(call, sent_as)
+            response = await self._send(call, sent_as)
         if proof is None:
-            return answer
+            return response
 
         # If only a renewed token can read the image, the 403 may be due to the old token. `proof` then repeats the request.
         def repeat_as(renewed: SentAs) -> Awaitable[Response]:
             return self.request(path, what, limit=limit, limit_name=limit_name, accept=accept, sent_as=renewed)
 
-        return await proof.explain(answer, repeat_as)
+        return await proof.explain(response, repeat_as)
 
     async def _pull_manifest(self, call: Call, name: str, sent_as: SentAs | None) -> Response:
         """Request a manifest. At a registry with a pull quota, try a HEAD and a cached copy first (`http/quotas.py`)."""
         quotas, repository = self.transport.quotas, Repository(self.endpoint.name, self.repository.path)
         if (self.saves_pulls or repository.registry in quotas.registries) and quotas.can_head_save_pull(repository, name):
-            head_answer = await self._send(replace(call, head=True), sent_as)
-            if answer_without_pull := quotas.complete_head_response(repository, head_answer):
-                return answer_without_pull
-        answer = await self._send(call, sent_as)
-        if answer.good and (self.saves_pulls or repository.registry in quotas.registries):
-            quotas.cache_manifest(repository, answer.body)
-        return answer
+            head_response = await self._send(replace(call, head=True), sent_as)
+            if response_without_pull := quotas.complete_head_response(repository, head_response):
+                return response_without_pull
+        response = await self._send(call, sent_as)
+        if response.good and (self.saves_pulls or repository.registry in quotas.registries):
+            quotas.cache_manifest(repository, response.body)
+        return response
 
     async def _send(self, call: Call, sent_as: SentAs | None = None, *, renews: bool = True) -> Response:
         """Send a request with the login. With `renews`, answer a challenge, and renew an expired token or password.
@@ -254,43 +258,43 @@ class RepositoryRequests(Struct, frozen=True):
         else:
             header = await self._await_header(authenticator.prepare(endpoint, repository, login))
         call = replace(call, authorization=header)
-        answer = await self.transport.rejections.fetch(call)
+        response = await self.transport.rejections.fetch(call)
 
         # 2. Some registries respond to a request without a token with 404 or an empty listing, and not with 401. So repeat
         # such a request with a token if the repository has sent a challenge before. The exception is a manifest that came
         # back without a token: the repository is public, and its old challenge is forgotten.
-        if not header and not sent_as and answer.status != _UNAUTHORIZED:
-            if answer.good and _is_manifest_url(url):
+        if not header and not sent_as and response.status != _UNAUTHORIZED:
+            if response.good and _is_manifest_url(url):
                 authenticator.forget_last_challenge(endpoint, repository, login)
             else:
                 header = await self._await_header(authenticator.respond_to_last_challenge(endpoint, repository, login))
                 if header:
                     call = replace(call, authorization=header)
-                    answer = await self.transport.rejections.fetch(call)
+                    response = await self.transport.rejections.fetch(call)
 
         # 3. If the host itself demands a login, answer its challenge, and send the request once more.
-        if renews and answer.status == _UNAUTHORIZED and answer.url.origin() == url.origin():
-            new_header = await self._await_header(authenticator.answer(endpoint, repository, login, answer, header))
+        if renews and response.status == _UNAUTHORIZED and response.url.origin() == url.origin():
+            new_header = await self._await_header(authenticator.answer(endpoint, repository, login, response, header))
             if new_header:
                 header = new_header
-                answer = await self.transport.rejections.fetch(replace(call, authorization=header))
-        answer = replace(answer, sent_as=SentAs(login, header, host_and_port(url)))
+                response = await self.transport.rejections.fetch(replace(call, authorization=header))
+        response = replace(response, sent_as=SentAs(login, header, host_and_port(url)))
 
         # 4. The password of a cloud login is short-lived. If it may have expired, renew it and repeat the request.
         if renews and header and login and login.cloud:
-            answer = await login.cloud.repeat_if_expired(
-                answer, call.what, lambda: self._repeat_with_new_token(call, header)
+            response = await login.cloud.repeat_if_expired(
+                response, call.what, lambda: self._repeat_with_new_token(call, header)
             )
 
         # 5. A 401 or 404 from the target of a redirect comes from a storage service or a second registry (`redirects.py`).
-        if answer.status in {_UNAUTHORIZED, _NOT_FOUND} and answer.url.origin() != url.origin():
-            answer = await after_redirect(self.transport, call, answer)
+        if response.status in {_UNAUTHORIZED, _NOT_FOUND} and response.url.origin() != url.origin():
+            response = await after_redirect(self.transport, call, response)
 
-        if "RateLimit-Remaining" in answer.headers:
-            self.transport.quotas.record_quota(endpoint.name, answer)
-        check_not_blocked(answer, call.what)
-        check_not_half_down(answer, call.what)
-        return answer
+        if "RateLimit-Remaining" in response.headers:
+            self.transport.quotas.record_quota(endpoint.name, response)
+        check_not_blocked(response, call.what)
+        check_not_half_down(response, call.what)
+        return response
 
     async def _repeat_with_new_token(self, call: Call, sent_header: str) -> Response | None:
         """Repeat a request with a newer `Authorization` than `sent_header`; None if there is no newer header."""
@@ -298,8 +302,8 @@ class RepositoryRequests(Struct, frozen=True):
         new_header = await self._await_header(authenticator.renew(self.endpoint, self.repository, self.login, sent_header))
         if not new_header:
             return None
-        answer = await self.transport.rejections.fetch(replace(call, authorization=new_header))
-        return replace(answer, sent_as=SentAs(self.login, new_header, host_and_port(call.url)))
+        response = await self.transport.rejections.fetch(replace(call, authorization=new_header))
+        return replace(response, sent_as=SentAs(self.login, new_header, host_and_port(call.url)))
 
     async def _await_header(self, pending_header: Awaitable[str]) -> str:
         """Return an `Authorization` header. If the token service rejects the login, add `note` to the error."""
@@ -317,22 +321,22 @@ class RepositoryRequests(Struct, frozen=True):
                 reason.clues
             ) from None
 
-    def check_status(self, answer: Response, what: str) -> None:
+    def check_status(self, response: Response, what: str) -> None:
         """Raise `Undecided` for every status except 200, with details that help to find the cause.
 
-        Call this after `answer.absent` was handled.
+        Call this after `response.absent` was handled.
         """
-        if answer.good:
+        if response.good:
             return
         hint = ""
-        if answer.status == _UNAUTHORIZED and answer.host != answer.sent_as.host:  # the 401 came after a redirect
+        if response.status == _UNAUTHORIZED and response.host != response.sent_as.host:  # the 401 came after a redirect
             mirrors = f"registries.{self.endpoint.name}.mirrors"
             hint = f"credentials are not sent after a redirect: name this host in the image, or in {mirrors}"
-            raise undecided(answer, what, hint=hint).noting(Clue.REMARK, hint)
-        if answer.status in {_UNAUTHORIZED, _FORBIDDEN}:
+            raise undecided(response, what, hint=hint).noting(Clue.REMARK, hint)
+        if response.status in {_UNAUTHORIZED, _FORBIDDEN}:
             hint = f"sent {'with' if self.login else 'without'} credentials"
             hint += f"; {self.note}" if self.note else ""
-        error = undecided(answer, what, hint=hint).noting(Clue.REMARK, self.note if hint else "")
+        error = undecided(response, what, hint=hint).noting(Clue.REMARK, self.note if hint else "")
         if hint:
             error = error.noting(Clue.REPOSITORY, str(self.repository))
         raise error.noting(Clue.SENT_CREDENTIALS) if self.login else error
@@ -352,11 +356,11 @@ class RepositoryRequests(Struct, frozen=True):
         return url.extend_query(ns=self.endpoint.mirror_of)
 
 
-def _confirms(head_answer: Response, digest: Digest, size: int) -> bool:
+def _confirms(head_response: Response, digest: Digest, size: int) -> bool:
     """Whether a HEAD announces this content. A web page with a login form has the status 200, too."""
-    headers = head_answer.headers
+    headers = head_response.headers
     announced = headers.get("Docker-Content-Digest")
-    return head_answer.good and (announced == str(digest) if announced else headers.get("Content-Length") == str(size))
+    return head_response.good and (announced == str(digest) if announced else headers.get("Content-Length") == str(size))
 
 
 def _is_manifest_url(url: URL) -> bool:
@@ -364,14 +368,14 @@ def _is_manifest_url(url: URL) -> bool:
     return folder.endswith("/manifests")
 
 
-def _check_announced_digest(answer: Response, what: str) -> None:
+def _check_announced_digest(response: Response, what: str) -> None:
     """Compare the manifest with the digest in the `Docker-Content-Digest` header.
 
     A registry that contradicts itself is not trusted: a container runtime that pulls by tag may rely on the header
     (CVE-2022-47633 and similar vulnerabilities).
     """
     try:
-        announced = Digest.parse(answer.headers.get("Docker-Content-Digest", ""))
+        announced = Digest.parse(response.headers.get("Docker-Content-Digest", ""))
     except Invalid:
         return  # the header is missing or has an unsupported algorithm: it is only a hint
-    announced.check(answer.body, f"{what} (Docker-Content-Digest)")
+    announced.check(response.body, f"{what} (Docker-Content-Digest)")

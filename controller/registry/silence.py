@@ -142,7 +142,7 @@ class SilentHosts:
                 host.needed_at = time.monotonic()
             elif is_configured or self._count_tenant_hosts() < self._max_tenant_hosts:
                 host = self._hosts[name] = _ProbedHost(is_configured=is_configured)
-                task = asyncio.create_task(self._probe_until_answer(name, host, endpoint))
+                task = asyncio.create_task(self._probe_until_response(name, host, endpoint))
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
 
@@ -161,7 +161,7 @@ class SilentHosts:
         endpoints = self._transport.endpoints
         return (*endpoints.of(registry), *endpoints.lookasides(registry))
 
-    async def _probe_until_answer(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
+    async def _probe_until_response(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
         """Start a probe every second, until the host responds or is not needed for `_IDLE_SECONDS`. Then forget the host."""
         probes: set[asyncio.Task[None]] = set()
         try:

@@ -29,12 +29,12 @@ HadContent = Callable[[Digest | str], Awaitable[bool]]
 _CATALOG_FAILURES: Final = frozenset({500, 502, 503, 504})
 
 
-async def may_hide_known_image(answer: Response, name: Digest | str, had_content: HadContent) -> bool:
+async def may_hide_known_image(response: Response, name: Digest | str, had_content: HadContent) -> bool:
     """Whether the 404 for the manifest `name` may be a failure of the storage, and is about a known image."""
-    if not answer.body:
+    if not response.body:
         # The response to a HEAD has no error code. Asking for it costs a pull, so only a change is worth that.
         return await had_content(name)
-    if not is_unknown_repository(answer):
+    if not is_unknown_repository(response):
         return False
     image = image_of(name) if isinstance(name, str) else name
     names = (image, fallback_tag(image), cosign_tag(image, "sig"), cosign_tag(image, "att")) if image else (name,)
@@ -45,13 +45,13 @@ async def may_hide_known_image(answer: Response, name: Digest | str, had_content
 
 
 async def check_storage(
-    transport: RegistryTransport, endpoint: Endpoint, repository: Repository, answer: Response, what: str
+    transport: RegistryTransport, endpoint: Endpoint, repository: Repository, response: Response, what: str
 ) -> None:
     """Raise `Undecided` (`RegistryError`) if a 404 is due to the storage. If that cannot be shown, the 404 remains.
 
-    Both requests carry the header that got the 404, and answer no challenge: the credentials need no right to the catalog.
+    Both requests carry the header that got the 404, and answer no challenge: the credentials need no access to the catalog.
     """
-    if answer.host != answer.sent_as.host:
+    if response.host != response.sent_as.host:
         return
 
     async def get(call: Call) -> Response | None:
@@ -64,9 +64,9 @@ async def check_storage(
                 raise
             return None
 
-    limit, header = transport.limits.error_body_bytes, answer.sent_as.authorization
-    repeat = Call(endpoint, answer.url, what, limit, "limits.errorBodyBytes", authorization=header)
-    with_body = answer if answer.body else await get(repeat)
+    limit, header = transport.limits.error_body_bytes, response.sent_as.authorization
+    repeat = Call(endpoint, response.url, what, limit, "limits.errorBodyBytes", authorization=header)
+    with_body = response if response.body else await get(repeat)
     if with_body is None or not is_unknown_repository(with_body):
         return
     # zot may have several stores (`storage.subPaths`). With `last`, it begins in that of this repository.
@@ -75,5 +75,5 @@ async def check_storage(
     if catalog and catalog.status in _CATALOG_FAILURES:
         found = f"HTTP 404 NAME_UNKNOWN, and HTTP {catalog.status} for /v2/_catalog"
         raise Undecided(
-            Code.REGISTRY_ERROR, f"{what}: {answer.host} cannot read its storage", source=answer.host, found=found
+            Code.REGISTRY_ERROR, f"{what}: {response.host} cannot read its storage", source=response.host, found=found
         )

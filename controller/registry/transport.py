@@ -194,7 +194,7 @@ class RegistryTransport:
                 if isinstance(result, _BrokenConnection):
                     pause = pause_before_retry(attempt, self.limits)
                 elif result.status in RETRIED_STATUSES:
-                    pause = pause_before_retry(attempt, self.limits, error_answer=result)
+                    pause = pause_before_retry(attempt, self.limits, error_response=result)
                 else:
                     return result
                 if pause is None or pause >= lookup.remaining:
@@ -380,19 +380,19 @@ class RegistryTransport:
         return session(PublicConnector, PublicResolver(self._resolver)), session(TCPConnector, self._resolver)
 
 
-def _redirect_target(call: Call, url: URL, answer: Response) -> URL | None:
+def _redirect_target(call: Call, url: URL, response: Response) -> URL | None:
     """Return the address to which the response redirects; None if the response is final.
 
     Raises:
         Undecided: `RegistryError` for an invalid address, and for plain HTTP unless the settings call the registry insecure.
     """
-    if answer.status not in _REDIRECTS:
+    if response.status not in _REDIRECTS:
         return None
     if call.form or call.upload:  # a body is never sent to a second address
         return None
-    if answer.status == _SEE_OTHER and not call.see_other:  # a 303 leads to other content than the requested
+    if response.status == _SEE_OTHER and not call.see_other:  # a 303 leads to other content than the requested
         return None
-    location = answer.headers.get("Location", "")
+    location = response.headers.get("Location", "")
     schemes = ["http", "https"] if call.endpoint.settings.insecure else ["https"]
     target = read_url(location, url)
     if target is None or target.scheme not in schemes:

@@ -41,7 +41,7 @@ def audit_line(
     header: ReviewHeader,
     review: Review | None,
     verdict: str,
-    answer: ReviewResponse,
+    response: ReviewResponse,
     reports: Sequence[Report],
     seconds: float,
     details: PolicyDetails,
@@ -54,11 +54,11 @@ def audit_line(
     line: dict[str, Any] = {
         "uid": header.uid,
         "verdict": verdict,
-        "allowed": answer.allowed,
+        "allowed": response.allowed,
         "duration": round(seconds, 6),
     }
-    if answer.message:
-        line["message"] = answer.message
+    if response.message:
+        line["message"] = response.message
     if review is None:
         return line
     group, kind = review.kind
@@ -72,11 +72,11 @@ def audit_line(
         line["dryRun"] = True
         # To check that the API server reaches the webhook, the operator submits an invalid TrustPolicy named `PROBE_NAME`.
         # The note tells readers of the log that its refusal is not a fault.
-        if answer.message and (kind, review.name) == ("TrustPolicy", PROBE_NAME):
-            line["message"] = f"{PROBE_NOTE} ({answer.message})"
+        if response.message and (kind, review.name) == ("TrustPolicy", PROBE_NAME):
+            line["message"] = f"{PROBE_NOTE} ({response.message})"
     if creates_mirror_pod(review):
         line["mirrorPod"] = True
-    if LEFT_TO_PODS in answer.audit:
+    if LEFT_TO_PODS in response.audit:
         line["leftToPods"] = True
     line["images"] = [_image(report, details) for report in reports]
     return line

@@ -93,8 +93,8 @@ def admit(review: Review, reports: Sequence[Report], evaluator: Evaluator) -> tu
     warnings = list(evaluator.make_response([report for report in reports if report.verdict is not Verdict.DENY]).warnings)
     warnings += [unchecked_warning(image, is_update=is_update) for image in unchecked]
     admitted = [replace(report, verdict=Verdict.WARN) if report.verdict is Verdict.DENY else report for report in reports]
-    answer = evaluator.make_response(admitted)
-    return admitted, replace(answer, warnings=tuple(warnings), audit={**answer.audit, LEFT_TO_PODS: "true"})
+    response = evaluator.make_response(admitted)
+    return admitted, replace(response, warnings=tuple(warnings), audit={**response.audit, LEFT_TO_PODS: "true"})
 
 
 def _denying_results(report: Report) -> dict[PolicyId, PolicyResult]:
@@ -148,7 +148,7 @@ def _will_match_pods(
 
 
 def _tells_pods_from_template(policy: CompiledPolicy, reference: Reference) -> bool:
-    """Whether a policy selects by something that a Pod has and its template does not have: the digest, or a controller's label."""
+    """Whether a policy selects by something that a Pod has but not its template: the digest, or a controller's label."""
     scope = policy.scope
     if scope.conditions and not reference.digest and not _CHANGED_BY_PINNING.isdisjoint(policy.cel_variables):
         return True

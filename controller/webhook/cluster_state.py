@@ -136,12 +136,12 @@ class ReplicaCluster:
 
     async def _read_namespace(self, name: str) -> Namespace:
         path = resources.NAMESPACES.path(name=resources.checked_name(name))
-        answer = await self._client.get(path, accept=_OBJECT_METADATA_TYPE)
-        if answer.status == NOT_FOUND:
-            raise status_error(answer.what, answer.status)
-        metadata = answer.json().get("metadata")
+        response = await self._client.get(path, accept=_OBJECT_METADATA_TYPE)
+        if response.status == NOT_FOUND:
+            raise status_error(response.what, response.status)
+        metadata = response.json().get("metadata")
         if not isinstance(metadata, dict) or metadata.get("name") != name:
-            raise Undecided(Code.CLUSTER_ERROR, f"{answer.what}: the API server returned a different object")
+            raise Undecided(Code.CLUSTER_ERROR, f"{response.what}: the API server returned a different object")
         return Namespace.of(metadata, self._limits)
 
     async def source(self, workload: Workload, deadline: float, not_before: float = -math.inf) -> Source:

@@ -140,24 +140,26 @@ class AdmissionHandler:
             async with asyncio.timeout_at(call.cancel_at):
                 raw = await self._read_body(request, call.path)
                 call.header = read_header(raw)
-                answer = await self._evaluate(raw, call.header, call)
+                response = await self._evaluate(raw, call.header, call)
         except STOP_EXCEPTIONS:
             raise
         except BaseException as error:  # noqa: BLE001 - everything else denies, including panics of native code
             if call.header is None:
                 return error_responses.reject(error, self._telemetry)
-            answer = error_responses.deny(_busy_if_slow(error, call), call.header.uid, self._evaluator.help, self._telemetry)
+            response = error_responses.deny(
+                _busy_if_slow(error, call), call.header.uid, self._evaluator.help, self._telemetry
+            )
             if call.path == "/mutate":
                 # Pinning never denies. `/validate` receives the same request next, and denies it there.
-                answer = ReviewResponse(allowed=True)
+                response = ReviewResponse(allowed=True)
         header = call.header
         seconds = asyncio.get_running_loop().time() - call.started
         if call.pending_audit is None:
-            self._record(call, header, answer, seconds)
+            self._record(call, header, response, seconds)
         else:
             # Respond at once, but write the audit line only when the background evaluation has its results.
-            call.pending_audit.task.add_done_callback(lambda _: self._record(call, header, answer, seconds))
-        return web.Response(body=encode(call.header, answer), content_type="application/json")
+            call.pending_audit.task.add_done_callback(lambda _: self._record(call, header, response, seconds))
+        return web.Response(body=encode(call.header, response), content_type="application/json")
 
     async def _read_body(self, request: web.BaseRequest, path: str) -> bytes:
         """Read the body. All bodies that are still arriving share a memory budget.
@@ -210,11 +212,11 @@ class AdmissionHandler:
         """Evaluate the images that the request adds, and warn about unchanged images that it starts again."""
         if creates_mirror_pod(review):
             return ReviewResponse(allowed=True, audit={"mirror-pod": "true"})  # it starts no container
-        answer = await self._validate_added(call, review)
-        if answer.allowed and review.operation is Operation.UPDATE and review.kind != POD:
+        response = await self._validate_added(call, review)
+        if response.allowed and review.operation is Operation.UPDATE and review.kind != POD:
             restart_warnings = await self._restart_warnings(call, review)
-            return replace(answer, warnings=(*restart_warnings, *answer.warnings))
-        return answer
+            return replace(response, warnings=(*restart_warnings, *response.warnings))
+        return response
 
     async def _validate_added(self, call: _Call, review: Review) -> ReviewResponse:
         """Evaluate the images that the request adds. Images in mode Audit may be finished after the response."""
@@ -242,15 +244,15 @@ class AdmissionHandler:
         else:
             call.reports = await evaluator.evaluate(subjects, snapshot, call.deadline)
         if await self._leaves_verdict_to_pods(call, review, subjects, snapshot):
-            call.reports, answer = awaited_credentials.admit(review, call.reports, evaluator)
+            call.reports, response = awaited_credentials.admit(review, call.reports, evaluator)
         else:
-            answer = evaluator.make_response(call.reports)
+            response = evaluator.make_response(call.reports)
         is_denied = any(report.verdict is Verdict.DENY for report in call.reports)
         # A last guard against a bug that would admit an image. `_answer` turns the exception into a denial.
-        contradicts_reports = answer.allowed == is_denied  # admitted despite a denial, or denied without one
+        contradicts_reports = response.allowed == is_denied  # admitted despite a denial, or denied without one
         if len(call.reports) != len(subjects) or contradicts_reports:
             raise AssertionError("the result does not follow from one report per image")
-        return answer
+        return response
 
     async def _leaves_verdict_to_pods(
         self, call: _Call, review: Review, subjects: Sequence[Subject], snapshot: Snapshot
@@ -338,12 +340,12 @@ class AdmissionHandler:
         cluster = self._evaluator.cluster
         return await self._policy_reviews.review(review, call.deadline, cluster.lint if cluster else None)
 
-    def _record(self, call: _Call, header: ReviewHeader, answer: ReviewResponse, seconds: float) -> None:
+    def _record(self, call: _Call, header: ReviewHeader, response: ReviewResponse, seconds: float) -> None:
         """Record the response in the metrics and in the audit log."""
         if call.pending_audit is not None:
             call.reports = call.pending_audit.merged(call.reports)
         image_verdicts = [report.verdict for report in call.reports]
-        if not answer.allowed:
+        if not response.allowed:
             request_verdict = Verdict.DENY
         elif Verdict.WARN in image_verdicts:
             request_verdict = Verdict.WARN
@@ -356,7 +358,7 @@ class AdmissionHandler:
             self._count_image(report, request_verdict)
         if call.path == "/mutate":
             return
-        line = audit_line(header, call.review, request_verdict, answer, call.reports, seconds, self._audit_details)
+        line = audit_line(header, call.review, request_verdict, response, call.reports, seconds, self._audit_details)
         self._audit.write(line)
         if self._on_verdict is not None and call.path == "/validate" and call.review and not call.review.dry_run:
             self._on_verdict(call.review, call.reports, line)

@@ -131,9 +131,9 @@ class LintWarnings:
         """
         problem = "does not exist"
         try:
-            answer = await self._client.get(ReferencedObject(CLUSTER, ref, keys).path)
-            if answer.status != NOT_FOUND:
-                return document_of(ref, keep_referenced_texts(answer.shallow_json(), keys, secret=ref.kind == SECRET))
+            response = await self._client.get(ReferencedObject(CLUSTER, ref, keys).path)
+            if response.status != NOT_FOUND:
+                return document_of(ref, keep_referenced_texts(response.shallow_json(), keys, secret=ref.kind == SECRET))
         except SigwardError as error:
             problem = f"cannot be read by Sigward ({error.reason.code})"
         return document_of(ref, {"data": dict.fromkeys(keys, Reason(Code.KEY_UNAVAILABLE, problem))})
@@ -157,7 +157,7 @@ def _with_stored_texts(fetched: Document, stored: Sequence[Document]) -> Documen
 
 
 def _with_creation_timestamp(document: Document, now: float) -> Document:
-    """Return the object with a `creationTimestamp`. A new object may not have it, and a TrustException needs it to compile."""
+    """Return the object with a `creationTimestamp`. A new object may have none, and a TrustException needs it to compile."""
     metadata = document.value["metadata"]
     created = metadata.get("creationTimestamp") or datetime.fromtimestamp(now, UTC).isoformat(timespec="seconds")
     return Document({**document.value, "metadata": {**metadata, "creationTimestamp": created}})

@@ -85,14 +85,14 @@ class PolicyReviews:
         Raises:
             Undecided: `Busy`: too many reviews are waiting.
         """
-        answer = await self._check_in_thread(review)
+        response = await self._check_in_thread(review)
         value = review.object
-        if lint is None or not answer.allowed:
-            return answer
+        if lint is None or not response.allowed:
+            return response
         if value is None or not _is_write(review) or _has_same_spec(value, review.old_object):
-            return answer
+            return response
         lint_warnings = await lint(Document(value), self._clock(), deadline)
-        return replace(answer, warnings=(*lint_warnings, *answer.warnings))
+        return replace(response, warnings=(*lint_warnings, *response.warnings))
 
     def close(self) -> None:
         """Cancel all reviews."""

@@ -65,7 +65,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         loop = asyncio.get_running_loop()
         self._now = loop.time
         super().__init__(
-            self._answer,
+            self._respond,
             request_factory=functools.partial(web.BaseRequest, loop=loop, client_max_size=limits.review_bytes),
             keepalive_timeout=_KEEP_ALIVE,
             lingering_time=_LINGER,
@@ -103,7 +103,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         self._idle.discard(handler)
         self._collection_allowance.set_open_connections(len(self._close_at))
 
-    async def _answer(self, request: web.BaseRequest) -> web.Response:
+    async def _respond(self, request: web.BaseRequest) -> web.Response:
         self._first_request_deadlines.pop(request.protocol, None)
         self._idle.discard(request.protocol)
         response = await self._handler(request)
@@ -166,7 +166,7 @@ class HealthServer:
         Raises:
             OSError: The address is in use or not an address of this machine.
         """
-        self._connections = web.Server(self._answer, access_log=None)
+        self._connections = web.Server(self._respond, access_log=None)
         self._listener = await listen(self._connections, host, port)
         return self._listener.port
 
@@ -176,7 +176,7 @@ class HealthServer:
             self._listener.close()
             await self._connections.shutdown(_CLOSE_TIMEOUT)
 
-    async def _answer(self, request: web.BaseRequest) -> web.Response:
+    async def _respond(self, request: web.BaseRequest) -> web.Response:
         if request.path not in {"/healthz", "/readyz", "/metrics"}:
             return _text(HTTPStatus.NOT_FOUND, "no such path")
         if request.method not in {"GET", "HEAD"}:

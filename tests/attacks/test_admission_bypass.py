@@ -41,12 +41,12 @@ def bad(images: ImageBuilder) -> str:
     return str(images.image("shop/bad", "1").reference)
 
 
-def check_refused(answer: Response, image: str, pointer: str) -> None:
-    assert answer.response["uid"] == UID
-    assert not answer.allowed
-    assert pointer in answer.response["auditAnnotations"]["images"]
+def check_refused(response: Response, image: str, pointer: str) -> None:
+    assert response.response["uid"] == UID
+    assert not response.allowed
+    assert pointer in response.response["auditAnnotations"]["images"]
     for part in (image, '- it has no signature by "release" (policy corp, requirement "signed")'):
-        assert part in answer.message
+        assert part in response.message
 
 
 class TestTerminatingObjects:
@@ -128,10 +128,10 @@ class TestHiddenImages:
 
     async def test_an_unknown_custom_kind_is_denied(self, webhook: Webhook, good: str) -> None:
         document = {**workload("Deployment", pod_spec(good)), "apiVersion": "other.example/v1", "kind": "Workflow"}
-        answer = await webhook.validate(review(document))
-        assert not answer.allowed
-        assert "Workflow (other.example)" in answer.message
-        assert answer.response["auditAnnotations"] == {"code": "UnknownKind"}
+        response = await webhook.validate(review(document))
+        assert not response.allowed
+        assert "Workflow (other.example)" in response.message
+        assert response.response["auditAnnotations"] == {"code": "UnknownKind"}
 
 
 def hidden(kind: str, place: str, good: str, odd: str) -> Document:
@@ -158,25 +158,25 @@ class TestMalformedReviews:
     @pytest.mark.parametrize("path", ["/validate", "/mutate"])
     @pytest.mark.parametrize("name", UNANSWERABLE)
     async def test_a_review_without_a_readable_uid_gets_http_400(self, webhook: Webhook, path: str, name: str) -> None:
-        answer = await webhook.post(path, UNANSWERABLE[name])
-        assert (answer.status, answer.document) == (400, {})
-        assert answer.text.startswith(("AdmissionReview ", "kind", "apiVersion", "request", "request.uid")), answer.text
+        response = await webhook.post(path, UNANSWERABLE[name])
+        assert (response.status, response.document) == (400, {})
+        assert response.text.startswith(("AdmissionReview ", "kind", "apiVersion", "request", "request.uid")), response.text
         assert (await webhook.post(path, review(None, operation="DELETE"))).allowed
 
     @pytest.mark.parametrize("name", REFUSED)
     async def test_a_malformed_review_with_a_uid_is_denied_with_the_reason(self, webhook: Webhook, name: str) -> None:
         raw, reason = REFUSED[name]
-        answer = await webhook.validate(raw)
-        assert answer.status == 200
-        assert answer.response["uid"] == UID
-        assert not answer.allowed
-        assert reason in answer.message
-        assert answer.message.startswith("not evaluated: ")
+        response = await webhook.validate(raw)
+        assert response.status == 200
+        assert response.response["uid"] == UID
+        assert not response.allowed
+        assert reason in response.message
+        assert response.message.startswith("not evaluated: ")
         assert webhook.audit_lines[-1]["allowed"] is False
 
     async def test_the_response_has_the_uid_of_the_request(self, webhook: Webhook, bad: str) -> None:
         document = pod(bad)
         document["metadata"]["uid"] = "0" * 36
         asked = {**review(document, uid="the-request"), "uid": "the-review", "response": {"uid": "forged", "allowed": True}}
-        answer = await webhook.validate(asked)
-        assert (answer.response["uid"], answer.allowed) == ("the-request", False)
+        response = await webhook.validate(asked)
+        assert (response.response["uid"], response.allowed) == ("the-request", False)

@@ -31,8 +31,8 @@ async def test_a_rejection_elsewhere_admits_no_unsigned_image(tmp_path: Path, sc
         async with webhook_in_cluster(api, tmp_path, settings) as webhook:
 
             async def verdict(image: object) -> tuple[bool, list[str]]:
-                answer = await webhook.validate(review(workload("Deployment", pod_spec(str(image)))))
-                return answer.allowed, reasons(webhook, answer)
+                response = await webhook.validate(review(workload("Deployment", pod_spec(str(image)))))
+                return response.allowed, reasons(webhook, response)
 
             # At first, the replica has never seen the credentials work. The second time, it has.
             for repository in ("shop/web", "shop/job"):

@@ -163,11 +163,11 @@ async def test_the_answer_and_the_audit_line_name_document_finding_and_select(
         Signer(faulty_registry).attest(image, RELEASE, predicate_type=SPDX, predicate=document)
     corp = policy(authorities=[authority("release", RELEASE)], require=[{"name": "contents", "sbom": DENY}])
     async with Webhook(tmp_path, {"corp": corp}, local(faulty_registry.host, limits=Limits(lame_duck=0))) as webhook:
-        answer = await webhook.validate(review(pod(str(image.pinned))))
+        response = await webhook.validate(review(pod(str(image.pinned))))
         (line,) = webhook.audit_lines
     text = "select: All would refuse the SBOM in .att layer 2 (PackageDenied: pkg:npm/express@4.21.2)"
-    assert answer.allowed
-    assert all(part in answer.warnings[0] for part in ("express 4.21.2", "select: All", ".att layer 2"))
+    assert response.allowed
+    assert all(part in response.warnings[0] for part in ("express 4.21.2", "select: All", ".att layer 2"))
     assert text in json.dumps(line)
 
 

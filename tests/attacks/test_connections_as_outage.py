@@ -36,8 +36,8 @@ class Replica:
 
     async def validate(self, image: str) -> Any:
         url = f"https://127.0.0.1:{self.ports['port']}/validate?timeout=30s"
-        async with self._session.post(url, data=body(review(pod(image)))) as answer:
-            return (await answer.json())["response"]
+        async with self._session.post(url, data=body(review(pod(image)))) as response:
+            return (await response.json())["response"]
 
     async def hold(self, port: str, count: int) -> None:
         """Open connections that send nothing."""
@@ -88,10 +88,10 @@ async def test_clients_cannot_take_the_descriptors_that_a_lookup_needs(
         await replica.validate("NOT AN IMAGE")  # the API server's connection is open, and none to the registry
         await replica.hold(port, FILES + 50)
         await replica.validate("NOT AN IMAGE")  # meanwhile the replica accepts what waits
-        answer = await replica.validate(str(unsigned.pinned))
+        response = await replica.validate(str(unsigned.pinned))
 
-    assert not answer["allowed"], answer
-    assert "it has no signature" in answer["status"]["message"]
+    assert not response["allowed"], response
+    assert "it has no signature" in response["status"]["message"]
 
 
 async def test_a_low_soft_limit_does_not_limit_the_connections(
@@ -101,6 +101,6 @@ async def test_a_low_soft_limit_does_not_limit_the_connections(
     unsigned = images.image("shop/web", "1")
     async with serving(tmp_path, registry, soft=FILES, hard=8 * FILES) as replica:
         await replica.hold("metricsPort", 2 * FILES)
-        answer = await asyncio.wait_for(replica.validate(str(unsigned.pinned)), 60)
+        response = await asyncio.wait_for(replica.validate(str(unsigned.pinned)), 60)
 
-    assert "it has no signature" in answer["status"]["message"]
+    assert "it has no signature" in response["status"]["message"]

@@ -1,4 +1,4 @@
-"""Attack 44: a document is accepted through a signature that does not cover it, or for an image that it does not describe."""
+"""Attack 44: a document is accepted through a signature that does not cover it, or for an image it does not describe."""
 
 from collections.abc import AsyncIterator
 

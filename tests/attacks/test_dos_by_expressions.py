@@ -35,10 +35,10 @@ async def test_a_policy_with_a_costly_expression_is_rejected(tmp_path: Path, kin
     bad = policy("p", kind=kind, namespace="shop" if kind == "TrustPolicy" else "", match=match)
     bad["spec"]["authorities"] = [authority("release", RELEASE)]
     async with Webhook(tmp_path) as webhook:
-        answer = await webhook.apply(review(bad, name="p"))
-    assert not answer.allowed
-    assert "spec.match.matchConditions[0].expression" in answer.message
-    assert answer.response["auditAnnotations"]["code"] == Code.INVALID_POLICY
+        response = await webhook.apply(review(bad, name="p"))
+    assert not response.allowed
+    assert "spec.match.matchConditions[0].expression" in response.message
+    assert response.response["auditAnnotations"]["code"] == Code.INVALID_POLICY
 
 
 @pytest.mark.parametrize("text", [CUBE, REGEX, "true && nope"])

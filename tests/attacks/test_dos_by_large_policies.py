@@ -177,12 +177,12 @@ async def test_many_policy_reviews_of_one_namespace_do_not_block_others(
         assert "too many policy reviews at once, try again: namespace greedy has reached its share" in refused.message
         others = asyncio.ensure_future(webhook.apply(written["shop"]))
         released.set()
-        assert [answer.allowed for answer in await asyncio.gather(*under_way, others)] == [True] * 3
+        assert [response.allowed for response in await asyncio.gather(*under_way, others)] == [True] * 3
 
 
 async def test_a_policy_review_over_the_size_limit_is_not_read(tmp_path: Path) -> None:
     settings = Settings(limits=Limits(lame_duck=0, policy_review_bytes=20_000))
     async with Webhook(tmp_path / "app", {"corp": CORP.value}, settings) as webhook:
-        answer = await webhook.apply(review({**CORP.value, "spec": spec(note="x" * 30_000)}))
-        assert (answer.status, "at most 20000 bytes" in answer.text) == (400, True)
+        response = await webhook.apply(review({**CORP.value, "spec": spec(note="x" * 30_000)}))
+        assert (response.status, "at most 20000 bytes" in response.text) == (400, True)
         assert (await webhook.apply(review(dict(CORP.value)))).allowed

@@ -43,10 +43,10 @@ async def test_metadata_is_limited_when_a_policy_is_written(tmp_path: Path) -> N
         async def applied(value: dict[str, Any], **more: Any) -> Response:
             return await webhook.apply(review(value, name="own", namespace="shop", **more))
 
-        for answer in (await applied(many), await applied(many, operation="UPDATE", old=few)):
-            assert (answer.allowed, answer.response["auditAnnotations"]) == (False, {"code": Code.LIMIT_EXCEEDED})
-            assert "TrustPolicy own: metadata: is too long: expected at most" in answer.message
-            assert "limits.trustPolicyMetadataBytes, 65536" in answer.message
+        for response in (await applied(many), await applied(many, operation="UPDATE", old=few)):
+            assert (response.allowed, response.response["auditAnnotations"]) == (False, {"code": Code.LIMIT_EXCEEDED})
+            assert "TrustPolicy own: metadata: is too long: expected at most" in response.message
+            assert "limits.trustPolicyMetadataBytes, 65536" in response.message
         for old in (many, _with(labels=_labels(1001))):
             assert (await applied(many, operation="UPDATE", old=old)).allowed
         for value in (_with(labels=_labels(100), annotations=copied), _with(managedFields=fields)):

@@ -51,13 +51,13 @@ async def test_cluster_policies_are_reviewed_while_namespaces_use_up_their_revie
         flood = [asyncio.ensure_future(webhook.apply(_own(f"t{number}"))) for number in range(PLACES) for _ in range(2)]
         await begun.wait()
         for written in (glass, review(revoking, operation="UPDATE", old=dict(CORP.value), namespace="")):
-            answer = await webhook.apply(written)
-            assert (answer.allowed, answer.message) == (True, "")
+            response = await webhook.apply(written)
+            assert (response.allowed, response.message) == (True, "")
         refused = await webhook.apply(_own("t0"))
         assert (refused.allowed, refused.response["auditAnnotations"]) == (False, {"code": Code.BUSY})
         assert "try again: namespace t0 has reached its share of policy reviews under way (1 at once)" in refused.message
         released.set()
-        assert [answer.allowed for answer in await asyncio.gather(*flood)] == [True] * len(flood)
+        assert [response.allowed for response in await asyncio.gather(*flood)] == [True] * len(flood)
 
 
 DEAR = "1==1" + "&&1==1" * 600
@@ -75,10 +75,12 @@ async def test_expressions_that_are_costly_to_check_are_rejected_unchecked(
 ) -> None:
     monkeypatch.setattr("controller.policy.cel.checker.check", lambda *_: pytest.fail("it was checked"))
     async with Webhook(tmp_path / "app") as webhook:
-        answer = await webhook.apply(_own("shop", match=_conditions(2)))
-    assert (answer.allowed, answer.response["auditAnnotations"]) == (False, {"code": Code.INVALID_POLICY})
-    assert "spec.match.matchConditions[1].expression: is too long, together with the expressions before it" in answer.message
-    assert "at most 4096 names, numbers, strings and operators in all expressions" in answer.message
+        response = await webhook.apply(_own("shop", match=_conditions(2)))
+    assert (response.allowed, response.response["auditAnnotations"]) == (False, {"code": Code.INVALID_POLICY})
+    assert (
+        "spec.match.matchConditions[1].expression: is too long, together with the expressions before it" in response.message
+    )
+    assert "at most 4096 names, numbers, strings and operators in all expressions" in response.message
 
 
 def test_a_stored_policy_with_costly_expressions_denies_matching_images() -> None:

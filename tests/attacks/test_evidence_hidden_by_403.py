@@ -27,8 +27,8 @@ def corp(*require: dict[str, Any], unavailable: str) -> dict[str, Any]:
 
 async def validated(registry: FaultyRegistry, folder: Path, document: dict[str, Any]) -> tuple[Response, list[str]]:
     async with Webhook(folder, {"corp": document}, local(registry.host)) as webhook:
-        answer = await webhook.validate(review(pod(f"{registry.host}/shop/web:1")))
-        return answer, reasons(webhook, answer)
+        response = await webhook.validate(review(pod(f"{registry.host}/shop/web:1")))
+        return response, reasons(webhook, response)
 
 
 def hide(registry: FaultyRegistry, status: int) -> None:
@@ -41,10 +41,10 @@ def hide(registry: FaultyRegistry, status: int) -> None:
 async def test_a_hidden_signature_counts_as_missing(faulty_registry: FaultyRegistry, tmp_path: Path, status: int) -> None:
     Signer(faulty_registry).sign(ImageBuilder(faulty_registry).image("shop/web", "1"), RELEASE)
     hide(faulty_registry, status)
-    answer, codes = await validated(faulty_registry, tmp_path, corp(SIGNED, unavailable="Warn"))
-    assert (answer.allowed, codes) == (False, ["NoEvidence"])
-    assert "cosign sign --key KEY IMAGE" in answer.message
-    assert "credential" not in answer.message, "another login changes nothing"
+    response, codes = await validated(faulty_registry, tmp_path, corp(SIGNED, unavailable="Warn"))
+    assert (response.allowed, codes) == (False, ["NoEvidence"])
+    assert "cosign sign --key KEY IMAGE" in response.message
+    assert "credential" not in response.message, "another login changes nothing"
 
 
 @pytest.mark.parametrize("status", [404, 403])
@@ -54,15 +54,15 @@ async def test_a_hidden_failing_statement_is_treated_by_on_missing(
     image = ImageBuilder(faulty_registry).image("shop/web", "1")
     Signer(faulty_registry).attest(image, RELEASE, predicate_type=CYCLONEDX, predicate=WITH_DENIED_PACKAGE, style=Style.TAG)
     document = corp(BILL, unavailable="Deny")
-    answer, codes = await validated(faulty_registry, tmp_path / "before", document)
-    assert (answer.allowed, codes) == (False, ["PackageDenied"])
+    response, codes = await validated(faulty_registry, tmp_path / "before", document)
+    assert (response.allowed, codes) == (False, ["PackageDenied"])
     hide(faulty_registry, status)
-    answer, codes = await validated(faulty_registry, tmp_path / "after", document)
-    assert (answer.allowed, codes) == (True, ["NoEvidence"])
-    answer, codes = await validated(
+    response, codes = await validated(faulty_registry, tmp_path / "after", document)
+    assert (response.allowed, codes) == (True, ["NoEvidence"])
+    response, codes = await validated(
         faulty_registry, tmp_path / "strict", corp({**BILL, "onMissing": "Deny"}, unavailable="Warn")
     )
-    assert (answer.allowed, codes) == (False, ["NoEvidence"])
+    assert (response.allowed, codes) == (False, ["NoEvidence"])
 
 
 async def test_if_the_login_cannot_read_the_image_the_reason_says_so(
@@ -70,14 +70,14 @@ async def test_if_the_login_cannot_read_the_image_the_reason_says_so(
 ) -> None:
     ImageBuilder(faulty_registry).image("shop/web", "1")
     faulty_registry.inject(faults.status(403))
-    answer, codes = await validated(faulty_registry, tmp_path, corp(SIGNED, unavailable="Deny"))
-    assert (answer.allowed, codes) == (False, ["Unauthorized"])
-    assert "credential" in answer.message
+    response, codes = await validated(faulty_registry, tmp_path, corp(SIGNED, unavailable="Deny"))
+    assert (response.allowed, codes) == (False, ["Unauthorized"])
+    assert "credential" in response.message
 
 
 async def test_a_signed_image_of_the_same_registry_is_admitted(faulty_registry: FaultyRegistry, tmp_path: Path) -> None:
     Signer(faulty_registry).sign(ImageBuilder(faulty_registry).image("shop/web", "1"), RELEASE)
     faulty_registry.inject(faults.instead_of_404(403), Kind.MANIFEST)
     faulty_registry.inject(faults.status(403), Kind.REFERRERS)
-    answer, codes = await validated(faulty_registry, tmp_path, corp(SIGNED, unavailable="Deny"))
-    assert (answer.allowed, codes) == (True, [])
+    response, codes = await validated(faulty_registry, tmp_path, corp(SIGNED, unavailable="Deny"))
+    assert (response.allowed, codes) == (True, [])

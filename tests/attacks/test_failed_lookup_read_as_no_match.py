@@ -58,10 +58,10 @@ async def test_a_namespace_that_cannot_be_fetched_from_the_cluster_is_denied(
         put(api, ONLY_PROD)
         async with webhook_in_cluster(api, tmp_path, local(registry.host, limits=QUICK)) as webhook:
             api.faults["namespaces"] = fault
-            answer = await webhook.validate(
+            response = await webhook.validate(
                 review(workload("Pod", pod_spec(str(image.reference)), namespace="new"), namespace="new")
             )
-            assert (answer.allowed, reasons(webhook, answer)) == (False, [Code.NAMESPACE_UNKNOWN])
+            assert (response.allowed, reasons(webhook, response)) == (False, [Code.NAMESPACE_UNKNOWN])
             assert len(registry.requests) == 0, "it is unknown whether a policy matches, so nothing is fetched"
 
 
@@ -133,7 +133,7 @@ async def test_a_condition_on_an_unavailable_namespace_makes_the_policy_apply(
             put(api, {**named("new"), "metadata": {"name": "new", "labels": {"tier": "dev"}}})
             if fault is not None:
                 api.faults["namespaces"] = fault
-            answer = await webhook.validate(
+            response = await webhook.validate(
                 review(workload("Pod", pod_spec(str(image.reference)), namespace="new"), namespace="new")
             )
-    assert (answer.allowed, reasons(webhook, answer)) == ((True, []) if fault is None else (False, [Code.NO_EVIDENCE]))
+    assert (response.allowed, reasons(webhook, response)) == ((True, []) if fault is None else (False, [Code.NO_EVIDENCE]))

@@ -85,8 +85,8 @@ async def test_a_replica_asks_only_if_it_must_and_not_on_its_event_loop(
     files = {"corp": json.dumps(POLICY), "root": json.dumps(trust_root_of(SIGSTORE))}
     async with Webhook(shop.folder, files, given) as webhook:
         for image, code in 2 * list(zip((shop.valid, shop.forged, shop.old), codes, strict=True)):
-            answer = await webhook.validate(review(workload("Deployment", pod_spec(str(image.reference)))))
-            assert answer.allowed == (not code), answer.message
+            response = await webhook.validate(review(workload("Deployment", pod_spec(str(image.reference)))))
+            assert response.allowed == (not code), response.message
             assert code in webhook.audit.getvalue()
     assert [name.startswith("judge") for name in threads] == ([True, True] if mode == "Require" else [])
 

@@ -1,4 +1,4 @@
-"""The status of a certificate comes over plain HTTP: one forged response denied a genuine signature until the next restart."""
+"""The status of a certificate comes over plain HTTP: one forged response denied a genuine signature until a restart."""
 
 from typing import Final
 

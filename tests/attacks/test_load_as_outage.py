@@ -53,11 +53,11 @@ async def test_a_timeout_while_the_replica_stands_still_is_busy(
         asking = asyncio.create_task(webhook.validate(review(pod(str(image.pinned))), timeout=request_time))
         await until(lambda: held.hits or asking.done())
         time.sleep(1.5)  # noqa: ASYNC251 - the replica gets no CPU time
-        answer = await asking
+        response = await asking
 
-    assert not answer.allowed
-    assert "short of CPU time" in answer.message
-    assert "try again" in answer.message
+    assert not response.allowed
+    assert "short of CPU time" in response.message
+    assert "try again" in response.message
 
 
 @pytest.mark.parametrize(

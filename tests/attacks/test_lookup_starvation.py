@@ -244,8 +244,8 @@ async def test_a_pod_with_hundreds_of_images_does_not_block_other_reviews(
         await until(lambda: silent.hits == 4)
         filling.append(asyncio.ensure_future(webhook.mutate(of_tenant, timeout="400s")))
         assert "patch" not in (await filling[1]).response  # the tenant's queue is full, so /mutate does not wait
-        answer = await webhook.validate(review(pod(str(image.reference)), namespace="shop"))
-        assert (answer.allowed, answer.message) == (True, "")
+        response = await webhook.validate(review(pod(str(image.reference)), namespace="shop"))
+        assert (response.allowed, response.message) == (True, "")
         set_forward(200)
         refused, _ = await asyncio.gather(*filling)
         assert not refused.allowed

@@ -84,8 +84,8 @@ async def test_a_moved_tag_does_not_block_unchanged_containers(
     new["spec"]["replicas"] = 0
     spec_of(new, "Deployment")["containers"].reverse()
     spec_of(new, "Deployment")["containers"][0]["env"] = [{"name": "LEVEL", "value": "debug"}]
-    answer = await webhook.validate(review(new, operation="UPDATE", old=old))
-    assert (answer.allowed, reasons(webhook, answer)) == (True, [])
+    response = await webhook.validate(review(new, operation="UPDATE", old=old))
+    assert (response.allowed, reasons(webhook, response)) == (True, [])
 
 
 async def test_mutation_pins_exactly_what_validation_evaluates(

@@ -37,22 +37,22 @@ def authority_with(level: Level = Level.STRICT, revocation: Revocation | None = 
     return X509Authority("pki", stores, identities, level=level, revocation=revocation, **options)
 
 
-def verified(found: Evidence, by: X509Authority, answer: bytes = b"") -> Verified:
+def verified(found: Evidence, by: X509Authority, response: bytes = b"") -> Verified:
     try:
         (fact,) = by.verify(found, IMAGE, NOW)
     except NeedsStatus as needs:
-        (fact,) = needs.resume(dict.fromkeys(needs.requests, answer))
+        (fact,) = needs.resume(dict.fromkeys(needs.requests, response))
     return fact
 
 
-def code(found: Evidence, by: X509Authority, answer: bytes = b"") -> Code:
+def code(found: Evidence, by: X509Authority, response: bytes = b"") -> Code:
     with pytest.raises(Refused) as caught:
-        verified(found, by, answer)
+        verified(found, by, response)
     return caught.value.reason.code
 
 
-def warned(found: Evidence, by: X509Authority, answer: bytes = b"") -> list[Code]:
-    return [reason.code for reason in verified(found, by, answer).warnings]
+def warned(found: Evidence, by: X509Authority, response: bytes = b"") -> list[Code]:
+    return [reason.code for reason in verified(found, by, response).warnings]
 
 
 def stamped_now(signature: bytes) -> bytes:
@@ -78,10 +78,12 @@ def test_an_expired_signature_is_rejected_or_reported(form: str) -> None:
 @pytest.mark.parametrize("form", FORMATS)
 def test_a_revoked_certificate_is_rejected_or_reported(form: str) -> None:
     found = envelope_evidence(form, signer(ocsp=(OCSP,)), EnvelopeSpec(stamp=stamped_now))
-    answer = ocsp_response(signer(ocsp=(OCSP,)), StatusSpec("revoked"))
-    assert code(found, authority_with(), answer) is Code.CERTIFICATE_REVOKED
-    assert [warned(found, authority_with(level), answer) for level in LOUD] == [[Code.CERTIFICATE_REVOKED]] * 2
-    assert [code(found, authority_with(level, Revocation.SOFT), answer) for level in LOUD] == [Code.CERTIFICATE_REVOKED] * 2
+    response = ocsp_response(signer(ocsp=(OCSP,)), StatusSpec("revoked"))
+    assert code(found, authority_with(), response) is Code.CERTIFICATE_REVOKED
+    assert [warned(found, authority_with(level), response) for level in LOUD] == [[Code.CERTIFICATE_REVOKED]] * 2
+    assert [code(found, authority_with(level, Revocation.SOFT), response) for level in LOUD] == [
+        Code.CERTIFICATE_REVOKED
+    ] * 2
 
 
 @pytest.mark.parametrize("form", FORMATS)

@@ -19,6 +19,6 @@ async def test_auto_is_an_image_if_the_pods_of_controllers_may_be_exempt(tmp_pat
     settings = local(limits=Limits(lame_duck=0), evaluate_owned_replica_sets=exempted_by == "webhook")
     async with Webhook(tmp_path, {"corp": invalid}, settings) as webhook:
         assert (await webhook.validate(review(workload("Deployment", pod_spec(" "))))).allowed
-        answer = await webhook.validate(review(workload("Deployment", pod_spec("auto"))))
-        assert answer.allowed is not bool(exempted_by)
-        assert answer.allowed or reasons(webhook, answer) == ["InvalidKey"]
+        response = await webhook.validate(review(workload("Deployment", pod_spec("auto"))))
+        assert response.allowed is not bool(exempted_by)
+        assert response.allowed or reasons(webhook, response) == ["InvalidKey"]

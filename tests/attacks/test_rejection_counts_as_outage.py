@@ -156,8 +156,8 @@ async def test_each_class_of_errors_of_harbors_database_is_an_outage(message: st
 
 async def test_a_public_only_token_of_gitea_is_rejected(tmp_path: Path) -> None:
     async def forbid(exchange: Exchange) -> web.StreamResponse:
-        answer = await exchange.healthy()
-        return web.Response(status=403) if exchange.kind is Kind.MANIFEST and answer.status != 401 else answer
+        response = await exchange.healthy()
+        return web.Response(status=403) if exchange.kind is Kind.MANIFEST and response.status != 401 else response
 
     async with known_image(GITEA, tmp_path) as scene:
         scene.answer_with(forbid)
@@ -275,8 +275,8 @@ async def test_a_slow_catalog_is_no_outage(tmp_path: Path) -> None:
         scene.answer_with(slow_catalog)
         scene.registry.delete_project("private")
         asking = scene.webhook.validate(review(pod(str(scene.image.pinned))), timeout="20s")
-        answer = await timed_out(asking, 19.6, once=lambda: waiting)
-        assert (answer.allowed, reasons(scene.webhook, answer)) == (False, ["Busy"])
+        response = await timed_out(asking, 19.6, once=lambda: waiting)
+        assert (response.allowed, reasons(scene.webhook, response)) == (False, ["Busy"])
 
 
 async def test_an_unknown_image_never_becomes_an_outage(tmp_path: Path) -> None:

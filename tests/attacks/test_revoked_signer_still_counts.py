@@ -128,7 +128,7 @@ def test_a_statement_about_another_image_by_a_certificate_that_its_ca_revoked(
     evidence = single_evidence(attachment(SIGSTORE_BUNDLE, bundle, artifact_type=SIGSTORE_BUNDLE))
     with pytest.raises(NeedsStatus) as needs:
         checking_verifier().verify(evidence, IMAGE, NOW)
-    answers = {"good": ocsp_response(certificate), "revoked": ocsp_response(certificate, StatusSpec("revoked", STOLEN))}
+    responses = {"good": ocsp_response(certificate), "revoked": ocsp_response(certificate, StatusSpec("revoked", STOLEN))}
     with pytest.raises(Refused) as refused:
-        resumed(needs.value, {OCSP: answers[status]} if status in answers else {})
+        resumed(needs.value, {OCSP: responses[status]} if status in responses else {})
     assert (refused.value.reason.code, refused.value.predicate_type) == (code, predicate_type)

@@ -53,8 +53,8 @@ def attested(**changes: Any) -> dict[str, Any]:
     return policy(**spec | changes)
 
 
-def verdict(outage: Outage, answer: Response) -> tuple[bool, list[str]]:
-    return answer.allowed, reasons(outage.replica, answer)
+def verdict(outage: Outage, response: Response) -> tuple[bool, list[str]]:
+    return response.allowed, reasons(outage.replica, response)
 
 
 @pytest.mark.parametrize("status", [200, 401, 403, 429, 503])
@@ -190,9 +190,9 @@ async def test_an_image_in_a_registry_that_answers_is_looked_up(site: Installati
     unsigned = ImageBuilder(other).image("shop/other", "1")
     async with outage_after_admission(site) as outage:
         await outage.silence(site.registry)
-        answer = await outage.ask(unsigned.pinned, site.image.pinned)
-        assert verdict(outage, answer) == (False, ["NoEvidence"])
-        assert "shop/other" in answer.message
+        response = await outage.ask(unsigned.pinned, site.image.pinned)
+        assert verdict(outage, response) == (False, ["NoEvidence"])
+        assert "shop/other" in response.message
         assert not other.requests.of(Kind.PING)
 
 

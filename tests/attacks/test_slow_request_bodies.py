@@ -40,8 +40,8 @@ async def webhook_with_idle_requests(folder: Path, header: bytes, **limits: Any)
 async def test_a_complete_review_is_answered_meanwhile(tmp_path: Path, header: bytes, limits: dict[str, int]) -> None:
     async with webhook_with_idle_requests(tmp_path, header, **limits) as webhook:
         same = pod("r.example.com/x:1")
-        answer = await webhook.validate(review(same, operation="UPDATE", old=same))
-        assert answer.allowed, answer.message
+        response = await webhook.validate(review(same, operation="UPDATE", old=same))
+        assert response.allowed, response.message
 
 
 async def test_a_request_body_has_its_own_deadline(tmp_path: Path) -> None:

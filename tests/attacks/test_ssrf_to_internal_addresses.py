@@ -72,7 +72,7 @@ async def test_a_reference_to_an_internal_host_is_not_contacted(host: str) -> No
 
 
 async def test_an_internal_signature_repository_is_contacted_only_while_a_cluster_policy_names_it(tmp_path: Path) -> None:
-    """The rule for registries applies to signature repositories, too. The settings only state that both hosts does not have TLS."""
+    """The rule for registries applies to signature repositories, too. The settings only state that neither host has TLS."""
     release = signing_key("release")
     async with FaultyRegistry() as registry, FaultyRegistry() as sigs:
         image = ImageBuilder(registry).image("shop/web", "1", content=b"web")
@@ -84,8 +84,8 @@ async def test_an_internal_signature_repository_is_contacted_only_while_a_cluste
         every = policy("every", match={"images": ["*/**"]}, authorities=spec["authorities"])
         settings = Settings(registries=plain, limits=Limits(lame_duck=0, drain=1))
         async with Webhook(tmp_path / "app", {"corp": named}, settings) as webhook:
-            answer = await webhook.validate(review(pod(str(image.reference))))
-            assert (answer.allowed, reasons(webhook, answer)) == (True, [])
+            response = await webhook.validate(review(pod(str(image.reference))))
+            assert (response.allowed, reasons(webhook, response)) == (True, [])
             before = len(sigs.requests)
             webhook.write_policy("corp", policy("corp", **spec))
             for name, other, asked, code in (
@@ -94,9 +94,9 @@ async def test_an_internal_signature_repository_is_contacted_only_while_a_cluste
             ):
                 webhook.write_policy(name, other)
                 assert await webhook.app.policies.refresh()
-                answer = await webhook.validate(review(pod(asked)))
-                assert answer.allowed is False
-                assert code in reasons(webhook, answer)
+                response = await webhook.validate(review(pod(asked)))
+                assert response.allowed is False
+                assert code in reasons(webhook, response)
             assert len(sigs.requests) == before > 0
 
 

@@ -36,8 +36,8 @@ async def test_validation_evaluates_the_pinned_digest_without_resolving_the_tag(
     text = await pinned(webhook, signed)
     images.image("shop/web", "1", content=b"unsigned")
     registry.requests.clear()
-    answer = await webhook.validate(review(pod(text)))
-    assert (answer.allowed, answer.warnings, reasons(webhook, answer)) == (True, [], [])
+    response = await webhook.validate(review(pod(text)))
+    assert (response.allowed, response.warnings, reasons(webhook, response)) == (True, [], [])
     assert webhook.audit_lines[-1]["images"][0]["digest"] == str(signed.digest)
     assert registry.requests
     assert not [each for each in registry.requests if each.path.endswith(f"/manifests/{signed.reference.tag}")]
@@ -48,8 +48,8 @@ async def test_a_pinned_unsigned_image_is_denied_even_if_the_tag_now_names_a_sig
 ) -> None:
     text = await pinned(webhook, images.image("shop/late", "1"))
     signer.sign(images.image("shop/late", "1", content=b"signed"), RELEASE)
-    answer = await webhook.validate(review(pod(text)))
-    assert (answer.allowed, reasons(webhook, answer)) == (False, ["NoEvidence"])
+    response = await webhook.validate(review(pod(text)))
+    assert (response.allowed, reasons(webhook, response)) == (False, ["NoEvidence"])
 
 
 async def test_an_unpinned_pod_is_denied_after_a_provoked_pinning_failure(
@@ -59,16 +59,16 @@ async def test_an_unpinned_pod_is_denied_after_a_provoked_pinning_failure(
     settings = local(registry.host, unpinned="Deny")
     async with Webhook(tmp_path / "app", {"corp": ENFORCED}, settings) as webhook:
         for _ in range(2):  # the second time from the cache
-            answer = await webhook.validate(review(pod(str(signed.reference))))
-            assert not answer.allowed
+            response = await webhook.validate(review(pod(str(signed.reference))))
+            assert not response.allowed
             assert webhook.audit_lines[-1]["images"][0]["reason"]["code"] == "NotPinned"
-            assert "not pinned" in answer.message
+            assert "not pinned" in response.message
         assert (await webhook.validate(review(pod(await pinned(webhook, signed))))).allowed
         template = await webhook.validate(review(workload("Deployment", pod_spec(str(signed.reference)))))
         assert (template.allowed, template.warnings) == (True, []), "its Pods are pinned when they are created"
     async with Webhook(tmp_path / "off", {"corp": ENFORCED}, local(registry.host, unpinned="Deny", mutate=False)) as webhook:
-        answer = await webhook.validate(review(pod(str(signed.reference))))
-        assert (answer.allowed, answer.warnings) == (True, [f"Sigward: {signed.reference}: {WARNED}"]), "pinning is off"
+        response = await webhook.validate(review(pod(str(signed.reference))))
+        assert (response.allowed, response.warnings) == (True, [f"Sigward: {signed.reference}: {WARNED}"]), "pinning is off"
 
 
 @pytest.mark.parametrize("mutate", [True, False], ids=["pinning did not happen", "pinning is off"])
@@ -77,8 +77,8 @@ async def test_an_unpinned_pod_under_an_enforcing_policy_gets_a_warning(
 ) -> None:
     async with Webhook(tmp_path / "app", {"corp": ENFORCED}, local(registry.host, mutate=mutate)) as webhook:
         for _ in range(2):  # the second time from the cache
-            answer = await webhook.validate(review(pod(str(signed.reference))))
-            assert (answer.allowed, answer.warnings) == (True, [f"Sigward: {signed.reference}: {WARNED}"])
+            response = await webhook.validate(review(pod(str(signed.reference))))
+            assert (response.allowed, response.warnings) == (True, [f"Sigward: {signed.reference}: {WARNED}"])
             assert webhook.audit_lines[-1]["images"][0]["unpinned"] is True
         template = await webhook.validate(review(workload("Deployment", pod_spec(str(signed.reference)))))
         assert (template.allowed, template.warnings) == (True, []), "its Pods are pinned when they are created"
@@ -92,8 +92,8 @@ async def test_pinning_resolves_only_images_that_a_policy_matches(
     about = policy("corp", authorities=[authority("release", RELEASE)], match={"images": ["*/shop/**"]})
     async with Webhook(tmp_path / "app", {"corp": about}, local(registry.host)) as webhook:
         registry.requests.clear()
-        answer = await webhook.mutate(review(pod(str(other.reference), str(signed.reference))))
-    pinned_images = {step["path"]: step["value"] for step in answer.patch if step["path"].endswith("/image")}
+        response = await webhook.mutate(review(pod(str(other.reference), str(signed.reference))))
+    pinned_images = {step["path"]: step["value"] for step in response.patch if step["path"].endswith("/image")}
     assert pinned_images == {"/spec/containers/1/image": f"{signed.reference}@{signed.digest}"}
     assert registry.requests
     assert not [each for each in registry.requests if "/elsewhere/" in each.path]

@@ -44,8 +44,8 @@ def ref(kind: str, **where: str) -> dict[str, Any]:
 async def admission_result(webhook: Webhook, registry: EmbeddedRegistry) -> tuple[bool, list[str]]:
     image = ImageBuilder(registry).image("shop/web", "1")
     Signer(registry).sign(image, RELEASE)
-    answer = await webhook.validate(review(pod(f"{image.reference}@{image.digest}")))
-    return answer.allowed, reasons(webhook, answer)
+    response = await webhook.validate(review(pod(f"{image.reference}@{image.digest}")))
+    return response.allowed, reasons(webhook, response)
 
 
 FOREIGN = [ref("secretKeyRef", namespace="bank", name="keys"), ref("configMapKeyRef", namespace="bank", name="keys")]
@@ -133,8 +133,8 @@ async def test_expressions_of_a_tenant_are_evaluated_only_in_its_own_namespace(
     async with webhook_in_cluster(api, tmp_path, local(registry.host, limits=QUICK)) as webhook:
         api.requests.clear()
         elsewhere = workload("Pod", pod_spec(f"{registry.host}/shop/web:1"), namespace="bank")
-        answer = await webhook.validate(review(elsewhere, namespace="bank"))
-        assert (answer.allowed, webhook.audit_lines[-1]["images"][0]["policies"]) == (True, [])
+        response = await webhook.validate(review(elsewhere, namespace="bank"))
+        assert (response.allowed, webhook.audit_lines[-1]["images"][0]["policies"]) == (True, [])
         assert len(registry.requests) == 0
         assert not [each for each in api.requests if each.path.endswith("/namespaces/bank")]
         allowed, _ = await admission_result(webhook, registry)
@@ -152,8 +152,8 @@ async def test_a_trust_policy_causes_no_lookup_and_no_pinning_in_other_namespace
     async with Webhook(tmp_path / "app", {"own": own}, local(registry.host, limits=QUICK)) as webhook:
         elsewhere = review(workload("Pod", pod_spec(image), namespace="bank"), namespace="bank")
         for ask in (webhook.mutate, webhook.validate):
-            answer = await ask(elsewhere)
-            assert (answer.allowed, answer.patch, len(registry.requests)) == (True, [], 0)
+            response = await ask(elsewhere)
+            assert (response.allowed, response.patch, len(registry.requests)) == (True, [], 0)
         assert (await webhook.mutate(review(pod(image)))).patch
-        answer = await webhook.validate(review(pod(image)))
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["NoEvidence"])
+        response = await webhook.validate(review(pod(image)))
+        assert (response.allowed, reasons(webhook, response)) == (False, ["NoEvidence"])

@@ -169,8 +169,8 @@ async def test_many_wrong_logins_do_not_make_the_registry_unavailable(
     patient = settings.model_copy(update={"limits": LIMITS.model_copy(update={**PATIENT, **LATE})})
     async with webhook_in_cluster(api, tmp_path, patient) as webhook:
         document = workload("Pod", pod_spec(str(unsigned.pinned)), namespace="shop")
-        answer = await webhook.validate(review(document, namespace="shop"), timeout="400s")
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["Busy"])
+        response = await webhook.validate(review(document, namespace="shop"), timeout="400s")
+        assert (response.allowed, reasons(webhook, response)) == (False, ["Busy"])
 
 
 @pytest.mark.parametrize("kind", ["Secret", "ServiceAccount"])

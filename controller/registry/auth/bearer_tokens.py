@@ -166,17 +166,17 @@ class BearerTokens:
                 expected=f"a token service in the registry's domain, or in {hosts_setting(endpoint, host)} or .tokenRealms",
             ).noting(Clue.NEEDS_TOKEN_REALM)
         try:
-            answer = await self._fetch(call)
-            if answer.good:
-                return _read_token(answer, call.what)
+            response = await self._fetch(call)
+            if response.good:
+                return _read_token(response, call.what)
         except Refused as error:
             # A malformed token response says nothing about the image, so it must not be cached as a refusal of the image.
             raise Undecided(
                 Code.REGISTRY_ERROR, f"{call.what}: {host} gave no token", source=host, found=str(error.reason)[:160]
             ) from None
         hint = "Sigward sent its credentials" if credential else "without credentials"
-        is_invalid_grant = credential is not None and answer.status == _INVALID_GRANT
-        failure = undecided(answer, call.what, hint=hint, refused=is_invalid_grant)
+        is_invalid_grant = credential is not None and response.status == _INVALID_GRANT
+        failure = undecided(response, call.what, hint=hint, refused=is_invalid_grant)
         raise failure.noting(Clue.SENT_CREDENTIALS) if credential else failure
 
 
@@ -239,8 +239,8 @@ def basic_header(credential: Credential | None) -> str:
     return "Basic " + base64.b64encode(pair.encode()).decode()
 
 
-def _read_token(answer: Response, what: str) -> _Token:
-    document: dict[str, Any] = strict_json.read_object(answer.body, what, limit=len(answer.body), fold_names=False)
+def _read_token(response: Response, what: str) -> _Token:
+    document: dict[str, Any] = strict_json.read_object(response.body, what, limit=len(response.body), fold_names=False)
     value = document.get("token") or document.get("access_token")
     if not isinstance(value, str) or not _TOKEN_PATTERN.fullmatch(value):
         raise Refused(Code.MALFORMED, f"{what} is not a token", found=strict_json.json_type(value))

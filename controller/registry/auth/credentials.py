@@ -31,7 +31,7 @@ _log: Final = logging.getLogger("controller.registry.credentials")
 
 
 class Credentials(Protocol):
-    """The credentials of a registry client. `scope` identifies them: only clients with equal scopes share cached responses."""
+    """The credentials of a registry client. `scope` identifies them: only clients with equal scopes share cached results."""
 
     @property
     def scope(self) -> str:

@@ -103,21 +103,21 @@ class RejectedPasswords:
         return entry.value if entry.is_fresh(_now(), within) else None
 
     async def _fetch(self, call: Call) -> Response:
-        answer = await self._fetch_from_host(call)
-        if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        response = await self._fetch_from_host(call)
+        if response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             self._failed_at[call.endpoint.name] = _now()
-        return answer
+        return response
 
     async def _send(self, call: Call, *more_keys: bytes) -> Response:
         """Send a request, and remember its rejection, also under `more_keys`."""
         sent_at = _now()
-        answer = await self._fetch(call)
+        response = await self._fetch(call)
         for key in (_request_key(call), *more_keys):
-            if _is_rejection(call, answer):
-                self._rejections.put(key, answer, since=sent_at, weight=_size(answer))
-            elif _is_acceptance(answer):
+            if _is_rejection(call, response):
+                self._rejections.put(key, response, since=sent_at, weight=_size(response))
+            elif _is_acceptance(response):
                 self._rejections.forget(key)
-        return answer
+        return response
 
     # The remaining methods are for `extends`.
 
@@ -133,14 +133,14 @@ class RejectedPasswords:
                 return rejection
         ended = self._running[key] = asyncio.get_running_loop().create_future()
         try:
-            answer = await self._send(call, key)
+            response = await self._send(call, key)
         finally:
             ended.set_result(None)
             if self._running.get(key) is ended:
                 del self._running[key]
-        if _is_acceptance(answer):
+        if _is_acceptance(response):
             password.accepted_at = _now()
-        return answer
+        return response
 
     async def _is_wrong_everywhere(self, password: _Password, call: Call) -> bool:
         """Whether no repository has recently accepted the password of a request, and a login without one is rejected too.
@@ -165,8 +165,8 @@ class RejectedPasswords:
             url, limit = call.url.with_path("/v2/"), self._limits.error_body_bytes
             login = Call(call.endpoint, url, "login", limit, "limits.errorBodyBytes", authorization=call.authorization)
         with suppress(SigwardError):  # an outage says nothing about the password
-            answer = await self._fetch(login)
-            return answer.status == HTTPStatus.UNAUTHORIZED and _is_rejection(login, answer)
+            response = await self._fetch(login)
+            return response.status == HTTPStatus.UNAUTHORIZED and _is_rejection(login, response)
         return False
 
     def _password_of(self, call: Call) -> _Password:
@@ -183,16 +183,16 @@ def _carries_password(call: Call) -> bool:
     return call.authorization.startswith("Basic ") or "refresh_token" in call.form
 
 
-def _is_rejection(call: Call, answer: Response) -> bool:
+def _is_rejection(call: Call, response: Response) -> bool:
     # The target of a redirect to another host has not seen the password. With an empty challenge, Harbor has not looked at
     # it, and may be half down (`half_down.py`).
-    if answer.url.origin() != call.url.origin() or answer.has_empty_challenge:
+    if response.url.origin() != call.url.origin() or response.has_empty_challenge:
         return False
-    return answer.status in _TOKEN_REJECTIONS if call.for_token else answer.status == HTTPStatus.UNAUTHORIZED
+    return response.status in _TOKEN_REJECTIONS if call.for_token else response.status == HTTPStatus.UNAUTHORIZED
 
 
-def _is_acceptance(answer: Response) -> bool:
-    return answer.good or answer.absent
+def _is_acceptance(response: Response) -> bool:
+    return response.good or response.absent
 
 
 def _request_key(call: Call) -> bytes:
@@ -211,6 +211,6 @@ def _hash(call: Call, *parts: str) -> bytes:
     return hashlib.sha256(repr(values).encode()).digest()
 
 
-def _size(answer: Response) -> int:
-    header_bytes = sum(len(name) + len(value) for name, value in answer.headers.items())
-    return len(answer.body) + len(str(answer.url)) + len(answer.phrase) + header_bytes
+def _size(response: Response) -> int:
+    header_bytes = sum(len(name) + len(value) for name, value in response.headers.items())
+    return len(response.body) + len(str(response.url)) + len(response.phrase) + header_bytes

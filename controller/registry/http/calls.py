@@ -53,7 +53,7 @@ class CloudLogin(Protocol):
         """
 
     async def repeat_if_expired(
-        self, answer: "Response", what: str, repeat: Callable[[], Awaitable["Response | None"]]
+        self, response: "Response", what: str, repeat: Callable[[], Awaitable["Response | None"]]
     ) -> "Response":
         """If the response may mean that the password has expired, renew it and call `repeat`. Return the last response.
 
@@ -249,34 +249,34 @@ def unreachable(what: str, host: str, found: str) -> NoResponse:
     return NoResponse(Code.UNREACHABLE, f"{what}: {host} did not respond", source=host, found=found).noting(Clue.HOST, host)
 
 
-def undecided(answer: Response, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
+def undecided(response: Response, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
     """Return the error for a response that is neither good nor "not found".
 
     Docker Hub and GitHub respond with 401 and 403 for repositories that do not exist, so these statuses do not show whether
     the content exists.
 
     Args:
-        answer: The response.
+        response: The response.
         what: Names the requested content.
         hint: Says whether a login was sent, and why not.
         refused: Whether the host rejected the login, whatever the status.
     """
-    code = Code.UNAUTHORIZED if refused else _ERROR_CODES.get(answer.status, Code.REGISTRY_ERROR)
+    code = Code.UNAUTHORIZED if refused else _ERROR_CODES.get(response.status, Code.REGISTRY_ERROR)
     if code is Code.UNAUTHORIZED:
-        message = f"{what}: {answer.host} requires credentials with access"
+        message = f"{what}: {response.host} requires credentials with access"
     elif code is Code.RATE_LIMITED:
-        message = f"{what}: {answer.host} limits the rate of requests"
+        message = f"{what}: {response.host} limits the rate of requests"
     else:
-        message = f"{what}: {answer.host} responded with an error"
-    error = Undecided(code, f"{message} ({hint})" if hint else message, source=answer.host, found=describe_error(answer))
-    return error.noting(Clue.HOST, answer.host)
+        message = f"{what}: {response.host} responded with an error"
+    error = Undecided(code, f"{message} ({hint})" if hint else message, source=response.host, found=describe_error(response))
+    return error.noting(Clue.HOST, response.host)
 
 
-def describe_error(answer: Response) -> str:
+def describe_error(response: Response) -> str:
     """Return the status, with the first error of an OCI error document."""
-    description = f"HTTP {answer.status}"
+    description = f"HTTP {response.status}"
     with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
-        error = json.loads(answer.body)["errors"][0]
+        error = json.loads(response.body)["errors"][0]
         code = error.get("code") or error["status"]  # Artifactory's own errors have a status instead
         text = f"{code}: {error.get('message') or ''}"
         description += f" {text[:_MAX_ERROR_TEXT_LENGTH]}{'…' if len(text) > _MAX_ERROR_TEXT_LENGTH else ''}"

@@ -46,12 +46,12 @@ class Quotas:
         )
         self._report = report
 
-    def record_quota(self, registry: str, answer: Response) -> None:
+    def record_quota(self, registry: str, response: Response) -> None:
         """Remember that the registry has a quota, and report the numbers in the headers of its response."""
         for part in ("limit", "remaining"):
-            if (number := quota_header(answer.headers, part)) is not None:
+            if (number := quota_header(response.headers, part)) is not None:
                 self.registries[registry] = True
-                self._report(registry, "true" if answer.sent_as.login else "false", part, number)
+                self._report(registry, "true" if response.sent_as.login else "false", part, number)
 
     def cache_manifest(self, repository: Repository, manifest: bytes) -> None:
         """Cache a manifest under the digest that is computed from it."""
@@ -68,13 +68,13 @@ class Quotas:
             return bool(self._manifests.get((repository, name)))
         return True  # the tag may be absent or name a cached manifest, which only the `HEAD` can show
 
-    def complete_head_response(self, repository: Repository, head_answer: Response) -> Response | None:
+    def complete_head_response(self, repository: Repository, head_response: Response) -> Response | None:
         """Return the response that a `GET` of the manifest would give; None if the `GET` is needed.
 
         If the `HEAD` announces the digest of a cached manifest, that manifest becomes the body of the response.
         """
-        if head_answer.status == HTTPStatus.OK:
-            cached = self._manifests.get((repository, head_answer.headers.get("Docker-Content-Digest", "")))
-            return replace(head_answer, body=cached.value) if cached else None
+        if head_response.status == HTTPStatus.OK:
+            cached = self._manifests.get((repository, head_response.headers.get("Docker-Content-Digest", "")))
+            return replace(head_response, body=cached.value) if cached else None
         # A final error, such as a 404 of the registry itself, would be the same for a `GET`.
-        return head_answer if head_answer.is_final_for_head else None
+        return head_response if head_response.is_final_for_head else None

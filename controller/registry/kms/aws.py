@@ -31,11 +31,11 @@ async def fetch_from_aws(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     url = account.url("kms", region)
     body = json.dumps({"KeyId": name.key}).encode()
     headers = await account.sign(url, _HEADERS, body, service="kms", region=region, tokens=access.tokens)
-    answer = await access.services.ask(url, headers=headers, body=body, what=WHAT)
-    for error in error_names(answer):
+    response = await access.services.ask(url, headers=headers, body=body, what=WHAT)
+    for error in error_names(response):
         if error in _FINAL_ERRORS:
             return _FINAL_ERRORS[error]
-    document = json.loads(check(answer, f"kms:GetPublicKey for {account.name}", WHAT))
+    document = json.loads(check(response, f"kms:GetPublicKey for {account.name}", WHAT))
     if document["KeyUsage"] != "SIGN_VERIFY":
         return NOT_FOR_SIGNING
     return to_pem(load_der_public_key(base64.b64decode(document["PublicKey"])))

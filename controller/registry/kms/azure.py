@@ -39,14 +39,14 @@ async def fetch_from_azure(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     token = await access.tokens.get(resource, partial(account.token, resource))
 
     url = URL.build(scheme="https", host=vault_host, path=f"/keys/{name.key}/{name.version}", query={"api-version": "7.4"})
-    answer = await access.services.ask(url, headers={"Authorization": f"Bearer {token}"}, what=WHAT)
-    if answer.status == HTTPStatus.NOT_FOUND:
+    response = await access.services.ask(url, headers={"Authorization": f"Bearer {token}"}, what=WHAT)
+    if response.status == HTTPStatus.NOT_FOUND:
         return NO_SUCH_KEY
-    if "KeyDisabled" in error_names(answer):
+    if "KeyDisabled" in error_names(response):
         return DisabledKey()
     # `check` returns the body of a successful response. Otherwise it raises an error, which may name the required role.
     role = "Managed HSM Crypto Auditor" if ".managedhsm." in vault_host else "Key Vault Reader"
-    document = json.loads(check(answer, f"the role {role} for {account.name}", WHAT))
+    document = json.loads(check(response, f"the role {role} for {account.name}", WHAT))
     if document["attributes"]["enabled"] is not True:
         return DisabledKey()
     return _read_key(document["key"])

@@ -27,10 +27,10 @@ async def fetch_from_google(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     versions_url = _API / name.key / "cryptoKeyVersions"
     version = name.version
     if not version:
-        answer = await access.services.ask(versions_url.with_query(_NEWEST_FIRST), headers=headers, what=WHAT)
-        if answer.status == HTTPStatus.NOT_FOUND:
+        response = await access.services.ask(versions_url.with_query(_NEWEST_FIRST), headers=headers, what=WHAT)
+        if response.status == HTTPStatus.NOT_FOUND:
             return NO_SUCH_KEY
-        listing = json.loads(check(answer, "roles/cloudkms.viewer on the key, or a version in its name", WHAT))
+        listing = json.loads(check(response, "roles/cloudkms.viewer on the key, or a version in its name", WHAT))
         enabled_versions = listing.get("cryptoKeyVersions")
         if not enabled_versions and not listing.get("nextPageToken"):
             return DisabledKey()
@@ -38,14 +38,14 @@ async def fetch_from_google(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
         newest_name = listing["cryptoKeyVersions"][0]["name"]  # ends with `/cryptoKeyVersions/NUMBER`
         version = str(int(newest_name.rpartition("/")[2]))
 
-    answer = await access.services.ask(versions_url / version / "publicKey", headers=headers, what=WHAT)
-    if answer.status == HTTPStatus.NOT_FOUND:
+    response = await access.services.ask(versions_url / version / "publicKey", headers=headers, what=WHAT)
+    if response.status == HTTPStatus.NOT_FOUND:
         return NO_SUCH_KEY
     # This error has two causes. For a disabled or destroyed version, its text says "… is not enabled". Otherwise the key is
     # of a kind that has no public key.
-    if "FAILED_PRECONDITION" in error_names(answer):
-        return DisabledKey() if b"is not enabled" in answer.body else NOT_FOR_SIGNING
-    document = json.loads(check(answer, "roles/cloudkms.publicKeyViewer on the key", WHAT))
+    if "FAILED_PRECONDITION" in error_names(response):
+        return DisabledKey() if b"is not enabled" in response.body else NOT_FOR_SIGNING
+    document = json.loads(check(response, "roles/cloudkms.publicKeyViewer on the key", WHAT))
     return str(document["pem"]) if "_SIGN_" in document["algorithm"] else NOT_FOR_SIGNING
 
 

@@ -96,25 +96,25 @@ async def _fetch_as_user(name: KmsKeyName, access: KmsAccess, address_variable: 
 
 async def _log_in(server: _VaultServer, settings: VaultSettings, service_account_token: str) -> str:
     """Exchange the ServiceAccount's token for a token of Vault."""
-    answer = await server.ask(
+    response = await server.ask(
         f"auth/{settings.auth_mount}/login", body={"role": settings.role, "jwt": service_account_token}
     )
     advice = f"the role {settings.role} in auth/{settings.auth_mount}, for Sigward's ServiceAccounts and the audience vault"
-    return secret(json.loads(check(answer, advice, "login at Vault"))["auth"]["client_token"])
+    return secret(json.loads(check(response, advice, "login at Vault"))["auth"]["client_token"])
 
 
 async def _fetch_key(name: KmsKeyName, server: _VaultServer, mount: str, token: str, max_bytes: int) -> KmsAnswer:
     """Read a key of the transit engine at `mount`, and return the public key of the wanted version as PEM."""
     path = f"{mount}/keys/{name.key}"
-    answer = await server.ask(path, token, max_bytes=max_bytes)  # the response lists all versions, whichever is wanted
-    if len(answer.body) > max_bytes:
+    response = await server.ask(path, token, max_bytes=max_bytes)  # the response lists all versions, whichever is wanted
+    if len(response.body) > max_bytes:
         expected = f"at most {max_bytes} bytes (limits.vaultKeyBytes)"
         raise Undecided(Code.LIMIT_EXCEEDED, "Vault lists too many versions of the key", expected=expected).noting(
             Remedy.TRIM_VAULT_KEY
         )
-    if answer.status == HTTPStatus.NOT_FOUND:
+    if response.status == HTTPStatus.NOT_FOUND:
         return NO_SUCH_KEY
-    key: Mapping[str, Any] = json.loads(check(answer, f"a Vault policy that may read {path}", WHAT))["data"]
+    key: Mapping[str, Any] = json.loads(check(response, f"a Vault policy that may read {path}", WHAT))["data"]
     # A derived key has a different key pair for each context, so it has no single public key.
     if not key["supports_signing"] or key["derived"]:
         return NOT_FOR_SIGNING

@@ -213,7 +213,7 @@ def _read_below(root: Path, parts: tuple[str, ...], count: int) -> bytes:
 
 
 def _open_below(root: Path, parts: tuple[str, ...]) -> int:
-    """Open a file one directory at a time. So no part of the path below `root` can be a link, even if it is replaced meanwhile."""
+    """Open a file one directory at a time, so that no link below `root` is followed, even if the path changes meanwhile."""
     *folders, name = parts
     folder_handle = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:

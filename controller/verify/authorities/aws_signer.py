@@ -96,7 +96,7 @@ def examine(job: SigningJob, chain: Chain, inquiry: Inquiry) -> ChainStatus:
     if inquiry.unanswered((request,)):
         return ChainStatus(requests=(request,), unknown=(), until=math.inf)
     try:
-        revoked = _read_answer(inquiry.answer(request), inquiry.limits.token_bytes)
+        revoked = _read_response(inquiry.answer(request), inquiry.limits.token_bytes)
     except Undecided as error:
         return ChainStatus(requests=(), unknown=(error,), until=math.inf)
     if revoked:
@@ -125,10 +125,10 @@ def status_request(job: SigningJob, chain: Chain) -> AwsSignerRequest:
     return AwsSignerRequest(f"aws://signer.{region}/revocations?{urlencode(query, quote_via=quote)}")
 
 
-def _read_answer(answer: bytes, limit: int) -> list[str]:
+def _read_response(response: bytes, limit: int) -> list[str]:
     """Return the revoked entities. A response without the list revokes nothing, as in AWS's plugin."""
     try:
-        entities = read_object(answer, "the response of AWS Signer", limit=limit).get("revokedEntities")
+        entities = read_object(response, "the response of AWS Signer", limit=limit).get("revokedEntities")
     except Refused as error:
         raise Undecided(Code.REVOCATION_UNKNOWN, error.reason.message, source="AWS Signer") from None
     if entities is not None and not isinstance(entities, list):

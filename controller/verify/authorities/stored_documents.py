@@ -123,8 +123,8 @@ class DocumentAuthority:
             # `paused.resume` would finish only step 2. The caller gets a `resume` that runs steps 3 and 4 as well.
             resume_holder = paused.resume
 
-            def resume(answers: StatusResponses) -> Facts:
-                return self._verify_document(evidence, holder, payload, partial(resume_holder, answers))
+            def resume(responses: StatusResponses) -> Facts:
+                return self._verify_document(evidence, holder, payload, partial(resume_holder, responses))
 
             raise NeedsStatus(paused.requests, resume) from None
         except DistrustedSigner as refusal:

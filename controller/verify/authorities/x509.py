@@ -201,15 +201,21 @@ class X509Authority:
             result = cosign_x509.verify(evidence, digest, now, trust, log_required=self._log_required)
 
         # 2. Revocation.
-        return self._check_revocation(evidence, digest, now, trust, result, answers={})
+        return self._check_revocation(evidence, digest, now, trust, result, responses={})
 
     @fail_closed
     def _check_revocation(
-        self, evidence: Evidence, digest: Digest, now: float, trust: X509Trust, result: TrustResult, answers: StatusResponses
+        self,
+        evidence: Evidence,
+        digest: Digest,
+        now: float,
+        trust: X509Trust,
+        result: TrustResult,
+        responses: StatusResponses,
     ) -> tuple[Verified, ...]:
         """Check the revocation of all certificates (step 2), and return the fact.
 
-        `answers` are the OCSP responses and CRLs that were fetched so far. If more are needed, this raises `NeedsStatus`.
+        `responses` are the OCSP responses and CRLs that were fetched so far. If more are needed, this raises `NeedsStatus`.
         """
         signer, depends_on = _signer(result, trust.stores), revocable_ids(result.chain) | result.depends_on
         warnings = [refusal.reason for refusal in result.warnings]
@@ -224,7 +230,7 @@ class X509Authority:
         if trust.revocation is not Revocation.SKIP and result.anchor is not None:
             # `existed_by` is a proven time at which the signature existed. A revocation with a later invalidity date does
             # not affect the signature.
-            inquiry = Inquiry(answers, now, result.existed_by, trust.limits)
+            inquiry = Inquiry(responses, now, result.existed_by, trust.limits)
             try:
                 outcome = _check_statuses(result, inquiry, _enforced_revocation(trust))
             except Undecided as error:
@@ -234,8 +240,8 @@ class X509Authority:
                 outcome = _RevocationOutcome()  # no status could make this statement count, so `verified` refuses it
             if outcome.requests:
 
-                def resume(new_answers: StatusResponses) -> tuple[Verified, ...]:
-                    return self._check_revocation(evidence, digest, now, trust, result, {**answers, **new_answers})
+                def resume(new_responses: StatusResponses) -> tuple[Verified, ...]:
+                    return self._check_revocation(evidence, digest, now, trust, result, {**responses, **new_responses})
 
                 raise NeedsStatus(outcome.requests, resume)
             warnings.extend(outcome.warnings)
@@ -295,9 +301,9 @@ def _check_statuses(result: TrustResult, inquiry: Inquiry, mode: Revocation | No
     unknown_status_errors = [error for status in statuses for error in status.unknown]
     if not unknown_status_errors:
         return _RevocationOutcome(until=until)
-    for answer in inquiry.answers.values():
-        if mode is not None and isinstance(answer, Undecided) and answer.reason.code is Code.BUSY:
-            raise answer
+    for response in inquiry.answers.values():
+        if mode is not None and isinstance(response, Undecided) and response.reason.code is Code.BUSY:
+            raise response
     if mode is Revocation.STRICT:
         raise unknown_status_errors[0]
     retry_at = inquiry.now + inquiry.limits.revocation_retry

@@ -46,7 +46,7 @@ def read(attachment: Attachment, defect: Reason, limits: Limits) -> tuple[Eviden
 
 
 def _read_envelope(envelope_json: Any, limits: Limits) -> Envelope | None:
-    """Parse an envelope leniently: allow line breaks in base64, and drop signatures that are not objects or exceed the limit."""
+    """Parse an envelope leniently: allow line breaks in base64, and drop signatures that are surplus or not objects."""
     if not isinstance(envelope_json, dict):
         return None
     signatures = envelope_json.get("signatures")

@@ -94,7 +94,7 @@ class _Unanswered(Exception):  # noqa: N818 - not an error
 
 
 class _AnswerFailures:
-    """Collects why responses about a certificate did not show a good status, so that a loop can go on to the next response."""
+    """Collects why responses about a certificate did not show a good status, so that a loop can go on to the next one."""
 
     def __init__(self, certificate: Certificate) -> None:
         self._certificate = certificate
@@ -203,7 +203,7 @@ def _check_ocsp(
     body = ocsp.build_request(certificate, issuer=ca_chain[0])
     usable_urls = distribution_points.require_usable_urls(urls, certificate, inquiry.limits)
     requests = [StatusRequest(url, body) for url in usable_urls]
-    _require_answers(requests, inquiry)
+    _require_responses(requests, inquiry)
 
     good_until: list[float] = []
     failures = _AnswerFailures(certificate)
@@ -215,7 +215,7 @@ def _check_ocsp(
     return min(good_until)
 
 
-def _require_answers(requests: Iterable[StatusRequest], inquiry: Inquiry) -> None:
+def _require_responses(requests: Iterable[StatusRequest], inquiry: Inquiry) -> None:
     """Raise `_Unanswered` if a request was not sent yet."""
     unsent_requests = inquiry.unanswered(requests)
     if unsent_requests:
@@ -227,13 +227,13 @@ def _check_ocsp_response(
 ) -> float:
     """Return until when the certificate is good according to the response to `request`."""
     issuer = ca_chain[0]
-    good_answer = ocsp.check(inquiry.answer(request), certificate, issuer, inquiry.now, inquiry.limits, inquiry.existed_by)
-    if good_answer.responder is None:  # signed by the CA itself, or by a responder with id-pkix-ocsp-nocheck
-        return good_answer.until
+    good_response = ocsp.check(inquiry.answer(request), certificate, issuer, inquiry.now, inquiry.limits, inquiry.existed_by)
+    if good_response.responder is None:  # signed by the CA itself, or by a responder with id-pkix-ocsp-nocheck
+        return good_response.until
     # A responder without that extension has signed, so the responder's certificate needs a revocation check, too.
     if is_responder:  # `certificate` already is that of a responder; do not follow a chain of responders
-        raise response_error("is signed by a responder that may itself be revoked", good_answer.responder.subject)
-    return min(good_answer.until, _check_responder(good_answer.responder, ca_chain, inquiry))
+        raise response_error("is signed by a responder that may itself be revoked", good_response.responder.subject)
+    return min(good_response.until, _check_responder(good_response.responder, ca_chain, inquiry))
 
 
 def _check_responder(responder: Certificate, ca_chain: Chain, inquiry: Inquiry) -> float:
@@ -277,7 +277,7 @@ def _require_lists(
     """Return the request for every usable URL of `points`, with its point. Raise `_Unanswered` unless all were sent."""
     all_urls = tuple(url for point in points for url in point.urls)
     usable_urls = distribution_points.require_usable_urls(all_urls, certificate, inquiry.limits)
-    _require_answers([StatusRequest(url) for url in usable_urls], inquiry)
+    _require_responses([StatusRequest(url) for url in usable_urls], inquiry)
     return [(StatusRequest(url), point) for point in points for url in point.urls if url in usable_urls]
 
 

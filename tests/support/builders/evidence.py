@@ -44,7 +44,7 @@ def single_evidence(stored: Attachment) -> Evidence:
 def signature(
     key: SigningKey, digest: Digest | str = IMAGE, *, payload: bytes | None = None, hints: Mapping[str, str] | None = None
 ) -> Evidence:
-    """A `.sig` layer as cosign 2 stores it. `payload` replaces the claim for `digest`; `hints` are additional annotations."""
+    """A `.sig` layer as cosign 2 stores it. `payload` replaces the claim for `digest`; `hints` are extra annotations."""
     content = payloads.claim(digest, "registry.example.com/shop/web") if payload is None else payload
     return single_evidence(
         attachment(SIMPLE_SIGNING, content, {COSIGN_SIGNATURE: payloads.signature(content, key), **(hints or {})})

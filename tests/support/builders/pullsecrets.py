@@ -55,5 +55,5 @@ async def workload_verdict(
     webhook: Webhook, made: Image, kind: str = "Pod", namespace: str = "shop", **spec: Any
 ) -> tuple[bool, list[str]]:
     document = workload(kind, pod_spec(f"{made.reference}@{made.digest}", **spec), namespace=namespace)
-    answer = await webhook.validate(review(document, namespace=namespace))
-    return answer.allowed, reasons(webhook, answer)
+    response = await webhook.validate(review(document, namespace=namespace))
+    return response.allowed, reasons(webhook, response)

@@ -14,5 +14,5 @@ async def create_pod(webhook: Webhook, image: object) -> Response:
 
 async def pod_verdict(webhook: Webhook, image: object) -> tuple[bool, list[str]]:
     """Return whether the Pod is admitted, and the reason codes."""
-    answer = await create_pod(webhook, image)
-    return answer.allowed, reasons(webhook, answer)
+    response = await create_pod(webhook, image)
+    return response.allowed, reasons(webhook, response)

@@ -135,15 +135,15 @@ class Webhook:
         raw = review if isinstance(review, bytes) else body(review)
         url = f"https://127.0.0.1:{self.app.port}{path}"
         headers = {"Content-Type": "application/json"}
-        async with self.session.post(url, data=raw, params={"timeout": "30s", **query}, headers=headers) as answer:
-            text = await answer.text()
-            is_json = answer.content_type == "application/json"
-            return Response(answer.status, dict(answer.headers), text, json.loads(text) if is_json else {})
+        async with self.session.post(url, data=raw, params={"timeout": "30s", **query}, headers=headers) as response:
+            text = await response.text()
+            is_json = response.content_type == "application/json"
+            return Response(response.status, dict(response.headers), text, json.loads(text) if is_json else {})
 
     async def get(self, path: str) -> Response:
         """Request a path of the health and metrics port."""
-        async with self.session.get(f"http://127.0.0.1:{self.app.metrics_port}{path}") as answer:
-            return Response(answer.status, dict(answer.headers), await answer.text())
+        async with self.session.get(f"http://127.0.0.1:{self.app.metrics_port}{path}") as response:
+            return Response(response.status, dict(response.headers), await response.text())
 
     @property
     def audit_lines(self) -> list[dict[str, Any]]:
@@ -162,9 +162,9 @@ def _client_context() -> ssl.SSLContext:
     return ssl.create_default_context(cadata=_key_pair().certificate.decode())
 
 
-def reasons(webhook: Webhook, answer: Response) -> list[str]:
+def reasons(webhook: Webhook, response: Response) -> list[str]:
     """The reason codes of the last response from the audit log, which never truncates them."""
     line = webhook.audit_lines[-1]
-    assert line["allowed"] is answer.allowed
+    assert line["allowed"] is response.allowed
     policies = [found for image in line["images"] for found in image["policies"]]
     return [reason["code"] for found in policies for reason in found.get("reasons", [])]

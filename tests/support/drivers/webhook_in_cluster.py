@@ -111,8 +111,8 @@ async def asked(webhook: Webhook, image: Image, namespace: str = "shop") -> tupl
     """Send a Pod with the image by digest. Return whether it is admitted, and the reason codes."""
     document = pod(f"{image.reference}@{image.digest}")
     document["metadata"]["namespace"] = namespace
-    answer = await webhook.validate(review(document, namespace=namespace))
-    return answer.allowed, reasons(webhook, answer)
+    response = await webhook.validate(review(document, namespace=namespace))
+    return response.allowed, reasons(webhook, response)
 
 
 async def becomes(

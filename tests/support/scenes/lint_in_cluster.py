@@ -19,9 +19,9 @@ SETTINGS = Settings.model_validate({"limits": QUICK.model_copy(update={"lint_tim
 
 async def warnings(webhook: Webhook, document: Mapping[str, Any]) -> str:
     metadata = document["metadata"]
-    answer = await webhook.apply(review(dict(document), name=metadata["name"], namespace=metadata.get("namespace", "")))
-    assert answer.allowed, answer.message
-    return "\n".join(answer.warnings)
+    response = await webhook.apply(review(dict(document), name=metadata["name"], namespace=metadata.get("namespace", "")))
+    assert response.allowed, response.message
+    return "\n".join(response.warnings)
 
 
 def rules(values: Documents) -> set[str]:

@@ -54,7 +54,7 @@ class Outage:
             return await self.replica.post(path, review(pod(*map(str, images))), timeout="400s")
 
     async def ask_and_release(self, *images: object, path: str = "/validate") -> Response:
-        """Return the response to a request during which the held lookups end. It knows their responses only if it has waited."""
+        """Return the response to a request during which the held lookups end. It has their results only if it has waited."""
         asking = asyncio.ensure_future(self.ask(*images, path=path))
         await asyncio.wait([asking], timeout=0.15)
         self.release()

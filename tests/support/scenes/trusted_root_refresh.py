@@ -104,8 +104,8 @@ class Cluster:
             yield running
 
     async def ask(self, webhook: Webhook) -> tuple[bool, list[str]]:
-        answer = await webhook.validate(review(pod(self.image)))
-        return answer.allowed, reasons(webhook, answer)
+        response = await webhook.validate(review(pod(self.image)))
+        return response.allowed, reasons(webhook, response)
 
 
 @pytest.fixture

@@ -251,8 +251,8 @@ class ApiServer:
         base = self.proxied.get(where.name)
         if base is None:
             return _status(503, "error trying to reach service: connection refused")
-        async with ClientSession() as session, session.get(base + request.path.partition("/proxy")[2]) as answer:
-            return web.Response(body=await answer.read(), status=answer.status, content_type=answer.content_type)
+        async with ClientSession() as session, session.get(base + request.path.partition("/proxy")[2]) as response:
+            return web.Response(body=await response.read(), status=response.status, content_type=response.content_type)
 
     def _selected(self, request: web.Request, where: ResourcePath) -> list[dict[str, Any]]:
         name = _name_asked(request)

@@ -10,7 +10,7 @@ from yarl import URL
 
 
 class Proxy:
-    """Demands the credentials in `url`. `targets` are the requested hosts with their ports; `refusal` is a status for all."""
+    """Demands the credentials in `url`. `targets` are the requested hosts and ports; `refusal` is a status for all."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         self._tls = tls

@@ -73,15 +73,15 @@ class _Tokens(TokenAuthentication):
         account = ROBOT if "Authorization" in request.headers else _ANONYMOUS
         if Oddity.TOKEN_REFUSED in self._oddities and not account.allowed(TokenScope.parse(request.query["scope"])):
             return _error(403, "DENIED")
-        answer = await super().token(request)
-        assert isinstance(answer, web.Response)
-        if answer.status == 401 and Oddity.TOKEN_WITHOUT_RIGHTS in self._oddities:
+        response = await super().token(request)
+        assert isinstance(response, web.Response)
+        if response.status == 401 and Oddity.TOKEN_WITHOUT_RIGHTS in self._oddities:
             return self.token_without_rights()
-        document = json.loads(answer.text or "")
+        document = json.loads(response.text or "")
         document.pop("token" if Oddity.ACCESS_TOKEN in self._oddities else "access_token", None)
         if Oddity.NO_TOKEN_LIFETIME in self._oddities:
             document.pop("expires_in", None)
-        return web.json_response(document, status=answer.status)
+        return web.json_response(document, status=response.status)
 
     def token_without_rights(self) -> web.Response:
         return web.json_response({"token": self.issue(), "access_token": "", "expires_in": int(self.lifetime)})
@@ -164,7 +164,7 @@ class ZooRegistry(EmbeddedRegistry):
         return self.token_service.host.replace("127.0.0.1", "localhost")
 
     def settings(self, folder: Path | None = None, hosts: tuple[str, ...] | None = None, **changes: Any) -> Settings:
-        """Return settings that list `hosts`, by default all. With `folder`, they have credentials, which are stored there."""
+        """Return settings that list `hosts`, by default all. With `folder`, they have credentials that are stored there."""
         if folder:
             login = {"username": ROBOT.name, "password": ROBOT.password}
             changes["docker_config"] = folder / "config.json"
@@ -244,17 +244,17 @@ class ZooRegistry(EmbeddedRegistry):
         kind = kind_of(request.path)
         try:
             self.authenticate(request)
-            answer = await (special[kind](request, handler) if kind in special else handler(request))
+            response = await (special[kind](request, handler) if kind in special else handler(request))
         except web.HTTPUnauthorized:
             if "Authorization" in request.headers and (denial := self._denial()) is not None:
                 return denial
             raise
         except web.HTTPNotFound:
-            answer = self._missing(request)
+            response = self._missing(request)
         if kind is Kind.MANIFEST and self._has(Oddity.COUNTS_PULLS):
-            answer.headers["ratelimit-limit"] = f"{PULL_LIMIT};w=21600"
-            answer.headers["ratelimit-remaining"] = f"{PULL_LIMIT - self.pulls};w=21600"
-        return answer
+            response.headers["ratelimit-limit"] = f"{PULL_LIMIT};w=21600"
+            response.headers["ratelimit-remaining"] = f"{PULL_LIMIT - self.pulls};w=21600"
+        return response
 
     def _denial(self) -> web.Response | None:
         """Return the response for credentials without access, if it is not the usual challenge."""
@@ -283,10 +283,10 @@ class ZooRegistry(EmbeddedRegistry):
         return self._to_storage(request) if self._has(Oddity.FORWARDS_MANIFESTS) else await handler(request)
 
     async def _blobs(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        answer = await handler(request)
+        response = await handler(request)
         if self._has(Oddity.RELATIVE_BLOBS):
             return _redirect(f"{_DOWNLOADS}{request.match_info['name']}/{request.match_info['digest']}", 302)
-        return self._to_storage(request) if self.profile.storage else answer
+        return self._to_storage(request) if self.profile.storage else response
 
     async def _listings(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         subject = self.manifest(request.match_info["name"], Digest.parse(request.match_info["digest"]))

@@ -130,9 +130,9 @@ async def _harbor_with_hanging_database(exchange: Exchange) -> web.StreamRespons
 
 
 async def _harbor_without_registry(exchange: Exchange) -> web.StreamResponse:
-    answer = await exchange.healthy()
-    if exchange.kind not in _CONTENT or answer.status != 200:
-        return answer
+    response = await exchange.healthy()
+    if exchange.kind not in _CONTENT or response.status != 200:
+        return response
     return oci_error(500, "UNKNOWN") if exchange.kind is Kind.REFERRERS else web.Response(status=502)
 
 
@@ -142,8 +142,8 @@ async def _harbor_without_redis(exchange: Exchange) -> web.StreamResponse:
 
 
 async def _harbor_without_upstream(exchange: Exchange) -> web.StreamResponse:
-    answer = await exchange.healthy()
-    return oci_error(404, "NOT_FOUND") if exchange.kind is Kind.MANIFEST and answer.status == 200 else answer
+    response = await exchange.healthy()
+    return oci_error(404, "NOT_FOUND") if exchange.kind is Kind.MANIFEST and response.status == 200 else response
 
 
 async def _quay_without_database(exchange: Exchange) -> web.StreamResponse:
@@ -174,22 +174,22 @@ async def _quay_without_ldap(exchange: Exchange) -> web.StreamResponse:
 
 
 async def _quay_proxy_in_read_only_mode(exchange: Exchange) -> web.StreamResponse:
-    answer = await exchange.healthy()
+    response = await exchange.healthy()
     is_tag = exchange.kind is Kind.MANIFEST and ":" not in exchange.request.match_info["reference"]
-    if answer.status == 200 and (is_tag or exchange.kind is Kind.REFERRERS):
+    if response.status == 200 and (is_tag or exchange.kind is Kind.REFERRERS):
         return oci_error(405, "DENIED", READ_ONLY)
-    return answer
+    return response
 
 
 async def _quay_without_upstream(exchange: Exchange) -> web.StreamResponse:
-    answer = await exchange.healthy()
-    return _web_page(500) if exchange.kind is Kind.MANIFEST and answer.status == 200 else answer
+    response = await exchange.healthy()
+    return _web_page(500) if exchange.kind is Kind.MANIFEST and response.status == 200 else response
 
 
 async def _zot_without_content(exchange: Exchange) -> web.StreamResponse:
-    answer = await exchange.healthy()
-    if exchange.kind not in _CONTENT or answer.status == 401:
-        return answer
+    response = await exchange.healthy()
+    if exchange.kind not in _CONTENT or response.status == 401:
+        return response
     if exchange.kind is Kind.REFERRERS:
         return web.json_response({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": []}, content_type=OCI_INDEX)
     return unknown_repository()
@@ -237,16 +237,16 @@ def _gitea_without_database(*, requires_sign_in: bool) -> Behavior:
 
 
 async def _gitea_with_unreadable_storage(exchange: Exchange) -> web.StreamResponse:
-    answer = await exchange.healthy()
-    return web.Response(status=500) if exchange.kind in {Kind.MANIFEST, Kind.BLOB} and answer.status == 200 else answer
+    response = await exchange.healthy()
+    return web.Response(status=500) if exchange.kind in {Kind.MANIFEST, Kind.BLOB} and response.status == 200 else response
 
 
 async def _without_stored_content(exchange: Exchange) -> web.StreamResponse:
-    answer, code = (
+    response, code = (
         await exchange.healthy(),
         {Kind.MANIFEST: "MANIFEST_UNKNOWN", Kind.BLOB: "BLOB_UNKNOWN"}.get(exchange.kind),
     )
-    return oci_error(404, code) if code and answer.status == 200 else answer
+    return oci_error(404, code) if code and response.status == 200 else response
 
 
 HARBOR_DATABASE: Final = Failure(

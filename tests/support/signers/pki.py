@@ -245,35 +245,35 @@ def ocsp_response(certificate: Issued, status_spec: StatusSpec | None = None) ->
         builder = builder.certificates([one.parsed for one in what.embedded])
     for extension, critical in what.extensions:
         builder = builder.add_extension(extension, critical)
-    answer = builder.sign(by.key, what.algorithm)
-    return answer.public_bytes(Encoding.DER) if what.invalid_since is None else _dated(answer, by, what.invalid_since)
+    response = builder.sign(by.key, what.algorithm)
+    return response.public_bytes(Encoding.DER) if what.invalid_since is None else _dated(response, by, what.invalid_since)
 
 
-def _dated(answer: ocsp.OCSPResponse, by: Issued, invalid_since: float) -> bytes:
+def _dated(response: ocsp.OCSPResponse, by: Issued, invalid_since: float) -> bytes:
     """Add an invalidity date (RFC 6960 section 4.4.5) to the response. The library cannot write it."""
     date = x509.InvalidityDate(moment(invalid_since)).public_bytes()
     identifier = bytes.fromhex("0603551d18")
     entry = der.encode(der.SEQUENCE, identifier, der.encode(der.OCTET_STRING, date))
     dated = der.encode(der.explicit(1), der.encode(der.SEQUENCE, entry))
-    (single,) = _singles(answer)
-    return _with_singles(answer, by, der.encode(der.SEQUENCE, single.content, dated))
+    (single,) = _singles(response)
+    return _with_singles(response, by, der.encode(der.SEQUENCE, single.content, dated))
 
 
 def joined_responses(certificate: Issued, *several: StatusSpec) -> bytes:
     """An OCSP response by the issuer with several statements for `certificate`. The library writes only the first."""
-    answers = [ocsp.load_der_ocsp_response(ocsp_response(certificate, status_spec)) for status_spec in several]
+    responses = [ocsp.load_der_ocsp_response(ocsp_response(certificate, status_spec)) for status_spec in several]
     assert certificate.issuer is not None
-    return _with_singles(answers[0], certificate.issuer, *(_singles(answer)[0].raw for answer in answers))
+    return _with_singles(responses[0], certificate.issuer, *(_singles(response)[0].raw for response in responses))
 
 
-def _singles(answer: ocsp.OCSPResponse) -> list[der.Element]:
-    parts = _elements(der.read(answer.tbs_response_bytes, "response"))
+def _singles(response: ocsp.OCSPResponse) -> list[der.Element]:
+    parts = _elements(der.read(response.tbs_response_bytes, "response"))
     return _elements(next(part for part in parts if part.tag == der.SEQUENCE))
 
 
-def _with_singles(answer: ocsp.OCSPResponse, by: Issued, *singles: bytes) -> bytes:
+def _with_singles(response: ocsp.OCSPResponse, by: Issued, *singles: bytes) -> bytes:
     """Replace the statements of a response and sign it again."""
-    parts = _elements(der.read(answer.tbs_response_bytes, "response"))
+    parts = _elements(der.read(response.tbs_response_bytes, "response"))
     place = next(number for number, part in enumerate(parts) if part.tag == der.SEQUENCE)
     responses = der.encode(der.SEQUENCE, *singles)
     signed = der.encode(der.SEQUENCE, *(part.raw if part is not parts[place] else responses for part in parts))
@@ -372,10 +372,10 @@ class Responder:
     async def _answer(self, request: web.Request) -> web.StreamResponse:
         asked = await request.read()
         self.asked.append(request.path)
-        answer = self.answers.get(request.path, 404)
-        if isinstance(answer, float):
-            await asyncio.sleep(answer)
+        response = self.answers.get(request.path, 404)
+        if isinstance(response, float):
+            await asyncio.sleep(response)
             return web.Response(status=504)
-        if isinstance(answer, int):
-            return web.Response(status=answer, headers={"Location": "http://127.0.0.1:1/elsewhere"})
-        return web.Response(body=answer if isinstance(answer, bytes) else await asyncio.to_thread(answer, asked))
+        if isinstance(response, int):
+            return web.Response(status=response, headers={"Location": "http://127.0.0.1:1/elsewhere"})
+        return web.Response(body=response if isinstance(response, bytes) else await asyncio.to_thread(response, asked))

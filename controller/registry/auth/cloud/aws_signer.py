@@ -46,8 +46,8 @@ class AwsSignerClient:
             headers = await self._account.sign(
                 url, headers={}, body=b"", service="signer", region=region, tokens=self._tokens
             )
-            answer = await self._services.ask(url, headers=headers, what=_WHAT)
-            return check(answer, f"signer:GetRevocationStatus for {self._account.name}", _WHAT)
+            response = await self._services.ask(url, headers=headers, what=_WHAT)
+            return check(response, f"signer:GetRevocationStatus for {self._account.name}", _WHAT)
         except Undecided as error:
             reason = error.reason
             # `BUSY` means that Sigward itself is overloaded, so it is passed on unchanged. If it became `RevocationUnknown`,

@@ -68,11 +68,11 @@ class Azure(CloudIdentity):
             self.endpoint, url, what=WHAT, limit=context.limits.token_bytes, limit_name="limits.tokenBytes", form=form
         )
         try:
-            answer = await context.fetch(call)
+            response = await context.fetch(call)
         except Refused as error:
             # A malformed response to a login says nothing about the image, so it must not be cached as a refusal of the
             # image.
             raise Undecided(Code.UNAUTHORIZED, error.reason.message, source=self.endpoint.name) from None
-        body = check(answer, advice="an identity in the registry's tenant")
+        body = check(response, advice="an identity in the registry's tenant")
         with reading(url):
             return token(json.loads(body)["refresh_token"], _LIFETIME)

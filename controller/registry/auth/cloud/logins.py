@@ -104,20 +104,20 @@ class _Login:
         return await header(renewed)
 
     async def repeat_if_expired(
-        self, answer: Response, what: str, repeat: Callable[[], Awaitable[Response | None]]
+        self, response: Response, what: str, repeat: Callable[[], Awaitable[Response | None]]
     ) -> Response:
         """If the response may mean that the password has expired, renew it and call `repeat`. Return the last response."""
-        was_redirected = answer.host != answer.sent_as.host  # then the host that responded has not seen the password
-        if answer.status not in self.identity.expiry_statuses or was_redirected:
-            return answer
+        was_redirected = response.host != response.sent_as.host  # then the host that responded has not seen the password
+        if response.status not in self.identity.expiry_statuses or was_redirected:
+            return response
         await self._renew_password()
-        answer = await repeat() or answer  # `repeat` returns None if it has no newer `Authorization` header
-        if answer.status == HTTPStatus.BAD_REQUEST and any(word in answer.body for word in (b"DENIED", b"expired")):
+        response = await repeat() or response  # `repeat` returns None if it has no newer `Authorization` header
+        if response.status == HTTPStatus.BAD_REQUEST and any(word in response.body for word in (b"DENIED", b"expired")):
             # ECR rejects a login with 400. If we returned that response, the reader of referrers would take the 400 for
             # "this registry has no referrers API", and would miss the evidence.
             hint = "the cloud credentials were renewed and are still rejected"
-            raise undecided(answer, what, hint=hint, refused=True).noting(Clue.REMARK, hint)
-        return answer
+            raise undecided(response, what, hint=hint, refused=True).noting(Clue.REMARK, hint)
+        return response
 
     def _check_realm(self, realm: str) -> None:
         """Check that the token service `realm` belongs to the registry or its cloud, or is listed in the settings.

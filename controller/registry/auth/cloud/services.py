@@ -116,7 +116,7 @@ class IdentityServices:
         limits = self._limits
         proxy = None if local else self._proxies.proxy_for(url)
         # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
-        answer: Response | _NoResponse = _NO_ANSWER_IN_TIME
+        response: Response | _NoResponse = _NO_ANSWER_IN_TIME
         now = asyncio.get_running_loop().time
         started = now()
         # A lookup is an operation with one deadline for all its requests, such as fetching an image's signatures. If a
@@ -126,17 +126,17 @@ class IdentityServices:
                 for attempt in range(limits.retries + 1):
                     if attempt > 0:
                         await asyncio.sleep(limits.retry_base * 2**attempt)
-                    answer = await self._send(
+                    response = await self._send(
                         url, headers, body, proxy, ca_bundle, what=what, max_bytes=max_bytes or limits.token_bytes
                     )
-                    if isinstance(answer, Response) and not _is_worth_repeating(answer, local=local):
+                    if isinstance(response, Response) and not _is_worth_repeating(response, local=local):
                         break
-        if isinstance(answer, _NoResponse):
+        if isinstance(response, _NoResponse):
             host = host_and_port(url)
-            raise lag_error(host, now() - started) or unreachable(what, host, answer.reason)
-        if max_bytes is None and len(answer.body) > limits.token_bytes:
-            raise Undecided(Code.UNAUTHORIZED, f"{what}: the response of {answer.host} is over limits.tokenBytes")
-        return answer
+            raise lag_error(host, now() - started) or unreachable(what, host, response.reason)
+        if max_bytes is None and len(response.body) > limits.token_bytes:
+            raise Undecided(Code.UNAUTHORIZED, f"{what}: the response of {response.host} is over limits.tokenBytes")
+        return response
 
     async def _send(
         self,
@@ -192,32 +192,32 @@ class IdentityServices:
         await self._resolver.close()
 
 
-def error_names(answer: Response) -> list[str]:
+def error_names(response: Response) -> list[str]:
     """Return the names of the errors in a response, such as `AccessDenied`."""
-    if answer.good:
+    if response.good:
         return []
-    return [name.decode() for name in _ERROR_NAME.findall(answer.body)[:2]]
+    return [name.decode() for name in _ERROR_NAME.findall(response.body)[:2]]
 
 
-def _is_throttled(answer: Response) -> bool:
+def _is_throttled(response: Response) -> bool:
     """Whether the service limits the rate of requests. AWS says so with HTTP 400 and the name of an error."""
-    return answer.status == HTTPStatus.TOO_MANY_REQUESTS or any("Throttl" in name for name in error_names(answer))
+    return response.status == HTTPStatus.TOO_MANY_REQUESTS or any("Throttl" in name for name in error_names(response))
 
 
-def _is_temporary_failure(answer: Response) -> bool:
+def _is_temporary_failure(response: Response) -> bool:
     """Whether the response is a temporary failure of the service, and not a refusal."""
-    if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR or answer.status in _TEMPORARY_STATUSES:
+    if response.status >= HTTPStatus.INTERNAL_SERVER_ERROR or response.status in _TEMPORARY_STATUSES:
         return True
-    return not _TEMPORARY_ERRORS.isdisjoint(error_names(answer))
+    return not _TEMPORARY_ERRORS.isdisjoint(error_names(response))
 
 
-def _is_worth_repeating(answer: Response, *, local: bool) -> bool:
-    if local and answer.status == HTTPStatus.NOT_FOUND:
+def _is_worth_repeating(response: Response, *, local: bool) -> bool:
+    if local and response.status == HTTPStatus.NOT_FOUND:
         return True  # Azure's metadata server may respond with 404 for a moment; azure-identity also repeats the request
-    return _is_temporary_failure(answer) or _is_throttled(answer)
+    return _is_temporary_failure(response) or _is_throttled(response)
 
 
-def check(answer: Response, advice: str, what: str = WHAT) -> bytes:
+def check(response: Response, advice: str, what: str = WHAT) -> bytes:
     """Return the body of a response with status 200.
 
     For error messages, `advice` names the permission that the request needs, and `what` the purpose of the request.
@@ -226,16 +226,18 @@ def check(answer: Response, advice: str, what: str = WHAT) -> bytes:
         Undecided: `Unauthorized`, `RateLimited` or `RegistryError`. Tenants read the message, and an error text may quote
             the request with its token. So the message has only the names of the errors.
     """
-    if answer.good:
-        return answer.body
-    found = " ".join((f"HTTP {answer.status}", *error_names(answer)))
-    if _is_throttled(answer):
+    if response.good:
+        return response.body
+    found = " ".join((f"HTTP {response.status}", *error_names(response)))
+    if _is_throttled(response):
         raise Undecided(
-            Code.RATE_LIMITED, f"{what}: {answer.host} limits the rate of requests", source=answer.host, found=found
+            Code.RATE_LIMITED, f"{what}: {response.host} limits the rate of requests", source=response.host, found=found
         )
-    if _is_temporary_failure(answer):
-        raise Undecided(Code.REGISTRY_ERROR, f"{what}: {answer.host} has failed", source=answer.host, found=found)
-    raise Undecided(Code.UNAUTHORIZED, f"{what}: refused by {answer.host}", source=answer.host, expected=advice, found=found)
+    if _is_temporary_failure(response):
+        raise Undecided(Code.REGISTRY_ERROR, f"{what}: {response.host} has failed", source=response.host, found=found)
+    raise Undecided(
+        Code.UNAUTHORIZED, f"{what}: refused by {response.host}", source=response.host, expected=advice, found=found
+    )
 
 
 @contextmanager
@@ -259,7 +261,7 @@ def secret(value: Any) -> str:
 
 
 def token(value: Any, lifetime: Any) -> Token:
-    """Return a `Token` from the unchecked JSON values of a response. `lifetime` is in seconds. Call this inside `reading`."""
+    """Return a `Token` from the unchecked JSON values of a response. `lifetime` is in seconds. Call it inside `reading`."""
     return Token(secret(value), min(_LONGEST_LIFETIME, float(lifetime)))
 
 

@@ -170,11 +170,11 @@ def has_its_feeds(webhook: Webhook) -> bool:
     return snapshot is None or all(feed.loaded for feed in snapshot.feeds.values())
 
 
-def result_of(webhook: Webhook, answer: Response) -> Result:
+def result_of(webhook: Webhook, response: Response) -> Result:
     """Read a response as a single line, with the reason codes of its audit line and audit annotations."""
-    text = " ".join(line.strip() for line in answer.message.splitlines() or answer.warnings)
-    lines = (*answer.message.splitlines(), *(f"Warning: {warning}" for warning in answer.warnings))
-    return Result(answer.allowed, text, _codes(webhook.audit.getvalue() + answer.text), lines)
+    text = " ".join(line.strip() for line in response.message.splitlines() or response.warnings)
+    lines = (*response.message.splitlines(), *(f"Warning: {warning}" for warning in response.warnings))
+    return Result(response.allowed, text, _codes(webhook.audit.getvalue() + response.text), lines)
 
 
 def _codes(document: str) -> frozenset[str]:

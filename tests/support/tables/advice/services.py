@@ -192,9 +192,9 @@ def broken_clock(scenario: Scenario) -> Iterator[None]:
         times = [NOW]
         async with scenario.webhook(clock=lambda: times[0]) as webhook:
             times.clear()
-            answer = await webhook.validate(scenario.review())
+            response = await webhook.validate(scenario.review())
             times.append(NOW)
-            return result_of(webhook, answer)
+            return result_of(webhook, response)
 
     scenario.sign()
     scenario.ask = ask
