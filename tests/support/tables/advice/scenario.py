@@ -23,6 +23,7 @@ from controller.messages.steps import steps_for
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.openpgp import Vendor
 from controller.tools.demo.signer import Signer, Style
+from controller.webhook.response import build_response
 from tests.support.builders.reviews import pod_spec, review, workload
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
