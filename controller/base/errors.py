@@ -2,7 +2,7 @@
 
 `Invalid`    The input is wrong and must be corrected. The error names the field and the expected value.
 `Refused`    The verification failed. The result may be cached, up to the time `Refused.until`.
-`Undecided`  The result is unknown at present, for example because a registry does not respond. It is never cached, and never
+`Undecided`  The result is currently unknown, for example because a registry does not respond. It is never cached, and never
              counts as a pass.
 
 Code that calls libraries (registry, keys, documents) translates their exceptions into these. The product raises no
@@ -152,7 +152,7 @@ UNANSWERED: Final = UNAVAILABLE | {Code.BUSY}
 
 
 class Trait(Enum):
-    """A property of a reason that other code must know, and that its code does not tell. No verdict depends on a text."""
+    """A property of a reason that other code must know, and that its code does not tell. No verdict depends on a message."""
 
     VIOLATION = auto()
     """A document shows something about the image that the policy forbids, such as a denied package or another builder."""
@@ -171,20 +171,20 @@ class Trait(Enum):
     LONGER_THAN_SIGNATURE = auto()
     """Content is over the size limit for signatures, so it is something else."""
     MAY_BE_REMOVED = auto()
-    """The time has ended while Sigward was confirming a 404. Earlier evidence could hide this removal."""
+    """The time ran out while Sigward was confirming a 404. Earlier evidence could hide this removal."""
 
 
 class Clue(Enum):
     """A circumstance that advice or wording must know, and that the code of a reason does not tell. No verdict reads it.
 
-    Some clues have a value, such as a host. The texts of a reason are for people, so no code searches them.
+    Some clues have a value, such as a host. The messages of a reason are for people, so no code searches them.
     """
 
     # The message only names the outcome of a requirement. `expected` and `found` have the details.
     SAYS_MISSING = auto()
     SAYS_NOT_MET = auto()
     SAYS_UNDECIDED = auto()
-    # The form of the other texts
+    # The form of the other messages
     NAMES_OBJECT = auto()
     """The message begins with the Kubernetes object at fault."""
     FOUND_NOTHING = auto()
@@ -192,7 +192,7 @@ class Clue(Enum):
     FOUND_UNUSED_DOCUMENT = auto()
     """`found` names a document that exists and does not count."""
     REMARK = auto()
-    """The value is a clause that follows the sentence of the cause, if there is room."""
+    """The value is a clause that follows the sentence of the cause, if there is space."""
     SHORT_PHRASE = auto()
     """The value continues the words "1 signature", as in "by an untrusted key"."""
     # Facts for the sentence of a cause
@@ -235,7 +235,7 @@ class Clue(Enum):
     DISTRUSTED_KEY = auto()
     """The value says why the key of a document is not trusted: "has expired", or "is revoked by policy NAME"."""
     NEEDS_VEX = auto()
-    """The value says what an OpenVEX statement lacks in order to apply."""
+    """The value says what an OpenVEX statement is missing in order to apply."""
     # Settings of a registry. The value is the host.
     NEEDS_PLAIN_HTTP = auto()
     NEEDS_CA_FILE = auto()
@@ -247,7 +247,7 @@ class Clue(Enum):
     """The server that did not respond has the revocation status of a certificate."""
     API_SERVER_FAILED = auto()
     FORBIDDEN = auto()
-    """The API server has accepted the credentials, but they lack a permission."""
+    """The API server has accepted the credentials, but a permission is missing."""
     NEEDS_CHART_VALUE = auto()
     """Sigward may not read an object. The value is the chart value that gives the right."""
     NEEDS_PERMITTED_USER = auto()
@@ -322,7 +322,7 @@ class Reason(Struct, frozen=True, gc=False):
         return replace(self, items=distinct[:MAX_ITEMS], item_count=len(distinct))
 
     def noting(self, clue: Clue | Remedy, value: str = "") -> "Reason":
-        """Return the reason with an additional clue."""
+        """Return the reason with another clue."""
         return replace(self, clues=(*self.clues, (clue, value)))
 
     def has(self, clue: Clue | Remedy) -> bool:
@@ -330,7 +330,7 @@ class Reason(Struct, frozen=True, gc=False):
         return any(each is clue for each, _ in self.clues)
 
     def value_of(self, clue: Clue | Remedy) -> str:
-        """Return the value of a clue; empty if the reason lacks the clue."""
+        """Return the value of a clue; empty if the reason does not have the clue."""
         return next((value for each, value in self.clues if each is clue), "")
 
     @property

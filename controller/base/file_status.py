@@ -1,6 +1,6 @@
-"""Tests of paths that raise `OSError` if the response is unknown, such as in a directory that may not be read.
+"""Tests of paths that raise `OSError` if the result is unknown, such as in a directory that may not be read.
 
-Since Python 3.14, the methods of `Path` answer False then, so an unreadable file would look absent.
+Since Python 3.14, the methods of `Path` return False then, so an unreadable file would look absent.
 """
 
 import errno

@@ -48,7 +48,7 @@ class Fingerprinted(Struct, frozen=True, dict=True):
 
 
 def _describe(value: object) -> str:
-    """Return a text that differs for different values. `repr` alone may leave out fields, or contain an address."""
+    """Return a string that differs for different values. `repr` alone may leave out fields, or contain an address."""
     if value is None or isinstance(value, str | bytes | int | float | Enum):
         return repr(value)
     if isinstance(value, tuple | list):

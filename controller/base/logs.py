@@ -17,7 +17,7 @@ REQUEST_UID: Final[ContextVar[str]] = ContextVar("request_uid", default="")
 
 
 class JsonFormatter(logging.Formatter):
-    """Formats a record as a JSON object. The members of `extra={"fields": {...}}` are added to it."""
+    """Formats a record as a JSON object. The fields of `extra={"fields": {...}}` are added to it."""
 
     def format(self, record: logging.LogRecord) -> str:
         """Return `record` as a single line."""

@@ -4,7 +4,7 @@ from enum import Enum, auto
 
 
 class Remedy(Enum):
-    """What ends a cause whose reason code does not tell. No verdict depends on it."""
+    """The fix for a cause whose reason code does not imply one. No verdict depends on it."""
 
     # Workloads
     SPLIT_WORKLOAD = auto()

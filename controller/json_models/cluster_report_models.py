@@ -139,9 +139,9 @@ class ReportedSigner(_ReportShape, frozen=True):
 class ReportedPolicy(_ReportShape, frozen=True):
     """A policy, with the numbers of workloads that it matches and of those that pass it. `invalid` is a reason, or empty.
 
-    `other_modes` is a text such as "Warn in dev", or empty. `enforceable_namespaces` are the namespaces in which the policy
-    does not enforce, matches workloads, and would refuse none of them. `only_revokes` is true for a valid policy without a
-    requirement: a workload passes it unless its digest is revoked.
+    `other_modes` is a string such as "Warn in dev", or empty. `enforceable_namespaces` are the namespaces in which the
+    policy does not enforce, matches workloads, and would refuse none of them. `only_revokes` is true for a valid policy
+    without a requirement: a workload passes it unless its digest is revoked.
     """
 
     kind: str

@@ -42,7 +42,7 @@ class KeyPlaces(Shape, frozen=True, tag_field="kind", tag="KeyPlaces"):
 
 
 class WorseRequirement(Shape, frozen=True):
-    """A requirement that gets worse without the key. `references` are the digests to which its evidence is attached."""
+    """A requirement that depends on the key. `references` are the digests to which its evidence is attached."""
 
     policy: str
     name: str

@@ -33,7 +33,7 @@ class Shape(Struct, frozen=True, rename="camel"):
 
 
 class Reason(Shape, frozen=True):
-    """A reason: a stable `code` for programs, and texts for people.
+    """A reason: a stable `code` for programs, and messages for people.
 
     `items` lists the packages, vulnerabilities or signers that `found` abbreviates, and `also` the other problems of the
     same document. Both are absent if they are empty.

@@ -48,7 +48,7 @@ class SearchSummary(Shape, frozen=True):
 
 
 class SearchResult(Shape, frozen=True, tag_field="kind", tag="SearchResult"):
-    """Written by `find`. `gaps` describes workloads whose images are not known, and `notes` the limits of the response."""
+    """Written by `find`. `gaps` describes workloads whose images are not known, and `notes` the limits of the result."""
 
     version: Version
     exit_code: Literal[0, 1, 3]

@@ -29,12 +29,12 @@ class Freshness(StrEnum):
 class Resource(Shape, frozen=True):
     """The status of a policy, trusted root, exception or feed.
 
-    - `other_modes`: a text such as "Warn in dev" for a policy with `namespaceModes`; otherwise empty.
+    - `other_modes`: a string such as "Warn in dev" for a policy with `namespaceModes`; otherwise empty.
     - `ready`, `reason`, `message`: the condition Ready.
     - `passing`, `failing`, `undecided`: numbers of running images; null if unknown. For an exception, `passing` is the
       number of images that the exception admits.
     - `ends`: the next expiry of a key (RFC 3339); empty if no key expires.
-    - `outage`: a text that names the unavailable registries of running images, and the consequences.
+    - `outage`: a message that names the unavailable registries of running images, and the consequences.
     - `mistakes`: the findings of lint, if the condition LintPassed is false.
     - `warning`: the message of the condition Warning, for example that a policy matches no image. For a feed, why its
       last refresh failed.
@@ -155,7 +155,7 @@ class FailingImage(Shape, frozen=True):
 class WorkloadCounts(Shape, frozen=True):
     """The number of workloads by their worst state.
 
-    - `cannotStart`: the workload lacks Pods or is a CronJob, and its Pods are refused.
+    - `cannotStart`: the workload is missing Pods or is a CronJob, and its Pods are refused.
     - `cannotRestart`: its Pods run, but the running digest or the image of new Pods is refused.
     - `wouldBeRefused`: only the mode `Audit` or `Warn` admits it.
     - `undecided`: the result is unknown.

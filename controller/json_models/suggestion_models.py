@@ -133,7 +133,7 @@ class Suggestion(Struct, frozen=True, rename="camel", tag_field="kind", tag="Sug
     policies: list[SuggestedPolicy]
     open_repositories: list[OpenRepository]
     level: int  # the last of the `levels` before the first incomplete level
-    levels: list[Level]  # an image that could not be read counts as lacking evidence
+    levels: list[Level]  # an image that could not be read counts as having no evidence
     gaps: list[str]  # the workloads that could not be read
     yaml: str
     maturity: Maturity

@@ -97,7 +97,7 @@ class Cause(Struct, frozen=True):
 
     @property
     def fix(self) -> Fix:
-        """What ends this cause."""
+        """What fixes this cause."""
         return self.kind.definition.fix
 
     @property
@@ -247,7 +247,7 @@ def _circumstances(report: Report, policies: Collection[PolicyId]) -> Iterator[C
 
 
 def is_signed(report: Report, given: Iterable[Cause]) -> bool:
-    """Whether the image has the signers of a requirement `signature`, and none of the `given` causes lacks any."""
+    """Whether the image has the signers of a requirement `signature`, and none of the `given` causes is missing any."""
 
     def has_signers(result: RequirementResult) -> bool:
         return result.outcome is Outcome.PASS or (result.reason is not None and result.reason.code is Code.TOO_NEW)
@@ -297,7 +297,7 @@ def _makers(report: Report) -> _Makers:
 def _other_authority(check: Check, makers: _Makers) -> str:
     """Return the authority that has made the evidence which this check rejects as not its own; empty if there is none.
 
-    The right workflow on a wrong branch is no other authority, even if a broader policy accepts it.
+    The right workflow on a wrong branch is not another authority, even if a broader policy accepts it.
     """
     reason = check.reason
     if check.evidence not in makers or reason is None or reason.code not in _OF_OTHER_AUTHORITY:

@@ -65,7 +65,7 @@ def message(denied: Sequence[Report], general: Help = NO_HELP, refusal_ttl: floa
     adds_evidence = any(step.action is Action.SIGN and step.target is Target.IMAGE for each in steps for step in each)
     ending = list(_closing_lines(denied, general, refusal_ttl if adds_evidence else 0))
     room = MAX_MESSAGE - _length(ending)
-    # Reserve room for the list of additional images, and divide the remainder evenly between the paragraphs.
+    # Reserve space for the list of additional images, and divide the remainder evenly between the paragraphs.
     paragraph_room = (room - (_MIN_LIST_LENGTH if rest else 0)) // len(described)
     opening = "Sigward refused " if is_request else ""
     lines: list[str] = []
@@ -109,7 +109,7 @@ def _own_help(policy: PolicyResult) -> Help:
 
 
 def help_texts(denied: Sequence[Report], general: Help = NO_HELP) -> list[str]:
-    """Return the help for a denial as texts."""
+    """Return the help for a denial as strings."""
     return [clean(str(each)) for each in helps(denied, general)]
 
 
@@ -141,7 +141,7 @@ def _explain_command(reports: Sequence[Report]) -> Iterator[str]:
 def _image_name(report: Report) -> str:
     """Return the image's name with the whole digest that was checked, so that it can be copied."""
     name, at, written_digest = clean(report.container_image.image).partition("@")
-    # An image that was denied for lack of a digest keeps its complete name, to be copied into the manifest.
+    # An image that was denied for a missing digest keeps its complete name, to be copied into the manifest.
     if not (report.reason and report.reason.code is Code.NOT_PINNED):
         name = clip_middle(name, _IMAGE_LENGTHS[0])
     if report.digest:
@@ -159,7 +159,7 @@ def _location(container_image: ContainerImage) -> str:
 
 
 def _causes_and_steps(report: Report, chosen: Sequence[Step], room: int) -> list[str]:
-    """Return the lines below the name of an image. The causes leave the steps up to half of the room."""
+    """Return the lines below the name of an image. The causes leave the steps up to half of the space."""
     steps = [_step_lines(step, is_first=not number) for number, step in enumerate(chosen)]
     causes = in_full(report, refusals(report))
     notes = [f"  ({clean(note, _STEP_LENGTH)})" for note in _notes(report, causes)]

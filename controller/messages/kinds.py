@@ -19,7 +19,7 @@ Pattern = Sign | tuple[Sign, ...]
 
 
 class Fix(Enum):
-    """What ends a cause. This determines whether the image can be repaired (ADR 0047)."""
+    """What fixes a cause. This determines whether the image can be repaired (ADR 0047)."""
 
     NEW_IMAGE = auto()
     """The image cannot be repaired. `step` says how to get a better one."""
@@ -43,7 +43,7 @@ class Definition(Struct, frozen=True):
     Attributes:
         sentence: What is wrong, never what to do. "It" is the image. In braces is a fact from `sentences.py`,
             or the name of a clue in lower case. Name `found` and `expected` only if the reader needs them to act.
-        fix: What ends the cause.
+        fix: What fixes the cause.
         addition: The end of the sentence, which a short line leaves out.
         step: What to do. For new evidence, it follows the step that asks for the evidence.
         needed: How new evidence must differ from the rejected one, such as `a new {}`.

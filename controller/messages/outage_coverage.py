@@ -1,4 +1,4 @@
-"""The texts that tell how many running images can start again in an outage."""
+"""The messages that tell how many running images can start again in an outage."""
 
 from typing import Final
 

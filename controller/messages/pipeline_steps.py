@@ -44,7 +44,7 @@ def pipeline_steps(lacking: Sequence[Cause], target: Target, *, is_signed: bool)
 
 
 def _by_signers(lacking: Sequence[Cause]) -> dict[Signers, list[Cause]]:
-    """Group the causes by who must sign. If one needs "ci", and another "ci" or "qa", then "ci" ends both."""
+    """Group the causes by who must sign. If one needs "ci", and another "ci" or "qa", then "ci" fixes both."""
     needs = [(signers, cause) for cause in lacking for signers in missing_signers(cause.result)]
     narrowest_first = {each: {*each.among} for each in sorted(dict(needs), key=lambda each: len(each.among))}
 

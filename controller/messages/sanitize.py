@@ -15,7 +15,7 @@ _LONG_DIGEST: Final = re.compile(r"(?<!key:)(?<!x509:)\b(sha(?:256|512):[0-9a-f]
 
 
 def short_digests(text: str) -> str:
-    """Shorten every digest in a text to 12 digits."""
+    """Shorten every digest in a string to 12 digits."""
     return _LONG_DIGEST.sub(lambda digest: f"{digest[1]}…", text)
 
 

@@ -34,7 +34,7 @@ class _Situation(Struct, frozen=True):
     Attributes:
         report: The verdict.
         causes: All causes, including the concealed ones.
-        fatal: The causes that only another image ends, each with its step.
+        fatal: The causes that only another image fixes, each with its step.
         lacking: A cause for each requirement that needs new evidence.
         target: The image that the steps are about.
         is_signed: Whether trusted signers vouch for the origin of the image.
@@ -173,7 +173,7 @@ def _meant_image(report: Report) -> str:
 
 
 def _replacement(cause: Cause, *, is_signed: bool) -> str:
-    """Return how to get a better image; empty if this cause can be ended for the current one."""
+    """Return how to get a better image; empty if this cause can be fixed for the current one."""
     step = cause.kind.definition.step
     if cause.fix is Fix.NEW_IMAGE or (cause.fix is Fix.NEW_IMAGE_UNLESS_SIGNED and not is_signed):
         return remedies.own_advice(cause.root) or step
@@ -198,7 +198,7 @@ def stays_failing(cause: Cause) -> bool:
 
 
 def _lacking(causes: Iterable[Cause], target: Target) -> list[Cause]:
-    """Return the first cause of each requirement that lacks evidence."""
+    """Return the first cause of each requirement that is missing evidence."""
     by_requirement: dict[Hashable, Cause] = {}
     for cause in causes:
         if _lacks_evidence(cause, target):

@@ -63,7 +63,7 @@ class _Login(kopf.ConnectionInfo):
     """How kopf connects: with the TLS context of our own connections.
 
     kopf would use Python's default context. From Python 3.13, that enforces details of RFC 5280, such as a key usage in the
-    CA, which the CAs of some clusters lack.
+    CA, which the CAs of some clusters do not have.
     """
 
     tls: SSLContext
@@ -204,7 +204,7 @@ class Observer:
         backoff = Backoff(_RETRY, self._limits.watch_retry_longest)
 
         async def login(**_: Any) -> kopf.ConnectionInfo:
-            # kopf calls this again at once after every 401. Without a pause, a rejected identity would flood the API server.
+            # kopf calls this right after every 401. Without a backoff, a rejected identity would flood the API server.
             await asyncio.sleep(backoff.next())
             return await self._read_login()
 
@@ -283,7 +283,7 @@ class Observer:
 
 
 class _Backoffs:
-    """Pauses between the attempts of a request, without end: after the last pause kopf would give up, and stop."""
+    """Delays between the attempts of a request, without end: after the last delay kopf would give up, and stop."""
 
     def __init__(self, longest: float) -> None:
         self._longest = longest

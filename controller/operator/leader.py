@@ -356,7 +356,7 @@ class Leader:
         )
 
     def _coverage_changed(self, earlier: OutageCoverage | None, coverage: OutageCoverage) -> None:
-        """Publish how many running images can start in an outage, and warn if more of them lack room."""
+        """Publish how many running images can start in an outage, and warn if more of them do not fit."""
         self._workloads.outages = coverage
         self._workloads.changed.set()
         if coverage.no_room > (earlier.no_room if earlier else 0):

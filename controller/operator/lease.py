@@ -50,7 +50,7 @@ class LeaderElection:
         failure: Why the last request for the Lease failed; None if it succeeded.
         seen: Whether the API server has returned the Lease at least once.
         edit_annotations: Receives the annotations of the Lease at every renewal, and returns the annotations to write back.
-            `lead` sets it to answer requests that users leave in annotations. It is reset when the leadership ends.
+            `lead` sets it to handle requests that users leave in annotations. It is reset when the leadership ends.
     """
 
     def __init__(

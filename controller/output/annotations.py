@@ -118,7 +118,7 @@ def sarif(annotations: Sequence[Annotation]) -> str:
 
 def _sarif_result(annotation: Annotation) -> dict[str, Any]:
     text = clean(annotation.message)
-    if "](" in text:  # `[text](target)` would be a link (section 3.11.6). Other texts stay fit for copying.
+    if "](" in text:  # `[text](target)` would be a link (section 3.11.6). Other strings stay fit for copying.
         text = re.sub(r"[\\\[\]]", r"\\\g<0>", text).replace("](", "] (")
     path = Path(annotation.file or "command-line")  # GitHub rejects the whole log if a result has no location
     uri = path.as_uri() if path.is_absolute() else quote(bytes(path))

@@ -19,7 +19,7 @@ _CONSEQUENCES: Final[Mapping[Consequence, str]] = {
 
 
 def places_text(result: KeyPlaces, style: TerminalStyle) -> str:
-    """Return a table of the places, and what could not be read."""
+    """Return a table of the locations, and what could not be read."""
     rows = [
         (
             place.resource,

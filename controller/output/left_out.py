@@ -43,7 +43,7 @@ def lines(omissions: Sequence[LeftOut], *, with_advice: bool = True) -> list[str
 
 
 def gaps(omissions: Iterable[LeftOut]) -> list[str]:
-    """Return the messages of the incomplete entries, for the JSON member `gaps`."""
+    """Return the messages of the incomplete entries, for the JSON field `gaps`."""
     return [omission.message for omission in omissions if omission.incomplete]
 
 

@@ -116,14 +116,14 @@ def _marked_causes(report: Report) -> list[tuple[Mark, Cause]]:
 
 
 def _facts(cause: Cause) -> Hashable:
-    """Return what tells two examples apart, without the texts that name the image itself."""
+    """Return what tells two examples apart, without the messages that name the image itself."""
     root = cause.root
     is_about_name = cause.kind in {Kind.OTHER, Kind.UNCHECKED, Kind.OTHER_IMAGE, Kind.NOT_LISTED, Kind.REVOKED_IMAGE}
     return (root.code, root.clues) if is_about_name else sentence(cause)
 
 
 def _problem_branch(problem: _Problem) -> Branch:
-    """Return the first texts of a problem, the help of its policies, and the steps."""
+    """Return the first messages of a problem, the help of its policies, and the steps."""
     examples, count = list(problem.examples.values()), len(problem.images)
     fields = []
     for cause, report in examples[:_MAX_EXAMPLES]:

@@ -70,7 +70,7 @@ class TerminalStyle(Struct, frozen=True):
         color = is_terminal and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
         width = WIDTH
         if is_terminal:
-            # Leave two columns free: the additional lines of a wrapped title may be indented more than its first line.
+            # Leave two columns free: the continuation lines of a wrapped title may be indented more than its first line.
             width = (_columns(stream, environment) or WIDTH + 2) - 2
         try:
             "✓✗→·…└─│".encode(stream.encoding or "ascii")

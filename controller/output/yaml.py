@@ -10,7 +10,7 @@ from controller.messages.sanitize import clean
 
 
 def as_yaml(*documents: Mapping[str, Any]) -> str:
-    """Return the documents as YAML for people: texts of several lines as literal blocks, and no anchors."""
+    """Return the documents as YAML for people: strings of several lines as literal blocks, and no anchors."""
     return yaml.dump_all(map(dict, documents), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=120)
 
 
@@ -28,7 +28,7 @@ class _Dumper(yaml.SafeDumper):
 
 
 def _literal(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
-    """Represent a text with line breaks, such as a PEM key, as a `|` block. PyYAML chooses the style of other texts."""
+    """Represent a string with line breaks, such as a PEM key, as a `|` block. PyYAML chooses the style of other strings."""
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style="|" if "\n" in text else None)
 
 

@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 from controller.base.concurrency.rate_limit import Backoff
 
 _FIRST_PAUSE: Final = 0.5
-"""Seconds before the first restart. The pause doubles with each restart, up to `_LONGEST_PAUSE`."""
+"""Seconds before the first restart. The delay doubles with each restart, up to `_LONGEST_PAUSE`."""
 _LONGEST_PAUSE: Final = 30.0
 _TIME_SLICE: Final = 0.02
 _LOG: Final = logging.getLogger("sigward")

@@ -172,7 +172,7 @@ class Budget:
         Args:
             count: The number of units. More than the total could never be granted, so it is reduced to the total.
             holder: The holder that is charged, for example `registry a.example`; may be empty.
-            requesters: The requesting namespaces. The units use the share of the first namespace with room.
+            requesters: The requesting namespaces. The units use the share of the first namespace with capacity.
         """
         if reservation := self.reserve_now(count, holder, requesters):
             return reservation
@@ -222,7 +222,7 @@ class Budget:
         return not holder or self._used_by_holder[holder] + count <= self._holder_share.limit
 
     def _namespace_with_room(self, count: int, holder: str, namespaces: Sequence[str]) -> str | None:
-        """Return the first namespace with room for the reservation; None if the namespaces or the holder have no room."""
+        """Return the first namespace with capacity for the reservation; None if the namespaces or the holder are full."""
         if self._holder_has_room(holder, count):
             for namespace in namespaces or (NO_NAMESPACE,):
                 if self._namespace_has_room(namespace, count):
@@ -300,7 +300,7 @@ class Budget:
         waiting.granted.set_result(self._take(waiting.count, waiting.holder, namespace))
 
     def _take(self, count: int, holder: str, namespace: str) -> Reservation:
-        """Charge free units to a holder and a namespace. The caller has checked that there is room."""
+        """Charge free units to a holder and a namespace. The caller has checked that there is capacity."""
         if namespace in self._queues:  # move the namespace behind the others
             self._queues[namespace] = self._queues.pop(namespace)
         self._free -= count

@@ -118,7 +118,7 @@ class SharedLookups(Generic[K, V]):
     """Lookups that run once for all callers with the same key.
 
     A lookup continues after the deadline of its callers, for at most `longest` seconds, so that the next attempt of the API
-    server finds the response. If it fails, it fails for all callers that wait, and the next caller starts it again. If too
+    server finds the result. If it fails, it fails for all callers that wait, and the next caller starts it again. If too
     many lookups are running, a lookup waits in the queue of its namespace.
     """
 
@@ -173,7 +173,7 @@ class SharedLookups(Generic[K, V]):
 
         Args:
             key: Identifies the lookup.
-            lookup: Makes the response for all namespaces that request it. It is called only if none is running for the key.
+            lookup: Produces the result for all namespaces that request it. It is called only if none is running for the key.
             deadline: The end of the caller's time.
             what: Names the host or the work in error messages; by default `registry`.
             registry: The registry whose share the lookup uses; empty for none.
@@ -189,7 +189,7 @@ class SharedLookups(Generic[K, V]):
         flight = self._flights.get(key)
         # `grace` is None unless the registry is known to be down and the calling task has chosen not to wait for it
         # (`unawaited.py`). Such a caller still waits until `grace` seconds after the start of the lookup, because the lookup
-        # may find the response in the cache that the replicas share.
+        # may find the result in the cache that the replicas share.
         grace = grace_for(registry)
         if flight is None:
             # A new lookup is refused if its namespace has filled its share of the queue.
@@ -237,7 +237,7 @@ class SharedLookups(Generic[K, V]):
             with reservation, begin_shared_lookup(self._max_seconds, flight.requesters) as running:
                 flight.running = running
                 # The time starts again after the queue. If the wait counted, the registry could be left too little time to
-                # answer, and we would wrongly report it as unreachable.
+                # respond, and we would wrongly report it as unreachable.
                 async with asyncio.timeout(self._max_seconds):
                     return await lookup()
         except TimeoutError:
@@ -275,7 +275,7 @@ def _queue_full_error(namespace: str, what: str) -> Undecided:
 
 
 def _delayed_error(flight: _Flight[V], what: str, holder: str, delay: str) -> Undecided:
-    """Return the error for a lookup that Sigward itself delayed. It is not an outage of the registry, which `holder` names."""
+    """Return the error for a lookup that Sigward itself delayed. It is not an outage of the registry named by `holder`."""
     not_contacted = "; the registry was not contacted" if holder and not flight.running else ""
     return Undecided(Code.BUSY, f"timed out in the queue for {what}{not_contacted}: {delay}", source=what)
 

@@ -24,7 +24,7 @@ _TICK: Final = 0.1
 """Seconds between two measurements. So a steady lag of 0.1 s counts as half of the time."""
 _TIMER_ACCURACY: Final = 0.002
 _HARMLESS_LAG: Final = 0.05
-"""A shorter lag is usual on a node with other work, and no shortage of CPU time."""
+"""A shorter lag is usual on a node with other work, and not a shortage of CPU time."""
 _TURNS_UNTIL_HANDLER: Final = 4
 """A request reaches its handler within so many turns of the event loop after its arrival."""
 _RECENT_SECONDS: Final = 3.0

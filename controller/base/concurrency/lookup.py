@@ -1,7 +1,7 @@
 """The state of a running lookup (the requests for an image or its evidence), above all its deadline.
 
-The deadline applies to every request, pause and token of a lookup, including the last redirect. A context variable holds the
-lookup, and the tasks that a lookup starts inherit it. So no function has to pass the deadline on.
+The deadline applies to every request, backoff and token of a lookup, including the last redirect. A context variable holds
+the lookup, and the tasks that a lookup starts inherit it. So no function has to pass the deadline on.
 """
 
 import asyncio

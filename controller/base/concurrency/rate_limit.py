@@ -1,4 +1,4 @@
-"""Rate limits (token buckets), also with a share per caller, and growing pauses between repetitions."""
+"""Rate limits (token buckets), also with a share per caller, and exponential backoff between repetitions."""
 
 import time
 from collections.abc import Callable
@@ -76,7 +76,7 @@ class FairRateLimit:
         return self._total_bucket.is_empty
 
     def _bucket_for(self, name: str) -> TokenBucket:
-        """Return the bucket of a caller, and create it if there is room. The buckets of idle callers make room."""
+        """Return the bucket of a caller, and create it if the limit allows it. The buckets of idle callers are evicted."""
         bucket = self._caller_buckets.get(name)
         if bucket is not None:
             return bucket
@@ -94,7 +94,7 @@ class SteadyRate:
 
     Args:
         per_second: The steady rate of events.
-        at_once: The number of events that may happen together after a pause.
+        at_once: The number of events that may happen together after an idle period.
         clock: Monotonic seconds.
     """
 
@@ -107,7 +107,7 @@ class SteadyRate:
     def take(self) -> float:
         """Return the seconds until an event may happen; 0 if it may happen now, and then count it."""
         now = self._clock()
-        # Events are scheduled one interval apart. After a pause, the schedule resumes `_max_lag` in the past, so the first
+        # Events are scheduled one interval apart. After idling, the schedule resumes `_max_lag` in the past, so the first
         # `at_once` events are all due already. At 1 per second with `at_once` 3, they are due at now-2, now-1 and now.
         due = max(self._next_due, now - self._max_lag)
         if due > now:
@@ -117,11 +117,11 @@ class SteadyRate:
 
 
 class Backoff:
-    """Pauses before repetitions. The pause doubles every time, until there was no repetition for a while.
+    """Backoff before repetitions. The delay doubles every time, until there was no repetition for a while.
 
     Args:
-        shortest: The first pause in seconds.
-        longest: The longest pause in seconds. After twice this time without a repetition, the next pause is the first again.
+        shortest: The first delay in seconds.
+        longest: The longest delay in seconds. After twice this time without a repetition, the next delay is the first again.
         clock: Monotonic seconds.
     """
 

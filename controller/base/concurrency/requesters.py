@@ -60,10 +60,10 @@ class _Dependency(NamedTuple):
 
 
 class Requesters:
-    """The namespaces that requested a lookup. The lookup uses the share of any of them that has room.
+    """The namespaces that requested a lookup. The lookup uses the share of any of them that has capacity.
 
     Several namespaces may request the same lookup, which is made once. If it used only the share of the first namespace, a
-    namespace without room could delay an image for everyone by requesting it first.
+    namespace without capacity could delay an image for everyone by requesting it first.
 
     Attributes:
         namespaces: The namespaces in order of their requests.
@@ -137,8 +137,8 @@ class Requesters:
     def delay_within(self, seconds: float) -> str:
         """After a timeout of `seconds`, return the reason why Sigward itself caused it; empty if the registry caused it.
 
-        Sigward caused the timeout if it left the registry less than half of `seconds` to answer. A missing answer then does
-        not mean that the registry is unavailable.
+        Sigward caused the timeout if it left the registry less than half of `seconds` to respond. A missing response then
+        does not mean that the registry is unavailable.
         """
         now = asyncio.get_running_loop().time()
         half_of_timeout = seconds / 2

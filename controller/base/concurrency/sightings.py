@@ -1,7 +1,7 @@
-"""Which answer of a registry is the newest, if requests for the same thing overlap (law 2).
+"""Which response of a registry is the newest, if requests for the same thing overlap (law 2).
 
 Neither their starts nor their ends tell that: a response may be slow, and a request may be repeated after an error. So a
-response is *certain* only if no different answer has arrived since it was requested. All times are POSIX seconds.
+response is *certain* only if no different response has arrived since it was requested. All times are POSIX seconds.
 """
 
 from collections.abc import Hashable
@@ -15,8 +15,8 @@ class Sighting(Struct, frozen=True, gc=False):
     Attributes:
         content: Identifies what it says.
         time: When it arrived.
-        other_time: When a different answer last arrived; 0 if never.
-        is_certain: Whether it is known to be newer than all different answers.
+        other_time: When a different response last arrived; 0 if never.
+        is_certain: Whether it is known to be newer than all different responses.
     """
 
     content: Hashable

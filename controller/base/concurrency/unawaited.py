@@ -17,7 +17,7 @@ class Unawaited(NamedTuple):
     """The lookups for which a task does not wait.
 
     Attributes:
-        is_registry_down: Whether a registry is known not to answer.
+        is_registry_down: Whether a registry is known not to respond.
         grace: Seconds for which the task still waits, counted from the start of the lookup. In this time, the cache that the
             replicas share may supply the response without the registry.
     """

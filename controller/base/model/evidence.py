@@ -94,8 +94,8 @@ class MessageSignature(Struct, frozen=True):
         algorithm: The hash algorithm that the bundle names.
         digest: The digest that the bundle names. It is only a hint.
         signature: The signature.
-        artifact: The bytes of the manifest. The bundle lacks them, so this is None until they are fetched from the registry.
-            Algorithms that sign the message instead of its hash need them.
+        artifact: The bytes of the manifest. The bundle does not have them, so this is None until they are fetched from the
+            registry. Algorithms that sign the message instead of its hash need them.
         by_file_tool: Whether a general tool such as openssl made the signature. This occurs only when the command line
             verifies an ordinary file, whose bytes then take the place of the manifest. ECDSA may then use SHA-256, SHA-384
             or SHA-512 on any curve, and a timestamp may be encoded in BER instead of DER.

@@ -120,7 +120,7 @@ def _explain_syntax_error(pattern: str) -> str:
 
 
 def _corrected(pattern: str) -> str:
-    """Return the valid pattern for a text that is written like an image; empty if its meaning is unclear."""
+    """Return the valid pattern for a string that is written like an image; empty if its meaning is unclear."""
     parent, slash, last_segment = pattern.partition("@")[0].rpartition("/")
     name = parent + slash + last_segment.partition(":")[0]
     if not slash and ("." in name or "*" in name):  # `ghcr.io` alone could mean a registry or an image

@@ -57,7 +57,7 @@ _FORMS_BY_SCHEME: Final = {
     ),
 }
 KMS_PREFIXES: Final = tuple(f"{scheme}://" for scheme in _FORMS_BY_SCHEME)
-"""A text that starts with one of these is the name of a key in a KMS, in a policy, a flag or an imported file."""
+"""A string that starts with one of these is the name of a key in a KMS, in a policy, a flag or an imported file."""
 
 
 class KmsKeyName(Struct, frozen=True, order=True):
@@ -67,7 +67,7 @@ class KmsKeyName(Struct, frozen=True, order=True):
         uri: The name as the policy spells it.
         scheme: `awskms`, `gcpkms`, `azurekms`, `hashivault` or `openbao`. The last two mean the same.
         key: The name of the key in its service.
-        version: The version of the key; empty for the version that signs at present.
+        version: The version of the key; empty for the version that currently signs.
         region_or_host: The region in an ARN, or the host of an Azure vault; otherwise empty.
     """
 

@@ -72,7 +72,7 @@ def check(times: Iterable[Time], periods: Iterable[Period]) -> None:
     """Check that every period contains every time. Both ends of a period belong to it.
 
     Raises:
-        Refused: `OutsideValidity`. If the current time is before a period, the refusal ends when the period begins.
+        Refused: `OutsideValidity`. If the current time is before a period, the refusal expires when the period begins.
     """
     times = list(times)
     for period in periods:
@@ -93,7 +93,7 @@ def check_future(times: Iterable[Time], now: float, skew: float) -> None:
     """Check that no time is in the future. The clock of its source may be `skew` seconds ahead.
 
     Raises:
-        Refused: `OutsideValidity`. The refusal ends when our clock is within `skew` of the time.
+        Refused: `OutsideValidity`. The refusal expires when our clock is within `skew` of the time.
     """
     past = Period(Window(end=now + skew), owner="our clock")
     for time in times:

@@ -32,8 +32,8 @@ class Signer(Struct, frozen=True, gc=False):
         key: The SHA-256 (hex) of the public key that signed, if the format contains it. Two signers with the same key count
             only once. A signer may have several keys.
         other_keys: Additional keys of the signer, such as the subkeys of an OpenPGP key, in the same form as `key`.
-        other_ids: Further IDs of an X.509 signer, whose `id` depends on the root that its chain ends at. Two signers with a
-            common ID count only once.
+        other_ids: Additional IDs of an X.509 signer, whose `id` depends on the root that its chain ends at. Two signers with
+            a common ID count only once.
         identity: The verified subject of the certificate; empty without a certificate.
         issuer: The OIDC issuer or the CA that confirmed the identity; empty without a certificate.
         claims: The Fulcio extensions of a keyless signer's certificate, by their documented names.
@@ -109,7 +109,7 @@ class Verified(Struct, frozen=True, gc=False):
         format: The format of the evidence.
         predicate_type: The predicate type of an attestation.
         predicate: The decoded predicate of an attestation (a JSON value), or a `RemotePredicate` as its handle.
-        statement: Additional members of the statement, by their names in CEL expressions.
+        statement: Additional fields of the statement, by their names in CEL expressions.
         annotations: The signed annotations of a signature.
         valid_until: When the fact must be verified again (POSIX seconds).
         signed_name: The image name in an OpenPGP signature. The fact applies only to images with this name.
@@ -129,7 +129,7 @@ class Verified(Struct, frozen=True, gc=False):
         platform_hashes: Additional digests in the document, which need not belong to this image. They only help to find out
             which platform of an index it describes.
         payload_sha256: The SHA-256 (hex) of the statement's bytes.
-        note: A remark for people about information that the statement lacks.
+        note: A remark for people about information that is missing from the statement.
         holder: For a document without a signature of its own, such as an SBOM: the signed index or manifest that lists it.
         keyless_trust: The trust configuration (a `KeylessTrust`) with which a keyless authority verified the evidence.
             sigstore-python verifies with the same configuration. None if the authority is not keyless.
@@ -307,7 +307,7 @@ class HasTrustedKeys(Protocol):
 
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:
-        """The keys and certificates that it trusts at present."""
+        """The keys and certificates that it currently trusts."""
 
 
 @runtime_checkable

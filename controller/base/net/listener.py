@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
-with suppress(ImportError):  # Windows lacks it. No server starts there, but help and completion import this module
+with suppress(ImportError):  # Windows does not have it. No server starts there, but help and completion import this module
     import resource
 
 _LOG: Final = logging.getLogger("sigward.webhook")
@@ -26,7 +26,7 @@ class Listener:
         self.port = int(servers[0].sockets[0].getsockname()[1])
 
     def close(self) -> None:
-        """Accept no additional connection."""
+        """Accept no more connections."""
         for server in self._servers:
             server.close()
 

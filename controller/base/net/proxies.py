@@ -77,8 +77,8 @@ class Proxies:
 def _with_latin1_login(url: URL) -> URL:
     """Return the URL with its user and password rewritten, so that the proxy receives the bytes that the URL spells.
 
-    aiohttp and urllib3 decode a login as UTF-8 but send it as Latin-1: `%C3%A4` would be sent as the single byte E4. Go
-    sends C3 A4. Turning each byte into a character of its own makes them send the same as Go.
+    aiohttp and urllib3 decode credentials as UTF-8 but send them as Latin-1: `%C3%A4` would be sent as the single byte E4.
+    Go sends C3 A4. Turning each byte into a character of its own makes them send the same as Go.
     """
     if url.raw_user is None:
         return url

@@ -40,7 +40,7 @@ class KeyPair(Struct, frozen=True):
 def self_signed(hosts: Sequence[str], lifetime: dt.timedelta = dt.timedelta(days=1)) -> KeyPair:
     """Create a self-signed P-256 certificate for `hosts` (names and IP addresses).
 
-    Clients must trust the certificate itself. It cannot sign additional certificates.
+    Clients must trust the certificate itself. It cannot sign other certificates.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, hosts[0][:_MAX_COMMON_NAME_LENGTH])])

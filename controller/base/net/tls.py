@@ -14,7 +14,7 @@ def client_context(cafile: str | Path | None = None, cadata: str | None = None) 
     """Return a context that verifies chain and host name, with the given CAs or else the system's CAs.
 
     From version 3.13, Python also demands details of RFC 5280, such as a key usage in the CA. The certificates of
-    `openssl req -x509` lack these details. Container runtimes accept such certificates, so this context does too.
+    `openssl req -x509` do not have these details. Container runtimes accept such certificates, so this context does too.
     """
     context = ssl.create_default_context(cafile=cafile, cadata=cadata)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT

@@ -60,7 +60,7 @@ class Issued(Struct, frozen=True):
 
 
 def new_ca(name: str, lifetime: float, now: float) -> KeyPair:
-    """Create a CA certificate that may issue server certificates, but no further CA certificates.
+    """Create a CA certificate that may issue server certificates, but no other CA certificates.
 
     Args:
         name: The beginning of the common name. The serial number follows, so that every CA has another name.

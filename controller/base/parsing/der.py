@@ -155,7 +155,7 @@ class Reader:
 
     @property
     def has_more(self) -> bool:
-        """Whether there are additional elements."""
+        """Whether there are more elements."""
         return self._position < len(self._data)
 
     def next(self) -> Element:
@@ -213,7 +213,7 @@ class Reader:
         return tuple(elements)
 
     def end(self) -> None:
-        """Check that there are no additional elements.
+        """Check that there are no more elements.
 
         Raises:
             Refused: `Malformed`.

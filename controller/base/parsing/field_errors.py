@@ -169,7 +169,7 @@ def _describe_validator_error(field: str, error_text: str, value: object) -> Pro
     expected = message.removeprefix("expected ")
     if not isinstance(value, Mapping):
         return Problem(field, "is wrong", expected=expected, found=show(value))
-    # The validator of a whole mapping quotes the wrong member. That is more useful than `show(value)`, which is "a mapping".
+    # The validator of a whole mapping quotes the wrong field. That is more useful than `show(value)`, which is "a mapping".
     if message.startswith("expected "):
         return Problem(field, "is wrong", expected=expected, found=found_by_validator)
     return Problem(field, message, found=found_by_validator)

@@ -5,7 +5,7 @@ programs read a document differently, an image can be verified as one thing and 
 are documents that are too long or nested too deeply, NaN and infinity (they are not JSON), and lone surrogates.
 
 `read_json` decodes with msgspec, which is fast but accepts repeated names, and then checks the result with cheap counts. The
-`..._member` functions read a member of a decoded object and check its type. `decode64` is as strict about base64.
+`..._member` functions read a field of a decoded object and check its type. `decode64` is as strict about base64.
 """
 
 import binascii
@@ -35,7 +35,7 @@ _TYPE_NAMES: Final = {dict: "an object", list: "a list", str: "a string", bool: 
 _BASE64_GROUP: Final = 4
 """Characters that encode three bytes."""
 _LONG_BASE64: Final = 1 << 14
-"""A text of at least this length is decoded by pybase64, which is fifty times as fast as binascii and releases the GIL."""
+"""A string of at least this length is decoded by pybase64, which is fifty times as fast as binascii and releases the GIL."""
 _TO_STANDARD: Final = str.maketrans("-_", "+/")
 
 
@@ -152,7 +152,7 @@ def string_map_member(document: Mapping[str, Any], name: str, what: str) -> dict
 
 
 def check_known(document: Mapping[str, Any], names: Collection[str], what: str) -> None:
-    """Check that an object has no members but `names`. An unknown member could restrict the meaning of the known ones.
+    """Check that an object has no fields but `names`. An unknown field could restrict the meaning of the known ones.
 
     Raises:
         Refused: `Malformed`.
@@ -220,7 +220,7 @@ def _without_escaped_quotes(raw: bytes) -> bytes:
 
 
 def _count_strings(value: Any) -> int:
-    """Count the strings in a decoded value, including the names of members."""
+    """Count the strings in a decoded value, including the names of fields."""
     if isinstance(value, dict):
         return len(value) + sum(map(_count_strings, value.values()))
     if isinstance(value, list):
@@ -330,9 +330,9 @@ def _brackets_outside_strings(raw: bytes) -> bytes:
 def decode64(encoded: str, what: str) -> bytes:
     """Decode base64 in the standard or the URL-safe alphabet, with or without padding.
 
-    DSSE (protocol.md) and protobuf's JSON allow both alphabets, and protobuf's JSON also allows missing padding. A text that
-    decoders read differently is refused: both alphabets in the same text, white space, wrong padding, and trailing bits that
-    are not zero (RFC 4648 sections 3.3 to 3.5).
+    DSSE (protocol.md) and protobuf's JSON allow both alphabets, and protobuf's JSON also allows missing padding. A string
+    that decoders read differently is refused: both alphabets in the same text, white space, wrong padding, and trailing bits
+    that are not zero (RFC 4648 sections 3.3 to 3.5).
 
     Raises:
         Refused: `Malformed`.

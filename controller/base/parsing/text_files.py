@@ -12,7 +12,7 @@ from controller.base.errors import Code, Invalid, Refused
 from controller.base.parsing import strict_json
 
 INVISIBLE: Final = r"[\u00a0\u00ad\u2000-\u200f\u202a-\u202f\u205f\u2060\u3000\ufeff]"
-"""A pattern for characters that look like a space or like nothing, and are no white space in YAML, JSON and PEM."""
+"""A pattern for characters that look like a space or like nothing, and are not white space in YAML, JSON and PEM."""
 CURLY_QUOTE: Final = r"[\u2018\u2019\u201c-\u201e]"
 _LOOKALIKE: Final = re.compile(f"{INVISIBLE}|{CURLY_QUOTE}")
 
@@ -84,7 +84,7 @@ def json_problem(error: json.JSONDecodeError) -> str:
 
 
 def _is_at_trailing_comma(before: str, rest: str) -> bool:
-    """Return whether the error between the texts `before` and `rest` is a trailing comma, as in `[1,]`.
+    """Return whether the error between the strings `before` and `rest` is a trailing comma, as in `[1,]`.
 
     Python 3.13 reports the position of the comma, and earlier versions the position of the bracket. So the comma is the
     first character of `rest`, or the last character of `before`.

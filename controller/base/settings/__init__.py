@@ -165,7 +165,7 @@ class SharedCacheSettings(SettingsPart):
 
 
 class ImagePath(SettingsPart):
-    """A place of pod templates or images in a custom kind. A kind may have several entries."""
+    """A location of pod templates or images in a custom kind. A kind may have several entries."""
 
     group: str = Field(description="API group; empty for the core group.")
     kind: str = Field(description="Kind, as in the object.")

@@ -48,8 +48,8 @@ class ClusterLimits(SettingsPart):
     pull_secrets: int = Field(
         default=32, description="Pull secrets of a Pod and its ServiceAccount. Additional ones are ignored."
     )
-    # This limit exists because every request compares all logins with the image's name. With 20,000 logins in a Secret, that
-    # would take a third of a second.
+    # This limit exists because every request compares all credentials with the image's name. With 20,000 entries in a
+    # Secret, that would take a third of a second.
     logins_per_secret: int = Field(default=256, description="Credentials in a pull secret. A secret with more is ignored.")
     logins_per_repository: int = Field(
         default=16, description="Credentials from pull secrets tried for a repository, before Sigward's own."

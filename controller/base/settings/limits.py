@@ -39,7 +39,7 @@ class Limits(ClusterLimits, PolicyLimits, EvidenceLimits, RequestLimits):  # pyd
 
     @model_validator(mode="after")
     def _check_payload_bytes(self) -> Self:
-        """Leave room for several images with the largest possible evidence at the same time.
+        """Leave space for several images with the largest possible evidence at the same time.
 
         Raises:
             ValueError: Names the two sizes.

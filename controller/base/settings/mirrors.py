@@ -10,7 +10,7 @@ from controller.base.model.reference import Repository, registry_name
 
 
 class Mirror(Struct, frozen=True):
-    """A place with copies of a registry's repositories.
+    """A location with copies of a registry's repositories.
 
     The mirror `harbor.example.com/cache` has the repository `vendor/ledger` as `cache/vendor/ledger`. If `remap` says that
     exactly this mirror is a copy of `REGISTRY/vendor`, it has the repository as `cache/ledger`, and none outside `vendor`.
@@ -48,7 +48,7 @@ class Mirror(Struct, frozen=True):
         return cls(host, path, origin_path if origin_registry == registry else "")
 
     def is_for(self, repository: Repository) -> bool:
-        """Whether this mirror has a place for a repository of the registry."""
+        """Whether this mirror has a location for a repository of the registry."""
         if repository.path == self.origin_path:
             return bool(self.path)  # a host alone is not a repository
         return not self.origin_path or repository.path.startswith(f"{self.origin_path}/")

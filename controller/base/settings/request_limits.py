@@ -4,7 +4,7 @@ Every field is a key of the setting `limits`, and a maximum unless it says other
 quantity. Input above a limit is rejected, unless the description states another effect.
 
 A "lookup" is the work of fetching a digest or evidence from a registry. Requests for the same image share a lookup. `Busy`
-is the reason code with which Sigward turns work away when it is overloaded.
+is the reason code with which Sigward rejects work when it is overloaded.
 """
 
 from pydantic import Field

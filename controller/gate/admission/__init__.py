@@ -1,1 +1,1 @@
-"""Reads and answers AdmissionReviews (`review`), and finds the images in their objects (`pods`)."""
+"""Reads and responds to AdmissionReviews (`review`), and finds the images in their objects (`pods`)."""

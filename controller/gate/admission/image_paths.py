@@ -30,7 +30,7 @@ class FieldPath(Struct, frozen=True):
         text: The path as written.
         tokens: Its reference tokens (RFC 6901, section 4).
         is_image: Whether it leads to the name of an image, and not to a Pod template.
-        optional: Whether a member on the path may be missing.
+        optional: Whether a field on the path may be missing.
     """
 
     text: str
@@ -83,14 +83,14 @@ class FieldPath(Struct, frozen=True):
         member = value.get(token)
         if member is None and self.optional:
             return
-        # A missing member of a required path is passed on as None. The next step or the caller rejects it as a wrong type.
+        # A missing field of a required path is passed on as None. The next step or the caller rejects it as a wrong type.
         escaped = token.replace("~", "~0").replace("/", "~1")
         yield from self.find(member, f"{pointer}/{escaped}", depth + 1)
 
     def comparable_value(self, value: Any, *, member: str = "", depth: int = 0) -> Any:
         """Return the values at the path, in order to compare an old and a new object. None if the path is missing.
 
-        With `member`, such as `spec`, only this member of each template is returned. Unlike `find`, this never raises: a
+        With `member`, such as `spec`, only this field of each template is returned. Unlike `find`, this never raises: a
         value of the wrong type on the way is returned as a `_WrongType`, which can be compared like any value.
         """
         if depth == len(self.tokens):

@@ -6,7 +6,7 @@ Example: a Pod runs `app:1.0@sha256:ab12…`, and an update writes `app:1.0`. `/
 container would restart, perhaps with another image.
 
 If a later webhook rewrites images to a mirror, the Pod runs `mirror/app:1.0@sha256:ab12…`, and `/mutate` still sees
-`app:1.0` in the update. With the setting `matchOriginalNames`, this original name counts as the same image.
+`app:1.0` in the update. With the setting `matchOriginalNames`, this original name is treated as the same image.
 """
 
 from collections.abc import Mapping, Sequence

@@ -4,7 +4,7 @@ The bytes may come from an attacker, because callers are anonymous unless the AP
 read in two steps. `read_header` reads the uid; without it the response is HTTP 400. `read_review` reads the rest; if it
 fails, the request is denied under its uid.
 
-The names of JSON members are case-sensitive, as in the API server. Unknown fields are ignored.
+The names of JSON fields are case-sensitive, as in the API server. Unknown fields are ignored.
 """
 
 import base64
@@ -320,7 +320,7 @@ def fit_warnings(warnings: Sequence[str]) -> list[str]:
 def clean(text: str, limit: int) -> str:
     """Return `text` on one line, with at most `limit` characters and without unprintable characters.
 
-    The text may contain answers of a registry. Control characters could hide a warning, and bidirectional characters could
+    The text may contain responses of a registry. Control characters could hide a warning, and bidirectional characters could
     change the meaning of a denial.
     """
     if not text.isprintable():

@@ -1,4 +1,4 @@
-"""Judges verified SBOMs and scans by what changes after their verification: the entries of feeds, and `grace`.
+"""Evaluates verified SBOMs and scans by what changes after their verification: the entries of feeds, and `grace`.
 
 The cached result of a verification depends on no feed. It has a compact list of the document's packages or findings
 (`Verified.listed`), so a new feed needs no document again, also in an outage. `statement_results` passes every fact through
@@ -33,7 +33,7 @@ def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
 
 
 def next_change(rule: CompiledAttestation, findings: Findings) -> float:
-    """Return when `judge` may next change its result for the same feeds: an `ignore` ends, or a `grace` begins or ends."""
+    """Return when `judge` may next change its result for the same feeds: an `ignore` expires, a `grace` begins or ends."""
     times = [until for feed in rule.feeds for until in feed.ignored.values()]
     if isinstance(rule, CompiledVulnerabilities) and (scan_rule := rule.scan_rule):
         times += scan_rule.ignored.values()
@@ -109,7 +109,7 @@ def _as_exploited(
 ) -> ScanFinding | None:
     """Return the finding with the feed that lists it as exploited; None if none does, or its entry is ignored.
 
-    An advisory that counts only for its exploited parts keeps only these, so that OpenVEX need not cover the others.
+    An advisory that applies only for its exploited parts keeps only these, so that OpenVEX need not cover the others.
     """
     entries = list(_exploited_entries(rule, feeds, finding, now))
     if not entries:

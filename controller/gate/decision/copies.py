@@ -11,7 +11,7 @@ from controller.gate.decision.report import EvidencePlaces, Report, Verdict
 
 
 def explain_copy(report: Report, settings: Settings, index: PolicyIndex) -> Report:
-    """Return the report with the places of its evidence, and with advice if only its original name has a policy."""
+    """Return the report with the locations of its evidence, and with advice if only its original name has a policy."""
     reference, reason = report.reference, report.reason
     if report.verdict is Verdict.ALLOW or reference is None:
         return report

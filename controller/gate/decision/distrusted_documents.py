@@ -201,7 +201,7 @@ def _has_expired(result: VerificationResult | None) -> bool:
 
 
 def _violation(fact: Verified) -> Reason | None:
-    """Return what a document says against the image; None if it passes, lacks a detail, or cannot be read."""
+    """Return what a document says against the image; None if it passes, is missing a detail, or cannot be read."""
     problem = fact.problem
     is_violation = problem is not None and problem.trait is Trait.VIOLATION and problem.code is not Code.LIMIT_EXCEEDED
     return problem if is_violation else None

@@ -66,7 +66,7 @@ def outcome_effects(
             # an attacker could avoid a stricter `onMissing` by pushing the statement of another image.
             return stricter(on_failure, on_missing)
         case Outcome.UNDECIDED:
-            # Not knowing must not be worse than failing: the effect is at most that of a missing or failed result.
+            # Not knowing must not be stricter than failing: the effect is at most that of a missing or failed result.
             return milder(undecided_effects(policy, reason), stricter(on_missing, on_failure))
 
 

@@ -1,13 +1,13 @@
 """The effect of a feed that is stale, not fetched, invalid or absent on the requirements that name it.
 
-Such a feed may lack an entry, so it puts a pass in doubt. It does not change a missing or failing document.
+Such a feed may be missing an entry, so it puts a pass in doubt. It does not change a missing or failing document.
 
     the feed                  the requirement
     stale, `onStale: Warn`    passes with a warning
     stale, `onStale: Deny`    is undecided and denies, whatever `onUnavailable` says
     invalid or absent         is undecided, and `onUnavailable` applies
 
-The effect is at least a warning. It is not stricter than `onFailure`, because not knowing must not be worse than failing.
+The effect is at least a warning. It is not stricter than `onFailure`, because not knowing must not be stricter than failing.
 """
 
 import math

@@ -87,7 +87,7 @@ class Findings(Struct, frozen=True):
         index: For a platform, the digest of its index. A scan of the platform may name this digest instead of its own.
         siblings: For a platform, the other platforms of its index: maps a SHA-256 digest (hex) of their manifest or
             configuration to a name such as `linux/arm64`. Digests that this platform has, too, are left out.
-        includes_index: Whether `pieces` also has evidence for `index`, which counts for this platform.
+        includes_index: Whether `pieces` also has evidence for `index`, which applies to this platform.
         is_index: Whether the digest is known to name an index.
         depth: How much was read: only the digest's evidence, also its manifest, the platforms' manifests, or their evidence.
         manifest_error: Why the manifest could not be read.
@@ -349,7 +349,7 @@ def _has_right_name(fact: Verified, findings: Findings) -> bool:
     """Whether the image name in a signature, if any, names this image (containers-policy.json, `matchRepoDigestOrExact`).
 
     The repositories must be equal, and a digest in the signed name must be the image's digest. If the image has a tag, the
-    signed name must have the same tag. `repo` counts as `repo:latest` for the image, but not for the signed name.
+    signed name must have the same tag. `repo` means `repo:latest` for the image, but not for the signed name.
     """
     signed_name, image = fact.signed_name, findings.reference
     if signed_name is None:

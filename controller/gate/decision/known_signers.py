@@ -1,7 +1,7 @@
 """The field `newSigners`: whether a trusted signer is also listed in the policy's `spec.knownSigners`.
 
 An authority may trust many signers, for example every workflow of an organization. A signer that is trusted but not listed
-is *new*, and the policy may warn about it or deny it. Only the list counts, and never the recorded history of signers (ADR
+is *new*, and the policy may warn about it or deny it. Only the list matters, and never the recorded history of signers (ADR
 0036).
 """
 

@@ -178,7 +178,7 @@ class Candidates(Struct, frozen=True, eq=False, gc=False):
         return [policy.in_namespace(name) for policy in policies] if self.cluster.has_namespace_modes else policies
 
     def _indexed_for(self, name: str, snapshot: Snapshot) -> Iterable[CompiledPolicy]:
-        """Return the candidates without the policies that are indexed only under labels that the namespace `name` lacks.
+        """Return the candidates without the policies indexed only under labels that the namespace `name` does not have.
 
         This only saves work: the caller must still test the selectors. If the labels are unknown, nothing is left out.
         """

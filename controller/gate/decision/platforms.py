@@ -1,8 +1,8 @@
-"""Decides which evidence counts for which platform of an index: only for the platform that it describes.
+"""Decides which evidence applies to which platform of an index: only to the platform that it describes.
 
 `evaluate_platforms` is called for every requirement (`Task`). The requirement's field `platforms` selects the way:
 
-- `Index`: only the evidence that is attached to the index counts.
+- `Index`: only the evidence that is attached to the index is accepted.
 - `Each`: every platform needs evidence that is attached to the platform's digest.
 - `IndexOrEach`: both count.
 
@@ -95,7 +95,7 @@ def _evaluate_in_scope(task: Task, findings: Findings, scope: Platforms) -> list
 
 
 def _evaluate_each_platform(task: Task, findings: Findings, needed_depth: Depth) -> list[RequirementResult]:
-    """`Each`: only the evidence that is attached to a platform's digest counts."""
+    """`Each`: only the evidence that is attached to a platform's digest is accepted."""
     if result := task.result_if_no_platforms(findings, needed_depth):
         return [result]
     results = []
@@ -142,9 +142,9 @@ def _index_explains_better(index_result: RequirementResult, platform_results: Se
         return False
     if index_result.outcome is Outcome.UNDECIDED:  # the index may still pass, so the failure is not certain
         return True
-    if all(map(_is_too_new, failed)):  # these platforms lack only `minAge`, and their results say when they will pass
+    if all(map(_is_too_new, failed)):  # these platforms fail only `minAge`, and their results say when they will pass
         return False
-    # If all platforms fail, one message for the index is enough. If the index lacks only `minAge`, its result says when the
+    # If all platforms fail, one message for the index is enough. If the index fails only `minAge`, its result says when the
     # image will pass. Otherwise only some platforms fail, and the user needs their names.
     return len(failed) == len(platform_results) or _is_too_new(index_result)
 

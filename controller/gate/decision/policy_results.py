@@ -50,7 +50,7 @@ def evaluate_policy(
         positions = {platform.name: position for position, platform in enumerate(findings.platforms)}
         requirement_results.sort(key=lambda result: positions.get(result.platform, _BEFORE_PLATFORMS))
 
-    # A platform with an unreadable manifest might be a revoked image. Its result counts for the whole policy.
+    # A platform with an unreadable manifest might be a revoked image. Its result applies to the whole policy.
     unreadable_results = _unreadable_platform_results(policy, findings, requirement_results)
     all_results: list[RequirementResult | PolicyResult] = [*requirement_results, *unreadable_results]
     effect = enforced = Effect.IGNORE

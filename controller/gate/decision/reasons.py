@@ -117,7 +117,7 @@ def _rejection_phrase(reason: Reason) -> str:
 
 
 def no_valid_evidence_reason(results: Sequence[AuthorityResult], findings: Findings, expected: str) -> Reason:
-    """Return why none of the `results` counts: `NoEvidence` if there are none, otherwise the most helpful refusal."""
+    """Return why none of the `results` is accepted: `NoEvidence` if there are none, otherwise the most helpful refusal."""
     refusals = [result.verification.reason for result in results if isinstance(result.verification, Refused)]
     found = describe_rejected(results, findings)
     if not refusals:
@@ -142,7 +142,7 @@ def _most_helpful(refusals: Sequence[Reason]) -> Reason:
 def undecided_reason(
     findings: Findings, results: Iterable[AuthorityResult], expected: str, manifest_error: Undecided | None = None
 ) -> Reason | None:
-    """Return a reason if a lookup, a verification or a needed manifest has no response; otherwise None.
+    """Return a reason if a lookup, a verification or a needed manifest has no result; otherwise None.
 
     A lookup is reported before a verification, and a verification before the manifest.
     """
@@ -161,7 +161,7 @@ def undecided_reason(
 def rejected_lookup_reason(findings: Findings, expected: str) -> Reason | None:
     """Return a reason if the registry's response to a lookup was rejected, for example at a limit; otherwise None.
 
-    The evidence might have been in that answer, so the requirement is reported as failed, and not as missing.
+    The evidence might have been in that response, so the requirement is reported as failed, and not as missing.
     """
     return _gap_reason(findings.rejected_gaps[0], Clue.SAYS_NOT_MET, expected) if findings.rejected_gaps else None
 

@@ -149,7 +149,7 @@ class Evaluation(Struct, frozen=True):
         reason: Why the requirement did not pass; for a pass, the warning about a failing document that was outvoted.
         checks: The checks of all evidence.
         facts: The verified signatures or statements that the outcome is based on. For a failure these are statements about
-            this image that lack the required content.
+            this image that do not have the required content.
         signatures: Only for a passed `signature` requirement: all signatures that count, even beyond its threshold.
         deciding_evidence: The statements on which the outcome depends.
         note: A remark for people.
@@ -281,7 +281,7 @@ class PolicyResult(Struct, frozen=True, gc=False):
         is_invalid: Whether the policy could not be compiled.
         revision: The version of the policy.
         feeds: The feeds that it names, as they were in use.
-        expired_exception: An expired TrustException that would lift a denial of this result.
+        expired_exception: An expired TrustException that would waive a denial of this result.
     """
 
     policy: PolicyId
@@ -353,7 +353,7 @@ class EvidencePlaces(Struct, frozen=True, gc=False):
     Attributes:
         origin: The image's repository, after `remap`.
         searched: The repositories that are asked, in order: those in the mirrors, then `origin` unless they are complete.
-        missing_mirror: The entry of `mirrors` that would make the evidence beside a copy count; empty if it counts.
+        missing_mirror: The entry of `mirrors` that is needed to accept the evidence beside a copy; empty if none is.
     """
 
     origin: Repository
@@ -365,9 +365,9 @@ class OutageNeeds(Struct, frozen=True, gc=False):
     """The keys of the stored responses with which a replica can repeat an evaluation in an outage (ADR 0023).
 
     Attributes:
-        scope: Identifies the logins.
+        scope: Identifies the credentials.
         to_start: The responses without which a policy denies.
-        further: The remaining answers of the evaluation.
+        further: The remaining responses of the evaluation.
         has_failures: Whether a source has failed, so that keys may be missing.
         is_start_in_doubt: Whether that has left a policy undecided that can deny.
     """
@@ -410,8 +410,8 @@ class Report(Struct, frozen=True, gc=False):
         revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
             policy.
         places: Where evidence is searched. Set only if the image did not pass, and `remap` or `mirrors` applies to it.
-        registry_digest: The digest of the tag in the registry. Set only for a denied image that the registry lacks, and that
-            has no evidence: a mirror has then answered for the tag.
+        registry_digest: The digest of the tag in the registry. Set only for a denied image that the registry does not have,
+            and that has no evidence: a mirror has then resolved the tag.
         mirrors: Set if a result is based on mirrors alone, or a mirror has rejected the credentials.
         outage_needs: Set only by the operator, for the store for outages.
         lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.

@@ -1,6 +1,6 @@
 """Evaluates a requirement of a policy on the verified evidence of a single image.
 
-A requirement passes if the fetched evidence satisfies it. It fails only if every lookup was answered. Otherwise it is
+A requirement passes if the fetched evidence satisfies it. It fails only if every lookup got a response. Otherwise it is
 undecided.
 
 The *outcome* is Pass, Missing, Failed or Undecided. The policy turns the outcome into an *effect*: ignore, audit, warn or

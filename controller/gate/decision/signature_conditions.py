@@ -1,6 +1,6 @@
 """The conditions that `signature` puts on each signature: its validations, its annotations, the name in it, and its age.
 
-An `AuthorityResult` is the response of one authority for one stored signature or attestation. Its `verification` is either
+An `AuthorityResult` is the result of one authority for one stored signature or attestation. Its `verification` is either
 facts or an error.
 
 A single signature must meet all conditions. So the `check_*` functions are applied in turn, and each keeps only the

@@ -80,7 +80,7 @@ def evaluate_signature(
 
     `findings` has the image's evidence with its verification results. Signatures that depend on a `revoked` key or
     certificate do not count. The requirement passes if the fetched signatures suffice. If they do not, it is undecided as
-    long as a lookup or a verification has no response.
+    long as a lookup or a verification has no result.
     """
     all_results: list[AuthorityResult] = []
     any_age_by_authority: list[list[Verified]] = []  # the signatures that meet every condition except `minAge`
@@ -115,7 +115,7 @@ def evaluate_signature(
     expected = _describe_rule(policy, rule) + describe_conditions(rule, findings.reference)
     if reason := reasons.undecided_reason(findings, all_results, expected):
         return Evaluation("signature", Outcome.UNDECIDED, reason, checks)
-    # Sigward rejected a response of the registry, for example at a size limit. That answer may have held the signature, so
+    # Sigward rejected a response of the registry, for example at a size limit. That response may have held the signature, so
     # the outcome is FAILED and not MISSING.
     if reason := reasons.rejected_lookup_reason(findings, expected):
         return Evaluation("signature", Outcome.FAILED, reason, checks)
@@ -183,7 +183,7 @@ def _too_few_signers_reason(
 
 
 def _describe_missing_roles(policy: CompiledPolicy, rule: CompiledSignature, signers: Sequence[set[str]]) -> str:
-    """Say which roles lack signatures, and which authorities could sign for them."""
+    """Say which roles are missing signatures, and which authorities could sign for them."""
     missing = []
     for role, required_count in rule.per_role.items():
         names_in_role, signers_in_role = [], []

@@ -114,7 +114,7 @@ def outvoted_statements(rule: CompiledAttestation, facts: Sequence[Verified]) ->
 def _ordered_by_excused_findings(facts: Sequence[Verified]) -> Sequence[Verified]:
     """Put the scans that warn about a finding first, so that a clean scan does not hide their warning.
 
-    Such a scan comes last if a passing scan is provably newer: it causes no warning either once the finding counts.
+    Such a scan comes last if a passing scan is provably newer: it causes no warning either once the finding applies.
     """
     if not any(map(_warns_about_finding, facts)):
         return facts
@@ -165,7 +165,7 @@ def _select_any(facts: Sequence[Verified]) -> Selection:
     passing = tuple(fact for fact in facts if fact.problem is None)
     if not passing:  # `deciding` stays empty, because no deletion can turn this failure into a pass
         return Selection(failing=tuple(facts), needs_all=False)
-    # The pass must are based on an SBOM with components: left alone, an empty SBOM would not outvote a failing SBOM.
+    # The pass must be based on an SBOM with components: left alone, an empty SBOM would not outvote a failing SBOM.
     not_empty = tuple(fact for fact in passing if fact.content != EMPTY_SBOM_CONTENT)
     return Selection(passing=passing[:1], deciding=not_empty[:1], needs_all=False)
 

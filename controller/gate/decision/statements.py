@@ -107,9 +107,8 @@ def evaluate_attestation(
     # `cosign sign` may write a plain signature as a statement. It is not an attestation, so the report leaves it out.
     attestation_results = [result for result in results if reasons.stated_type(result) != COSIGN_SIGN_PREDICATE]
     own_checks = document_checks(attestation_results, partial(is_document, rule), facts, selection.failing)
-    trusted_vex = {
-        check.evidence for check in vex_checks if check.signer
-    }  # it is not a scan, but not of a wrong type either
+    # A trusted OpenVEX document is not a scan, but not of a wrong type either.
+    trusted_vex = {check.evidence for check in vex_checks if check.signer}
     checks = (*(check for check in own_checks if check.signer or check.evidence not in trusted_vex), *vex_checks)
     if revoked and not selection.passing:  # nobody must be advised to attest an image that a revoked key has signed
         signatures = [result for result in results if reasons.stated_type(result) == COSIGN_SIGN_PREDICATE]
@@ -144,9 +143,7 @@ def evaluate_attestation(
             deciding_evidence=deciding_evidence,
             has_document=has_document,
         )
-    is_certain_failure = (
-        bool(selection.failing) and rule.select is Select.ALL
-    )  # no additional statement could make up for it
+    is_certain_failure = bool(selection.failing) and rule.select is Select.ALL  # no other statement could make up for it
     if undecided_reason and not is_certain_failure:
         return Evaluation(kind.field, Outcome.UNDECIDED, undecided_reason, checks)
     if selection.failing:
@@ -175,7 +172,7 @@ def evaluate_attestation(
 def statement_results(
     policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: RevokedSigners
 ) -> list[AuthorityResult]:
-    """Return the results of the requirement's authorities for all evidence, judged by its feeds and `grace`."""
+    """Return the results of the requirement's authorities for all evidence, evaluated with its feeds and `grace`."""
     # `wrapped_authorities` are the authorities in `of` with an added check of the content. Without such a check it is empty.
     authorities = rule.wrapped_authorities or tuple(policy.authorities[index] for index in rule.of)
     results = [result for authority in authorities for result in authority_results(findings, authority, revoked)]
@@ -333,7 +330,7 @@ def _refused_statement_reason(rule: CompiledAttestation, results: Sequence[Autho
 def _missing_reason(
     rule: CompiledAttestation, results: Sequence[AuthorityResult], expected: str, findings: Findings
 ) -> Reason:
-    """Describe the existing evidence: statements of this type that do not count, or verified statements of additional types."""
+    """Describe the existing evidence: unaccepted statements of this type, or verified statements of other types."""
     rejected = [result for result in results if not result.facts and _may_have_required_type(rule, result)]
     reason = reasons.no_valid_evidence_reason(rejected, findings, expected)
     attestations = [fact for result in results for fact in result.facts if fact.claim is Claim.ATTESTATION]

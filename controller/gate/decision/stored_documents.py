@@ -49,7 +49,7 @@ def add_stored_documents(
         task: The requirement in its policy.
         rule: The rule of the requirement.
         findings: The findings of the image or index.
-        with_platform_evidence: Whether evidence that is attached to a platform's own digest counts. It does not under
+        with_platform_evidence: Whether evidence that is attached to a platform's own digest is accepted. It is not under
             `platforms: Index`.
     """
     # `index_documents` are stored inside the index. `index_findings` has the evidence that is attached to its digest.
@@ -90,7 +90,7 @@ def add_stored_documents(
         # `depth` tells how much was read. The platforms' manifests are read, and the next level would be their evidence.
         # That evidence does not count here, so it is marked as read and never fetched.
         index_findings = replace(index_findings, depth=Depth.PLATFORM_EVIDENCE)
-    # A document inside the index always describes a platform, even if `findings.platforms` lacks that platform.
+    # A document inside the index always describes a platform, even if `findings.platforms` does not have that platform.
     has_platform_documents = bool(moved_ids or index_documents.pieces)
     # An index that was not read completely may have documents about platforms, too.
     is_unread = (
@@ -144,7 +144,7 @@ def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) ->
     """Return the gaps, except failed lookups of additional signatures of a holder that already has a trusted signature.
 
     `gap.holder` is the holder's digest if the gap hides only signatures of that holder. With `select: Any`, an additional
-    signature would only prove the same documents again. With `Newest` and `All`, its time or its signer may fail the
+    signature would only verify the same documents again. With `Newest` and `All`, its time or its signer may fail the
     requirement, so all gaps stay.
     """
     if rule.select is not Select.ANY or not any(gap.holder for gap in findings.gaps):

@@ -1,7 +1,7 @@
 """Tell in a refusal that a document of the required type exists, and why it does not count (`storedAs`).
 
-A *document* is a plain file in a manifest, such as an SBOM that BuildKit stored. It has no signature of its own. It counts
-only if its `Holder` is signed, and the requirement's `storedAs` accepts this.
+A *document* is a plain file in a manifest, such as an SBOM that BuildKit stored. It has no signature of its own. It is
+accepted only if its `Holder` is signed, and the requirement's `storedAs` accepts this.
 
 A user who sees an SBOM in the registry is puzzled by "SBOM missing". So the refusal says which of the two conditions fails.
 This module changes only the text of a reason, and never an outcome.
@@ -57,7 +57,7 @@ def _may_have_required_type(rule: CompiledAttestation, document: UnusedDocument)
         # that are clearly scans, like `https://cosign.sigstore.dev/attestation/vuln/v1`.
         return False
     if matches_type(claimed_type, OPENVEX):
-        return False  # OpenVEX counts only with a signature of its own, so neither `storedAs` nor a signed holder would help
+        return False  # OpenVEX needs a signature of its own, so neither `storedAs` nor a signed holder would help
     return any(matches_type(claimed_type, required_type) for required_type in rule.predicate_types)
 
 

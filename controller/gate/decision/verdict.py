@@ -161,7 +161,7 @@ def without_evidence(image: ContainerImage, reference: Reference, policies: Matc
 
 
 def invalid(image: ContainerImage, reason: Reason) -> Report:
-    """Deny a text that is not an image reference: no node could run it, and no policy could match it."""
+    """Deny a string that is not an image reference: no node could run it, and no policy could match it."""
     return Report(image, Verdict.DENY, reason=reason)
 
 

@@ -75,7 +75,7 @@ class VexStatements:
             statements = [statement for statement, _ in self._statements_with_evidence]
 
         # A statement may name this image by the digest of its manifest or configuration, or by that of its index if the
-        # index's evidence counts for it. `siblings` are the digests of the index's other platforms.
+        # index's evidence applies to it. `siblings` are the digests of the index's other platforms.
         index_hash = {findings.index.hex} if findings.index and findings.includes_index else set()
         image_hashes = findings.image_hashes | {findings.digest.hex} | index_hash
         self._vex = vex_matching.TrustedVex(statements, image_hashes, frozenset(findings.siblings))

@@ -143,7 +143,7 @@ async def verify_signature(
         Refused: The artifact is revoked, or has no valid signature of the authority.
         Undecided: The registry did not respond, or a key or trusted root of the authority is unavailable.
     """
-    # The digests are compared here. The gate would ask for the manifest, which the kept answers of a feed may lack.
+    # The digests are compared here. The gate would ask for the manifest, which the kept responses of a feed may not have.
     revoked = signer.policies[0].revoked
     for algorithm in {digest.algorithm for digest in revoked.digests}:
         if Digest.of(artifact.manifest, algorithm) in revoked.digests:

@@ -1,4 +1,4 @@
-"""The answers of a registry about the signatures of a feed, so that a changed authority can verify them in an outage."""
+"""The responses of a registry about the signatures of a feed, so that a changed authority can verify them in an outage."""
 
 from collections.abc import Awaitable, Callable, Hashable
 from typing import Any, TypeVar, cast
@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 class KeptAnswers:
-    """A `Source` that forwards each new request until `disconnect`, and after it only repeats the answers.
+    """A `Source` that forwards each new request until `disconnect`, and after it only repeats the responses.
 
     A blob of the `earlier` refresh is not downloaded again, because its digest fixes its content.
     """
@@ -24,11 +24,11 @@ class KeptAnswers:
         self._is_connected = True
 
     def disconnect(self) -> None:
-        """Send no more requests. A request without a kept answer raises `Undecided` with the code `NotRecorded`."""
+        """Send no more requests. A request without a kept response raises `Undecided` with the code `NotRecorded`."""
         self._is_connected, self._earlier = False, {}
 
     async def answer(self, request: Hashable, send: Callable[[], Awaitable[T]]) -> T:
-        """Return the answer to a request."""
+        """Return the response to a request."""
         if self._is_connected and request not in self._answers:
             self._answers[request] = await send()
         if request not in self._answers:

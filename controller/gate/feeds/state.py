@@ -15,7 +15,7 @@ class Build(Struct, frozen=True):
     """A feed that was accepted.
 
     Attributes:
-        source: The hash of the `image` and `authority` under which it was accepted. It counts only for these.
+        source: The hash of the `image` and `authority` under which it was accepted. It is valid only for these.
         time: The build time in its file (POSIX seconds).
         digest: The digest of its manifest.
     """

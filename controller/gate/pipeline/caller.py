@@ -40,7 +40,7 @@ class Caller(NamedTuple):
     not_before: float = -math.inf
 
     def scope_at(self, location: Location) -> str:
-        """Identify the logins that can be sent for a source. A source in a signature repository may also read the image."""
+        """Identify the credentials that can be sent for a source. One in a signature repository may also read the image."""
         scope = self.source.scope_of(location.repository)
         return f"{scope} {self.source.scope_of(location.image_repository)}" if location.is_signature_repository else scope
 
@@ -51,13 +51,13 @@ class Caller(NamedTuple):
 
 
 class AcceptedAnswers(NamedTuple):
-    """The answers that a lookup accepts from another replica.
+    """The responses that a lookup accepts from another replica.
 
     Attributes:
         name: Identifies the lookup in the shared cache, such as `("digest", repository, tag)`. It contains everything that
             determines the lookup's requests, except the credentials.
-        ttl: The maximum age of the answers in seconds.
-        not_before: Answers from before this time (POSIX seconds) are not accepted. Infinity accepts none, so that the
+        ttl: The maximum age of the responses in seconds.
+        not_before: Responses from before this time (POSIX seconds) are not accepted. Infinity accepts none, so that the
             registry is asked.
     """
 
@@ -67,7 +67,7 @@ class AcceptedAnswers(NamedTuple):
 
 
 class SharedCache(Protocol):
-    """Shares the answers of registries among replicas (ADR 0039)."""
+    """Shares the responses of registries among replicas (ADR 0039)."""
 
     async def run(
         self,
@@ -76,10 +76,11 @@ class SharedCache(Protocol):
         lookup: Callable[[Source], Awaitable[T]],
         replay: Callable[[Source], Awaitable[T]] | None = None,
     ) -> tuple[T, float | None]:
-        """Run `lookup` on the answers of another replica if these are acceptable, or else on the registry.
+        """Run `lookup` on the responses of another replica if these are acceptable, or else on the registry.
 
-        Return its result, and the time of the answers if they were another replica's (None if not). If the shared answers
-        turn out to be unusable, `lookup` runs on the registry. `replay` takes the place of `lookup` for shared answers.
+        Return its result, and the time of the responses if they were another replica's (None if not). If the shared
+        responses turn out to be unusable, `lookup` runs on the registry. `replay` takes the place of `lookup` for shared
+        responses.
         """
 
     async def close(self) -> None:

@@ -62,7 +62,7 @@ class _ReportKey(Struct, frozen=True, gc=False):
     Attributes:
         image: The image's name.
         is_tag_in_pod: Whether a Pod names the image without a digest. Such a Pod must not get the report of a pod template,
-            which may are based on an outdated digest. That is safe only for a template, because its Pods are verified later.
+            which may be based on an outdated digest. That is safe only for a template, because its Pods are verified later.
         is_volume: Whether the image is mounted, and not started.
         credentials: Identifies the registry credentials.
         snapshot_number: The number of the snapshot of policies.
@@ -110,7 +110,7 @@ class Gate:
             shared: Shares lookups with other replicas.
             explains: Whether to read manifests that change no verdict, so that the reports name the platforms of an index.
             uses_hints: Whether to look for signatures first where the repository usually has them (`.sig` tag or referrers),
-                and to stop if the image passes. A report then lacks the signatures in the second place.
+                and to stop if the image passes. A report then omits the signatures in the second place.
             uses_worker: Whether to parse a burst of long statements in a second process (`gate/statement_worker/`).
             pings: Tells whether a registry is down while Sigward is busy. Without it, `Busy` alone is never an outage.
             load: The load of a replica. With it, evaluations start only as fast as the CPU finishes them.
@@ -298,7 +298,7 @@ class Gate:
                 self._store.expire(affected)
 
     def add_basis_to_reports(self) -> None:
-        """Let all additional reports have their `basis`."""
+        """Let all later reports have their `basis`."""
         self._evaluator = replace(self._evaluator, adds_basis=True)
         self._reports.clear()
 
@@ -401,7 +401,7 @@ class Gate:
 
 
 async def _nothing(_: Resolved) -> None:
-    """Pinning does no additional work with a digest."""
+    """Pinning does no more work with a digest."""
 
 
 def _may_fetch_long_payloads(images: Iterable[PendingImage]) -> bool:

@@ -29,7 +29,7 @@ _BACKLOG: Final = 4 * _BACKLOG_OF_NAMESPACE
 _SHORTEST_PAUSE: Final = 0.003
 """Seconds between the starts of two images with attestations, about the least CPU time that such an image needs.
 
-The size of its payloads is known only some round trips later. Without a pause, a whole burst would have started by then.
+The size of its payloads is known only some round trips later. Without a delay, a whole burst would have started by then.
 """
 _QUIET: Final = 0.5
 """After so many seconds without such an image, the next starts at once."""
@@ -41,7 +41,7 @@ _IDLE_WORK: Final = 0.0004
 _REVIEWS: Final = (0.4, 0.6, 0.75)
 """After these shares of its time, an image stops waiting if more images wait than can still start.
 
-So the answers to a burst are spread, and need no time at the end.
+So the responses to a burst are spread, and need no time at the end.
 """
 _WAIT_SHARE: Final = 0.85
 """An image waits at most for this share of its time. The rest would be too short for its evaluation."""
@@ -51,7 +51,7 @@ _SHORT_LINE: Final = 8
 _LEAST_TIME_IN_LAGS: Final = 2
 """An image behind more than `_SHORT_LINE` others gets `Busy` at once if its time is below so many `Load.unread_seconds`.
 
-Waiting would cost as much CPU time as its answer, and the replica needs that time for the other answers.
+Waiting would cost as much CPU time as its response, and the replica needs that time for the other responses.
 """
 
 _Start = asyncio.Future[None]

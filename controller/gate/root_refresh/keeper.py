@@ -29,9 +29,9 @@ from controller.verify.roots.trusted_root_json import parse
 _CLOSE_TIMEOUT: Final = 1.0
 """How long `close` waits for a running refresh (seconds)."""
 _LONGEST_RETRY_FRACTION: Final = 0.05
-"""The longest pause after a failure, as a fraction of the refresh interval."""
+"""The longest backoff after a failure, as a fraction of the refresh interval."""
 _LONGEST_RETRY_IF_NEVER_FETCHED: Final = 60.0
-"""The longest pause in seconds while a root was never fetched."""
+"""The longest backoff in seconds while a root was never fetched."""
 
 
 class Refreshed(Struct, frozen=True):
@@ -168,7 +168,7 @@ class RootKeeper:
             self._temporary_folder.cleanup()
 
     def _longest_retry_pause(self, interval: float) -> float:
-        """Return the limit for the pause after a failure. It is at most a minute until every root was fetched once."""
+        """Return the limit for the backoff after a failure. It is at most a minute until every root was fetched once."""
         longest_pause = interval * _LONGEST_RETRY_FRACTION
         if self._fetched_names.issuperset(self._mirrored_names):
             return longest_pause

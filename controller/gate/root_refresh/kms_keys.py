@@ -31,7 +31,7 @@ class _KeyState(Struct, frozen=True):
     """The result of the refreshes of a key.
 
     Attributes:
-        answer: The last response of the service; None if it has never responded.
+        answer: The last answer of the service; None if it has never responded.
         failure: Why the last refresh failed; None if it succeeded.
         failing_since: When the first refresh after `answer` failed (POSIX seconds); infinity if none has failed.
     """
@@ -58,8 +58,8 @@ class RefreshedKmsKeys:
     def answers(self) -> dict[str, KmsAnswer]:
         """Return the current answers, by URI. Any thread may call this.
 
-        While refreshes fail, the last response stays in use for `kms.maxStale`. After that, or if there never was a
-        response, the reason of the failure is returned instead.
+        While refreshes fail, the last answer stays in use for `kms.maxStale`. After that, or if there never was an
+        answer, the reason of the failure is returned instead.
         """
         answers: dict[str, KmsAnswer] = {}
         for uri, state in self._states.copy().items():
@@ -70,13 +70,13 @@ class RefreshedKmsKeys:
         return answers
 
     def _has_expired(self, state: _KeyState) -> bool:
-        """Whether refreshes have failed for `kms.maxStale`. The response that a key is disabled never expires."""
+        """Whether refreshes have failed for `kms.maxStale`. The answer that a key is disabled never expires."""
         if state.failure is None or isinstance(state.answer, DisabledKey):
             return False
         return self._clock() - state.failing_since >= self._settings.kms.max_stale
 
     def missing(self) -> frozenset[str]:
-        """Return the URIs of the refreshed keys about which their service has never responded."""
+        """Return the URIs of the refreshed keys for which their service has never responded."""
         return frozenset(name.uri for name in self._running if self._states.get(name.uri, _KeyState()).answer is None)
 
     def set_refreshed(self, names: Iterable[KmsKeyName]) -> None:

@@ -244,7 +244,7 @@ class RefreshedRoots:
 
 
 def _version_id(root: TrustedRoot | Reason) -> str:
-    """Return a text by which `changes` compares two versions of a root.
+    """Return a string by which `changes` compares two versions of a root.
 
     It is the fingerprint of a valid root, the reason for an invalid root, and empty for a root that is unavailable.
     """

@@ -1,10 +1,10 @@
-"""Run a lookup with the answers that another replica received, or ask the registry and share its answers.
+"""Run a lookup with the responses that another replica received, or ask the registry and share its responses.
 
-An entry holds all answers of a lookup, so no part of an image's evidence can be removed or exchanged alone. After any
+An entry holds all responses of a lookup, so no part of an image's evidence can be removed or exchanged alone. After any
 problem with the server or an entry, the replica asks the registry.
 
 - A *lookup hash* covers a lookup, its credentials and the relevant settings. It determines the name of the entry.
-- An *entry* is an encrypted `Transcript`: the registry's raw answers. The lookup runs again on them, so no result is shared.
+- An *entry* is an encrypted `Transcript`: the registry's raw responses. The lookup reruns on them, so no result is shared.
 - A *lease* is a short-lived lock on the server. Its holder asks the registry, and the other replicas wait for the entry.
 - `keys` are the encryption keys, of which there are several during a rotation. The first key encrypts new entries.
 """
@@ -37,7 +37,7 @@ from controller.registry.replay.shared_answers import ObservedSource
 T = TypeVar("T")
 
 _MAX_WAIT_FRACTION: Final = 1 / 8
-"""The part of a request's remaining time that a lookup may wait here. The registry must still be able to answer."""
+"""The part of a request's remaining time that a lookup may wait here. The registry must still be able to respond."""
 _FIRST_POLL_PAUSE: Final = 0.005
 _LONGEST_POLL_PAUSE: Final = 0.1
 _WRITE_OVERHEAD_BYTES: Final = 4 * KIB
@@ -48,7 +48,7 @@ _FULL_SERVER_PAUSE: Final = 6
 Its entries expire meanwhile, and the operator stores the content for outages in their place (ADR 0023).
 """
 _LEASE_HELD_REPLIES: Final = (None, 1)
-"""While another replica holds the lease, the server responds None to `SET … NX`, and 1 to `EXISTS`."""
+"""While another replica holds the lease, the server returns None for `SET … NX`, and 1 for `EXISTS`."""
 
 
 class _NoEntry(StrEnum):
@@ -61,7 +61,7 @@ class _NoEntry(StrEnum):
 
 
 class _ReplayResult(Struct, Generic[T], frozen=True):
-    """The result of a lookup that succeeded on recorded answers. `value` may be None."""
+    """The result of a lookup that succeeded on recorded responses. `value` may be None."""
 
     value: T
 
@@ -85,12 +85,12 @@ class ValkeyCache:
         self._server = Connections(
             cache_settings, settings.limits, lambda kind: telemetry.shared_cache_errors.labels(kind).inc()
         )
-        # Another version, mirror or limit may lead to other answers.
+        # Another version, mirror or limit may lead to other responses.
         relevant_settings = settings.model_dump(mode="json", include={"registries", "remap", "limits"})
         self._settings_hash = hashlib.sha256(msgpack.encode((__version__, relevant_settings), order="sorted")).digest()
-        # The time of this replica's latest answers, by lookup hash. Entries from before it are refused, so that the replica
-        # never goes back to older answers. A hit stores the time at which the recorded lookup started. A lookup in the
-        # registry stores its own start, and then its end. The size allows for two lookups per image: tag and evidence.
+        # The time of this replica's latest responses, by lookup hash. Entries from before it are refused, so that the
+        # replica never goes back to older responses. A hit stores the time at which the recorded lookup started. A lookup in
+        # the registry stores its own start, and then its end. The size allows for two lookups per image: tag and evidence.
         self._last_lookup_times: LRUCache[bytes, float] = LRUCache(max(2 * settings.cache.entries, 1))
         self._writes: set[asyncio.Task[None]] = set()
         self._buffered_bytes = 0
@@ -104,10 +104,10 @@ class ValkeyCache:
         lookup: Callable[[Source], Awaitable[T]],
         replay: Callable[[Source], Awaitable[T]] | None = None,
     ) -> tuple[T, float | None]:
-        """Return the result of a lookup, from the answers of another replica if there are any.
+        """Return the result of a lookup, from the responses of another replica if there are any.
 
-        `accepted` identifies the lookup (`name`), and says how recent shared answers must be: younger than `ttl` seconds,
-        and not from before the time `not_before`. `replay` takes the place of `lookup` for shared answers.
+        `accepted` identifies the lookup (`name`), and says how recent shared responses must be: younger than `ttl` seconds,
+        and not from before the time `not_before`. `replay` takes the place of `lookup` for shared responses.
 
         Returns:
             The result, and the earliest time at which that replica may have asked the registry (POSIX seconds). The time is
@@ -119,7 +119,7 @@ class ValkeyCache:
             return await lookup(caller.source), None
         lookup_hash = hashlib.sha256(msgpack.encode((self._settings_hash, caller.source.scope, accepted.name))).digest()
         keys = self._key_file.current()
-        if accepted.not_before < math.inf:  # infinity means that the caller accepts only an answer from the registry
+        if accepted.not_before < math.inf:  # infinity means that the caller accepts only a response from the registry
             entry = await self._find_entry_in_time(lookup_hash, keys, accepted, caller.deadline)
             if isinstance(entry, _NoEntry):
                 self._count_lookup(entry.value)
@@ -165,15 +165,15 @@ class ValkeyCache:
         pause = 0.0
         while isinstance(entry, _NoEntry):
             await asyncio.sleep(pause)
-            # The lease is checked before the entry is read. Its holder writes the entry and then ends the lease. So once no
-            # other replica holds the lease, this read is final: if it finds no entry, waiting longer would not help.
+            # The lease is checked before the entry is read. Its holder writes the entry and then releases the lease. So once
+            # no other replica holds the lease, this read is final: if it finds no entry, waiting longer would not help.
             lease_reply, *sealed_entries = await self._server.send(lease_command, *reads)
             entry = self._newest_current_entry(lookup_hash, keys, sealed_entries, accepted)
             if lease_reply not in _LEASE_HELD_REPLIES:
                 break
             lease_command = ("EXISTS", lease)
             pause = min(_FIRST_POLL_PAUSE + pause * 1.5, _LONGEST_POLL_PAUSE)
-            del sealed_entries  # free the memory of an outdated entry, which may be large, before the pause
+            del sealed_entries  # free the memory of an outdated entry, which may be large, before the delay
         return entry
 
     def _newest_current_entry(
@@ -209,13 +209,13 @@ class ValkeyCache:
     async def _replay(
         self, transcript: Transcript, source: Source, lookup: Callable[[Source], Awaitable[T]]
     ) -> _ReplayResult[T] | None:
-        """Run the lookup on recorded answers. Return None if that fails."""
+        """Run the lookup on recorded responses. Return None if that fails."""
         size = sum(map(len, transcript.answers.values()))
         if not self._reserve(size):
             return None
         playback = Playback(source, transcript, self._limits)
-        # An `ObservedSource` remembers the answers that this process has seen, so that an outage cannot bring back older
-        # evidence (ADR 0023). Let it see the replayed answers, too, dated at the end of the recorded lookup.
+        # An `ObservedSource` remembers the responses that this process has seen, so that an outage cannot bring back older
+        # evidence (ADR 0023). Let it see the replayed responses, too, dated at the end of the recorded lookup.
         observed = source.as_of(playback, transcript.ended) if isinstance(source, ObservedSource) else playback
         try:
             result = await lookup(observed)
@@ -233,7 +233,7 @@ class ValkeyCache:
         source: Source,
         lookup: Callable[[Source], Awaitable[T]],
     ) -> T:
-        """Run the lookup against the registry, and publish its answers if all requests succeeded and they fit an entry."""
+        """Run the lookup against the registry, and publish its responses if all requests succeeded and they fit an entry."""
         started = self._last_lookup_times[lookup_hash] = self._clock()
         recording = Recording(source, self._settings.entry_bytes)
         sealed: bytes | None = None
@@ -248,7 +248,7 @@ class ValkeyCache:
             return result
         finally:
             # Accept no entry that started before the end of this lookup: a lookup of another replica that overlapped with it
-            # may have received older answers.
+            # may have received older responses.
             self._last_lookup_times[lookup_hash] = self._clock()
             self._publish(lookup_hash, keys, sealed, accepted.ttl)
 
@@ -256,7 +256,7 @@ class ValkeyCache:
         """In the background, remove the earlier entries, store the new entry `sealed` if any, and release the lease.
 
         The earlier entries are removed even without a new entry. A lookup that failed or was too large to store may still
-        have received newer answers, and other replicas must not keep using the older answers.
+        have received newer responses, and other replicas must not keep using the older responses.
         """
         commands: list[Command] = [("DEL", key.entry_name(lookup_hash)) for key in keys]
         size = _WRITE_OVERHEAD_BYTES
@@ -275,7 +275,7 @@ class ValkeyCache:
             self._buffered_bytes -= size
             if self._full_server_pause and any(isinstance(reply, OutOfMemoryError) for reply in replies):
                 self._stores_from = self._clock() + self._full_server_pause
-            if sealed:  # only SET answers "OK"
+            if sealed:  # only SET returns "OK"
                 self._count_write("stored" if b"OK" in replies else "failed")
 
         if self._reserve(size):

@@ -95,7 +95,7 @@ class Connections:
     """Sends commands. After a failure, the server is not contacted for the duration `sharedCache.retryAfter`."""
 
     def __init__(self, settings: SharedCacheSettings, limits: Limits, count_error: Callable[[str], None]) -> None:
-        """Check the files for TLS and the login. This does not connect.
+        """Check the files for TLS and the credentials. This does not connect.
 
         Raises:
             Invalid: `InvalidSettings`.
@@ -131,7 +131,7 @@ class Connections:
                     self._report_error("timeout", "no response within sharedCache.timeout")
                 except Exception as error:  # noqa: BLE001 - the library raises errors of many types for an invalid reply
                     self._report_error("login" if isinstance(error, exceptions.AuthenticationError) else "connection", error)
-                # Success has returned above, so the exchange has failed: start a pause.
+                # Success has returned above, so the exchange has failed: start a backoff.
                 self._paused_until = loop.time() + self._settings.retry_after
                 self._close_idle()
         raise Undecided(Code.UNREACHABLE, "the shared cache is unavailable")
@@ -197,7 +197,7 @@ class Connections:
         except exceptions.ResponseError as error:
             if str(error).startswith("MOVED "):  # the same in cluster mode, unless the cluster has several shards
                 raise exceptions.ResponseError(f"{error}: {_MOVED_CAUSES}") from None
-            self._report_error("command", error)  # a full server rejects writes, but still responds reads
+            self._report_error("command", error)  # a full server rejects writes, but still serves reads
             return error
 
     def _new_connection(self) -> _Connection:

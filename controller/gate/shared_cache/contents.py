@@ -60,7 +60,7 @@ class ContentServer:
         return b""
 
     async def write_some(self, contents: Mapping[bytes, bytes]) -> dict[bytes, bool]:
-        """Write the first contents, as many as suit one request. Return for each of them whether the server had room."""
+        """Write the first contents, as many as suit one request. Return for each of them whether the server had space."""
         key, size = self._key_file.current()[0], 0
         commands: dict[bytes, Command] = {}
         for fingerprint, packed in itertools.islice(contents.items(), _BATCH_COMMANDS):

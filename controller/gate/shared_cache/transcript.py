@@ -1,8 +1,8 @@
-"""Record all answers of a lookup, and replay them in another process. Replayed answers are checked like a registry's.
+"""Record all responses of a lookup, and replay them in another process. Replayed responses are checked like a registry's.
 
-A lookup sends its requests through a `Source`. In the replica that asks the registry, this is a `Recording`, and its answers
-become an entry of the cache that the replicas share. In the remaining replicas, it is a `Playback` of that entry. Both name
-a request by the same text: `referrers REPOSITORY DIGEST`.
+A lookup sends its requests through a `Source`. In the replica that asks the registry, this is a `Recording`, and its
+responses become an entry of the cache that the replicas share. In the remaining replicas, it is a `Playback` of that entry.
+Both name a request by the same text: `referrers REPOSITORY DIGEST`.
 """
 
 from collections.abc import Awaitable, Callable
@@ -23,11 +23,11 @@ from controller.registry.replay.recorder import write_listing
 T = TypeVar("T")
 
 _NO_MANIFEST: Final = b""
-"""The recorded answer for a manifest that does not exist."""
+"""The recorded response for a manifest that does not exist."""
 
 
 class Transcript(msgspec.Struct, frozen=True, array_like=True):
-    """An entry of the shared cache: when a lookup started and ended (POSIX seconds), and its answers by request."""
+    """An entry of the shared cache: when a lookup started and ended (POSIX seconds), and its responses by request."""
 
     started: float
     ended: float
@@ -46,11 +46,11 @@ class _Store(msgspec.Struct, frozen=True):
 
 
 class Recording:
-    """A `Source` that forwards requests, and keeps up to `max_bytes` of answers.
+    """A `Source` that forwards requests, and keeps up to `max_bytes` of responses.
 
     Attributes:
-        answers: The answers by request.
-        has_failed: Whether a request has failed, so that the answers must not be shared.
+        answers: The responses by request.
+        has_failed: Whether a request has failed, so that the responses must not be shared.
     """
 
     def __init__(self, source: Source, max_bytes: int) -> None:
@@ -62,7 +62,7 @@ class Recording:
 
     @property
     def is_too_large(self) -> bool:
-        """Whether the answers exceed `max_bytes`, so that some are missing in `answers`."""
+        """Whether the responses exceed `max_bytes`, so that some are missing in `answers`."""
         return self._free_bytes < 0
 
     def scope_of(self, repository: Repository) -> str:
@@ -82,7 +82,7 @@ class Recording:
         pending_answer = self._source.manifest(repository, name)
         manifest = await self._record(f"manifest {repository} {name}", pending_answer, _encode_manifest_answer)
         # A manifest is requested by digest only because a listing names it. If it is missing, it may appear at any moment,
-        # so this answer must not be shared.
+        # so this response must not be shared.
         if manifest is None and isinstance(name, Digest):
             self.has_failed = True
         return manifest
@@ -100,7 +100,7 @@ class Recording:
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository.
 
-        Answers are recorded under the position of their store, because stores on the same host have the same name.
+        Responses are recorded under the position of their store, because stores on the same host have the same name.
         """
 
         async def read(position: int, store: SignatureStore, digest: Digest) -> tuple[StoredSignature, ...]:
@@ -110,7 +110,7 @@ class Recording:
         return tuple(_Store(store.name, partial(read, position, store)) for position, store in stores)
 
     async def _record(self, request: str, pending_answer: Awaitable[T], encode: Callable[[T], bytes]) -> T:
-        """Await the answer to a request, and store it as the bytes that `encode` makes of it."""
+        """Await the response to a request, and store it as the bytes that `encode` makes of it."""
         try:
             answer = await pending_answer
         except BaseException:
@@ -126,7 +126,7 @@ class Recording:
 class Playback:
     """A `Source` that replays a transcript in place of `source`.
 
-    `has_failed` is set if an answer was missing or invalid. The lookup may have caught that error, so the caller must check
+    `has_failed` is set if a response was missing or invalid. The lookup may have caught that error, so the caller must check
     this flag and discard the result.
     """
 
@@ -203,7 +203,7 @@ class Playback:
         return read_manifest(raw, self._limits, content_type=media_type, expected=expected)
 
     def _replay(self, request: str, decode: Callable[[bytes], T]) -> T:
-        """Return the stored answer to a request, decoded by `decode`. A missing or invalid answer fails the playback."""
+        """Return the stored response to a request, decoded by `decode`. A missing or invalid response fails the playback."""
         if request in self._answers:
             with suppress(msgspec.DecodeError, Refused):
                 return decode(self._answers[request])

@@ -2,11 +2,11 @@
 
 Its standard input is the socket to the replica. It holds the predicate of one statement at a time. The requests are:
 
-- `ParseRequest`: parse a statement, keep its predicate, and answer with the rest of the statement;
-- `ApplyRequest`: call a function, such as a policy's check, with the kept predicate, and answer with the result;
+- `ParseRequest`: parse a statement, keep its predicate, and respond with the rest of the statement;
+- `ApplyRequest`: call a function, such as a policy's check, with the kept predicate, and respond with the result;
 - `DropRequest`: free the predicate. There is no response.
 
-The worker ends when the replica closes the socket, or sends nothing for `_IDLE_SECONDS`.
+The worker exits when the replica closes the socket, or sends nothing for `_IDLE_SECONDS`.
 """
 
 import gc
@@ -35,14 +35,14 @@ _GC_THRESHOLD: Final = 1_000_000
 
 
 class RequestServer:
-    """Answers the requests of `channel.py`."""
+    """Handles the requests of `channel.py`."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
         self._predicate: Any = None
 
     def serve(self) -> None:
-        """Send the version as the sign of readiness, and answer requests until the channel raises an error."""
+        """Send the version as the sign of readiness, and handle requests until the channel raises an error."""
         self._channel.send(pickle.dumps(__version__))
         while True:
             request = pickle.loads(self._channel.receive())  # noqa: S301 - only the replica has the other end

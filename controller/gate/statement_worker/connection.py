@@ -25,7 +25,7 @@ _LOG: Final = logging.getLogger("sigward")
 
 
 class WorkerConnection:
-    """A worker process. After any failure it is stopped, and every additional request has the response None.
+    """A worker process. After any failure it is stopped, and every later request has the response None.
 
     Raises:
         OSError: The process cannot be started.
@@ -49,11 +49,11 @@ class WorkerConnection:
             raise
         finally:
             worker_end.close()
-        # An idle worker ends by itself, and stays a zombie until its parent has waited for it.
+        # An idle worker exits by itself, and stays a zombie until its parent has waited for it.
         threading.Thread(target=self._process.wait, name="statement worker's end", daemon=True).start()
 
     def is_ready(self) -> bool:
-        """Whether the worker has finished its start, and has not ended since. This does not wait."""
+        """Whether the worker has finished its start, and has not exited since. This does not wait."""
         if self._process.poll() is not None:
             self.stop()
         if self.is_stopped:

@@ -38,7 +38,7 @@ _LOG: Final = logging.getLogger("sigward")
 
 
 class StatementOffloading:
-    """Owns the worker process. A burst of long statements starts it, and it ends by itself when it is idle."""
+    """Owns the worker process. A burst of long statements starts it, and it exits by itself when it is idle."""
 
     def __init__(self, are_images_waiting: Callable[[], bool] = lambda: False) -> None:
         self._are_images_waiting = are_images_waiting
@@ -58,7 +58,7 @@ class StatementOffloading:
             return check()
 
     def close(self) -> None:
-        """Stop the worker, and start no additional one. This waits for the statement that is in the worker."""
+        """Stop the worker, and start no new one. This waits for the statement that is in the worker."""
         with self._worker_lock:
             self._next_start = float("inf")
             if self._worker is not None:
@@ -126,7 +126,7 @@ class _PredicateInWorker(RemotePredicate):
         return function(self._parsed_here)
 
     def leave_worker(self) -> None:
-        """Free the predicate in the worker, and end the reservation. Additional calls do nothing."""
+        """Free the predicate in the worker, and end the reservation. Later calls do nothing."""
         worker, self._worker = self._worker, None
         if worker:
             with self._reservation:

@@ -68,7 +68,7 @@ _LOG: Final = logging.getLogger("sigward.certificate")
 
 Watch = Reflector[Mapping[str, Any]]
 Warn = Callable[[str, str, str, str], None]
-"""Receives the namespace and name of a Secret, a reason (one word) and a text for people."""
+"""Receives the namespace and name of a Secret, a reason (one word) and a message for people."""
 
 
 class ObjectNames(Struct, frozen=True):

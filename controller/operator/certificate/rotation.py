@@ -111,7 +111,7 @@ def next_step(
     if newest_ca is None:
         return CreateCa(_limit_older_cas(unexpired_cas, last_signer), "no CA was stored", last_signer)
 
-    # Step 1, if a new certificate is needed and this process lacks the key of the newest CA.
+    # Step 1, if a new certificate is needed and this process does not have the key of the newest CA.
     other_cas = tuple(issuer for issuer in unexpired_cas if issuer.sha256 != newest_ca.sha256)
     renewal_reason = _why_unusable(serving, unexpired_cas, names, now) or _why_outdated(serving, newest_ca, now)
     if renewal_reason and not _has_ca_key(stored):

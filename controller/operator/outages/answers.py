@@ -26,9 +26,9 @@ from controller.registry.replay.shared_answers import SeenAnswers
 RENEWALS: Final = 48
 """An unchanged answer gets a new timestamp at most 48 times per `cache.maxStale`: every 30 minutes if that is a day."""
 _MAX_ABSENCES: Final = 16
-"""A stored blob is removed when more than this many registry logins have been told that it does not exist."""
+"""A stored blob is removed when more than this many sets of credentials have been told that it does not exist."""
 _UNPLACED_BYTES: Final = 32 * MIB
-"""The bytes that may arrive before those without room are freed, and the bytes that may wait for their image's report."""
+"""The bytes that may arrive before those that do not fit are freed, and the bytes that may wait for their image's report."""
 
 
 class HeldAnswers:
@@ -66,7 +66,7 @@ class HeldAnswers:
         self._held: dict[bytes, Held] = {}
         self._placement = Placement()
         self._new_bytes = 0
-        # The sizes of the answers whose evaluation may still run. Only its report tells whether they deserve room.
+        # The sizes of the answers whose evaluation may still run. Only its report tells whether they deserve space.
         self._unreported: TTLCache[bytes, int] = TTLCache(_UNPLACED_BYTES, 2 * settings.limits.lookup_timeout, clock, int)
         self._early_absences: dict[bytes, set[bytes]] | None = {}  # arguments of `note_absence`, queued until `inherit`
         self.inherited = asyncio.Event()
@@ -159,7 +159,7 @@ class HeldAnswers:
         return bool(uploads and key in self._placement.placed and uploads.wants(held.answer.fingerprint, held.packed_bytes))
 
     def forget(self, key: bytes) -> None:
-        """Remove a stored answer, so that no replica uses it. For example, a later response has shown it to be outdated."""
+        """Remove a stored answer, so that no replica uses it. For example, a later answer has shown it to be outdated."""
         if self._held.pop(key, None):
             self._changed()
 
@@ -170,9 +170,9 @@ class HeldAnswers:
             self.forget(key)
 
     def note_absence(self, blob: bytes, absence: bytes) -> None:
-        """Record that the registry rejected a login (a set of credentials) for a stored blob, or answered "not found".
+        """Record that the registry rejected a login (a set of credentials) for a stored blob, or responded with "not found".
 
-        The blob stays stored, because this login may only lack a permission. The login's absence key is added to the
+        The blob stays stored, because this login may only be missing a permission. The login's absence key is added to the
         blob's `needs`. A replica with the same login finds that key there, and does not use the blob.
 
         Args:
@@ -191,7 +191,7 @@ class HeldAnswers:
         self._changed()
 
     def note_report(self, report: Report, *, is_counted: bool = False) -> None:
-        """Learn which responds to an image needs. It `is_counted` if a Pod or template has it under this name."""
+        """Learn which answers an image needs. It `is_counted` if a Pod or template has it under this name."""
         if self.images.note(report, self._clock(), self._held, is_counted=is_counted):
             self._changed()
         if needs := report.outage_needs:

@@ -62,7 +62,7 @@ class ContentUploads:
         return size <= self._server.max_bytes and not is_given_up and fingerprint not in self._just_rejected
 
     def wants(self, fingerprint: bytes, size: int) -> bool:
-        """Whether the server lacks this content, and would take it."""
+        """Whether the server is missing this content, and would take it."""
         is_missing = fingerprint not in self._stored and fingerprint not in self._queue
         return self._is_available and is_missing and self.has_room_for(fingerprint, size)
 
@@ -102,7 +102,7 @@ class ContentUploads:
                 self._changed()
 
     async def keep_only(self, needed: AbstractSet[bytes]) -> None:
-        """Prolong the needed entries, note the lost ones, and delete the entries that no response needs."""
+        """Prolong the needed entries, note the lost ones, and delete the entries that no answer needs."""
         expected, unneeded = self._stored & needed, self._stored - needed
         self._stored -= unneeded
         try:
@@ -116,6 +116,6 @@ class ContentUploads:
             if len(expected & found) > len(expected) * _SHARE_AFTER_RESTART:
                 for fingerprint in expected - found:
                     self._losses[fingerprint] = self._losses.get(fingerprint, 0) + 1
-            elif expected:  # a restart or a new key, and no lack of room
+            elif expected:  # a restart or a new key, and not a lack of space
                 self.forget_losses()
         self._changed()

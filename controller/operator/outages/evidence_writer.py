@@ -54,7 +54,7 @@ class EvidenceWriter:
         answers: The copy in memory.
         coverage: How many running images can start with what is written; None before the end of the first round.
         on_coverage: Called with the earlier and the new `coverage` when it has changed.
-        refill: Called with Pods to evaluate again, because the store has room for answers that it has dropped or lost.
+        refill: Called with Pods to evaluate again, because the store has space for answers that it has dropped or lost.
     """
 
     def __init__(
@@ -128,13 +128,13 @@ class EvidenceWriter:
             await self.answers.check_server()
 
     def end_round(self) -> None:
-        """Let the images that have stopped give up their room, and write the renewed times."""
+        """Let the images that have stopped give up their space, and write the renewed times."""
         self.answers.images.end_round()
         self.retire_images()
         self.write_renewals()
 
     def retire_images(self) -> None:
-        """Free the room of the images that have stopped, and of what images needed under earlier policies."""
+        """Free the space of the images that have stopped, and of what images needed under earlier policies."""
         self.answers.images.retire(self._clock())
         self._note_change()
 
@@ -174,7 +174,7 @@ class EvidenceWriter:
         finished_round = self.answers.images.has_finished_round
         is_due = self._is_changed or self._renewals_due <= now()
         written_bytes = await self._write_changed() if is_due else 0
-        # Before the end of the first round, the counts would are based on a part of it. Only a write or the server changes
+        # Before the end of the first round, the counts would be based on a part of it. Only a write or the server changes
         # them.
         if finished_round and (is_due or self._uploads):
             self._publish_coverage()
@@ -212,7 +212,7 @@ class EvidenceWriter:
         return written_bytes
 
     def _ask_for_refills(self) -> None:
-        """Only the end of a round shows what has room, for example after a change of mode. The next round may be far off."""
+        """Only the end of a round shows what fits, for example after a change of mode. The next round may be far off."""
         answers = self.answers
         if refills := answers.images.take_refills(lambda key: answers.find(key) is not None and answers.wants(key)):
             for pod, repository in refills:

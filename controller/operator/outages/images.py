@@ -1,7 +1,7 @@
 """The images that the operator has evaluated, the answers that each needs, and how many could start in an outage. No I/O.
 
 An image is *running* until `retire` finds no Pod with it, and then *past*. It is listed once for each name, namespace,
-set of logins and set of policies, because each of these changes what it needs.
+set of credentials and set of policies, because each of these changes what it needs.
 """
 
 from collections import Counter
@@ -24,7 +24,7 @@ _IMAGES_PER_POD: Final = 4
 
 
 class State(IntEnum):
-    """Whether an image can start in an outage, or why not. Of several states of an image, the greatest counts."""
+    """Whether an image can start in an outage, or why not. Of several states of an image, the greatest applies."""
 
     COVERED = 0
     UNKNOWN = 1

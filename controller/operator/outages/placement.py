@@ -27,7 +27,7 @@ class Held(Struct, gc=False):
     """An answer in the operator's memory.
 
     Attributes:
-        answer: The answer. Its `packed` is empty if the Secrets had no room for it.
+        answer: The answer. Its `packed` is empty if the Secrets had no space for it.
         packed_bytes: The size that `packed` has, or had.
         is_content: Whether it is content, and no record.
         is_inherited: Whether it comes from an earlier leader, which alone knew the images that need it.
@@ -68,7 +68,7 @@ def pointer_bytes(answer: SharedAnswer) -> int:
 
 
 class _Claim(NamedTuple):
-    """A request for room: the bytes that each answer needs, and the answers that it needs whole."""
+    """A request for space: the bytes that each answer needs, and the answers that it needs whole."""
 
     group: Group
     sizes: Mapping[bytes, int]
@@ -115,7 +115,7 @@ class _Room:
 
 
 def place(groups: Iterable[Group], held: Mapping[bytes, Held], bytes_per_secret: int, *, has_server: bool) -> Placement:
-    """Fill the Secrets with groups, and the remaining room with the answers of no group. Keys outside `held` are ignored."""
+    """Fill the Secrets with groups, and the remaining space with ungrouped answers. Keys outside `held` are ignored."""
     groups = list(groups)
     claims = _in_order(_claims(groups, held, has_server=has_server), held, bytes_per_secret, has_server=has_server)
     grouped = {key for group in groups for key in group.keys}

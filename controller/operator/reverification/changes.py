@@ -123,7 +123,7 @@ class Change:
 
 
 def _only_in(snapshot: Snapshot, other: Snapshot) -> list[CompiledPolicy]:
-    """Return the policies that `other` lacks, has in another version, or gives another share of `limits.conditionSteps`."""
+    """Return the policies that `other` omits, has in another version, or gives another share of `limits.conditionSteps`."""
     if snapshot.policies is other.policies:
         return []
     others = {policy.id: policy for policy in other.policies}

@@ -31,7 +31,7 @@ REWRITE: Final = 60.0
 """Seconds after which an unchanged list is written again. That shows that its operator is alive, and undoes a deletion."""
 PENDING: Final = "Pending"
 LEFT_OUT: Final = "LeftOut"
-"""In an account, these two stand beside the states of `sigward report`."""
+"""In an account, these two are listed beside the states of `sigward report`."""
 _KEY: Final = "workloads.json.gz"
 _STORED_BYTES: Final = 700 * 1024
 """The most that the list may have compressed. A ConfigMap holds 1 MiB."""
@@ -76,7 +76,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
         is_cut_off: Whether some images did not fit.
         accounts: The number of all workloads by namespace and state; None if that is unknown.
         left_out: The objects that have no result, and why.
-        missing_inputs: The inputs that the operator lacks.
+        missing_inputs: The inputs that the operator is missing.
         excluded_namespaces: The setting `reverification.excludeNamespaces`.
     """
 

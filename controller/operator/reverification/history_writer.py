@@ -193,7 +193,7 @@ class HistoryWriter:
                 confirmed.add(entry.key)
 
         signing_times = [signature.at for signature in signatures if signature.at is not None]
-        # The date of an image is that of its earliest signature, or the current if no signature has a time.
+        # The date of an image is that of its earliest signature, or the current time if no signature has a time.
         date = min([now.timestamp(), *signing_times])
         image = SeenImage(digest=str(report.digest), date=datetime.fromtimestamp(int(date), UTC), last_seen=now)
         signers = tuple(distinct_entries.values())

@@ -131,9 +131,9 @@ def _requirement_to_report(result: PolicyResult) -> RequirementResult | None:
 def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, owner: str) -> Iterator[FailingImage]:
     """Yield the images that `Enforce` would refuse, and the undecided images.
 
-    `pod` may also be the Pod template of a workload. Then `pod.waiting` says that the workload lacks Pods or is a CronJob.
-    `pod.refusal` is Sigward's last denial of such a Pod, as the workload's status quotes it. `owner` is the value of the
-    label that says who is responsible for the workload; it is not an owner reference.
+    `pod` may also be the Pod template of a workload. Then `pod.waiting` says that the workload is missing Pods or is a
+    CronJob. `pod.refusal` is Sigward's last denial of such a Pod, as the workload's status quotes it. `owner` is the value
+    of the label that says who is responsible for the workload; it is not an owner reference.
     """
 
     def failure(image: str, state: WorkloadState, code: str, reason: str) -> FailingImage:
@@ -153,7 +153,7 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
         if finding is not None:
             # "Definite" means that another attempt would have the same result, unlike with an unreachable registry.
             state: WorkloadState = "WouldBeRefused" if finding.is_definite else "Undecided"
-            # If the current mode denies the image already, the state is worse. A denial for an unknown result may be
+            # If the current mode denies the image already, the state is more severe. A denial for an unknown result may be
             # temporary, so it counts only if a Pod has really been denied, or if Pods wait for registry credentials:
             # only a Deployment or ReplicaSet quotes the denial in its status.
             awaits_credentials = pod.waiting and finding.reason.code is Code.UNAUTHORIZED

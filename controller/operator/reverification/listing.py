@@ -100,7 +100,7 @@ class Listing:
         return all(watch.is_following or watch.resource.kind in self.forbidden for watch in self._watches)
 
     def missing_inputs(self) -> Iterator[MissingInput]:
-        """Yield the kinds of which the table may lack objects."""
+        """Yield the kinds of which the table may be missing objects."""
         for watch in self._watches:
             kind = watch.resource.kind
             if reason := self._unlisted.get(kind):
@@ -198,7 +198,7 @@ class Listing:
             self._watched(group)
 
     def _waiting_group(self, namespace: str, name: str) -> Group | None:
-        """Return the group of a workload that lacks Pods. Any change of its status may show that a Pod was admitted."""
+        """Return the group of a workload that is missing Pods. Any change of its status may show that a Pod was admitted."""
         part = self._table.namespaces.get(namespace)
         row = part.rows.get(name) if part else None
         return row.group if row and row.waiting else None
@@ -208,7 +208,7 @@ class Listing:
         namespace, name = key
         if namespace in self._settings.reverification.exclude_namespaces:
             return None
-        # The items of a list lack these two fields, and the objects of a watch have them.
+        # The items of a list do not have these two fields, and the objects of a watch have them.
         value = {**value, "apiVersion": resource.api_version, "kind": resource.kind}
         if resource is resources.PODS:
             counts = running_pods.has_containers(value)

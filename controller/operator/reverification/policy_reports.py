@@ -33,7 +33,7 @@ _RETRY: Final = 30.0
 """Seconds before a failed read, write or deletion of reports is repeated."""
 _WORST_FIRST: Final = ("fail", "error", "warn", "pass")
 _UNKNOWN_HASH: Final = ""
-"""Stands for a report that was already in the cluster, or whose write has failed, perhaps after it took effect.
+"""Represents a report that was already in the cluster, or whose write has failed, perhaps after it took effect.
 
 It equals no real hash, so the report is rewritten or deleted.
 """

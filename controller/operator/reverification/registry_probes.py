@@ -66,7 +66,7 @@ class RegistryProbes:
         settings: `reverification.probe` and limits.
         sources: Registry access with the pull secrets of a Pod.
         evaluate: Evaluates the images of a Pod before a deadline.
-        changed: Called if a registry has stopped or begun to answer, with the Pods to verify again.
+        changed: Called if a registry has stopped or begun to respond, with the Pods to verify again.
     """
 
     def __init__(

@@ -43,7 +43,7 @@ class _PodImages(Struct, frozen=True):
 
 
 class _TemplateImages(Struct, frozen=True):
-    """The images of a template by container or volume. `workload` is a text, such as `Deployment shop/web`."""
+    """The images of a template by container or volume. `workload` is a string, such as `Deployment shop/web`."""
 
     workload: str
     revision: str
@@ -106,7 +106,7 @@ def _protection(report: Report) -> _Protection:
 
 
 def notices(renamed: Sequence[RenamedImage]) -> list[str]:
-    """Return a sentence for each entry of `remap` that is needed, starting with the one that cures the most workloads."""
+    """Return a sentence for each entry of `remap` that is needed, starting with the one that fixes the most workloads."""
     by_entry: dict[tuple[str, str], list[RenamedImage]] = defaultdict(list)
     for image in sorted(renamed, key=lambda image: (image.workload, str(image.copy))):
         by_entry[_remap_entry(image)].append(image)

@@ -4,7 +4,8 @@ A `Pod` may also be the template of a workload, which names the images of new Po
 an image name: for `app:1@sha256:...`, which its Pods run, and for the tag `app:1`, which may have moved since. The result of
 the template is left out where it only repeats the result of the Pods.
 
-A workload *lacks Pods* (`Pod.waiting`) if its controller has Pods to create, or if it is a CronJob that is not suspended.
+A workload *is missing Pods* (`Pod.waiting`) if its controller has Pods to create, or if it is a CronJob that is not
+suspended.
 """
 
 from collections import defaultdict

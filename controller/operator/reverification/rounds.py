@@ -28,8 +28,8 @@ _MAX_DOUBLINGS: Final = 32
 def retry_pause(retries: int, settings: Settings) -> float:
     """Return the seconds until the next attempt for a group that has had this many retries without a definite result.
 
-    The pause doubles, so that wrong credentials do not lock their account. A long pause does not delay the recovery from an
-    outage, because `RegistryProbes` notices that.
+    The backoff doubles, so that wrong credentials do not lock their account. A long backoff does not delay the recovery from
+    an outage, because `RegistryProbes` notices that.
     """
     longest = settings.reverification.interval or _LONGEST_RETRY_PAUSE
     return min(settings.limits.lookup_timeout * 2.0 ** min(retries, _MAX_DOUBLINGS), longest)
@@ -84,7 +84,7 @@ class Round(Struct, eq=False):
         cause: Why it has begun.
         began: When, in monotonic seconds.
         began_at: The same in POSIX seconds.
-        requests: The requests of `sigward recheck` that it responds.
+        requests: The requests of `sigward recheck` that it handles.
         size: The number of its groups at the beginning.
         owed: The remaining groups.
     """

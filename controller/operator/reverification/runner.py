@@ -20,7 +20,7 @@ This file connects them. Whatever happens, it only puts groups into the queue. T
     unfinished   a namespace in which the earlier leader's        `Summaries.begin`      `Summaries.update`, when it first
                  results are still shown                                                 has no owed group
 
-*Pending* is no additional state. It is what users see of a namespace that is stale, or has a group that is owed for the
+*Pending* is not an additional state. It is what users see of a namespace that is stale, or has a group that is owed for the
 current rules. A new Pod or a regular round alone makes no namespace pending.
 """
 
@@ -353,7 +353,7 @@ class Reverification:
         return 0.0 if is_behind else self._pace.seconds_to_wait(now)
 
     async def _do(self, work: Work) -> None:
-        """Evaluate a group. Unless that gives a definite result, retry it after a pause that grows with every attempt."""
+        """Evaluate a group. Unless that gives a definite result, retry it after a delay that grows with every attempt."""
         group, is_done = work.group, False
         try:
             # A list will replace a group that is not current, unless the policies change back first.

@@ -125,7 +125,7 @@ class Shape(Struct, frozen=True, gc=False, cache_hash=True):
 
 
 def _prune(value: Any, paths: Collection[FieldPath]) -> Any:
-    """Return a value with nothing but the members on these paths. Expressions that read no others see no change."""
+    """Return a value with nothing but the fields on these paths. Expressions that read no others see no change."""
     if () in paths or not isinstance(value, dict):
         return value
     below: dict[str, list[FieldPath]] = defaultdict(list)

@@ -170,7 +170,7 @@ class Histories:
         known = next((earlier for earlier in earlier_images if earlier.digest == image.digest), None)
         if known and now - known.last_seen < _RECENT:
             return
-        # If the history knows this image with an earlier date, that date counts: signing it again does not make it younger.
+        # If the history knows this image with an earlier date, that date applies: signing it again does not make it younger.
         date = min(image.date, known.date) if known else image.date
         age = predecessor.date - date
         if age > _DAY:
@@ -213,7 +213,7 @@ class Histories:
             self.unsaved.add(sighting.namespace)
 
     def _make_room(self, histories: dict[str, RepositoryHistory], now: datetime) -> bool:
-        """Return whether a namespace has room for another repository. Delete a history if necessary.
+        """Return whether a namespace has space for another repository. Delete a history if necessary.
 
         Only a repository that has not run for `_RECENT` is deleted. Otherwise a tenant could erase a history by running
         images of many repositories.

@@ -1,10 +1,10 @@
 """The queue of the groups that must be evaluated. No I/O.
 
-Each priority has a *lane* for each set of registries, and each lane has its own room for evaluations. So urgent work never
-waits for other work to end, no priority can starve another, and a slow registry fills only its own lanes. It is in several
-lanes if Pods have sidecars from other registries, so the lane that uses the least room goes first.
+Each priority has a *lane* for each set of registries, and each lane has its own capacity for evaluations. So urgent work
+never waits for other work to end, no priority can starve another, and a slow registry fills only its own lanes. It is in
+several lanes if Pods have sidecars from other registries, so the lane that uses the least capacity goes first.
 
-A namespace gets half of a lane. It keeps its turn for many groups, because these share logins, tokens and often images.
+A namespace gets half of a lane. It keeps its turn for many groups, because these share credentials, tokens and often images.
 """
 
 import heapq
@@ -28,7 +28,7 @@ _MAX_LANES: Final = 64
 _MAX_WEIGHT: Final = 4
 """A group counts as at most this many images. Otherwise a single Pod could fill a lane."""
 _FULL_LANES: Final = 4
-"""All lanes of a priority together have the room of this many. Beyond that, only a lane with nothing running may start."""
+"""Together, a priority's lanes have the capacity of this many. Beyond that, only a lane with nothing running may start."""
 
 
 class Priority(IntEnum):
@@ -82,7 +82,7 @@ class WorkQueue:
         return len(self._requested) + len(self._running)
 
     def put(self, group: Group, priority: Priority, *, after: float = 0.0, keeps_evidence: bool = False) -> None:
-        """Request an evaluation that begins after this call. Of several requests, the most demanding counts."""
+        """Request an evaluation that begins after this call. Of several requests, the most demanding applies."""
         self._requested[group] = keeps_evidence and self._requested.get(group, True)
         if after:
             self.retry(group, priority, after)
@@ -144,7 +144,7 @@ class WorkQueue:
             lane.namespaces.move_to_end(namespace)
 
     def done(self, work: Work) -> None:
-        """Free the room of an evaluation."""
+        """Free the capacity of an evaluation."""
         self._running.remove(work.group)
         self._used -= _shares(work)
 

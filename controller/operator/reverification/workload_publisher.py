@@ -28,7 +28,7 @@ from controller.policy.compile.compiled import Namespace, Snapshot
 _RETRY: Final = 15.0
 """Seconds after which a failed write is repeated."""
 _PAUSE_FACTOR: Final = 20
-"""The pause after a write, as a multiple of the CPU time for the list. So a long list is written less often."""
+"""The delay after a write, as a multiple of the CPU time for the list. So a long list is written less often."""
 _LONGEST_PAUSE: Final = 2.0
 _ACCOUNT_PAUSE_FACTOR: Final = 3
 """A change of nothing but the account waits until the list is this many times `reverification.follow` old.
@@ -102,7 +102,7 @@ class WorkloadPublisher:
                     await self.changed.wait()
 
     async def last_failures(self) -> Sequence[FailingImage] | None:
-        """Return the failing images that the previous leader knew; None if its list is missing, unreadable or lacks some."""
+        """Return the failing images that the previous leader knew; None if its list is missing, unreadable or incomplete."""
         with contextlib.suppress(SigwardError):  # `run` logs the error
             await self._read_old()
         return self._old.images if self._old and self._old.has_all_failures else None

@@ -50,7 +50,7 @@ class Counts(Struct, frozen=True):
 
     Attributes:
         passing: Images that pass.
-        failing: Images that fail, or lack required evidence.
+        failing: Images that fail, or are missing required evidence.
         undecided: Images whose result is unknown.
         matched: All images.
         workloads: Workloads that the policy refuses, or would refuse in mode Enforce.
@@ -75,14 +75,14 @@ class RunningCounts(Struct, frozen=True):
         evaluated: The policies of that snapshot whose counts are final.
         is_complete: False if Pods or workloads were left out.
         renamed_workloads: The number of workloads whose Pods no policy matches, although one matches the template.
-        notices: Sentences about these workloads, with the settings that cure them.
+        notices: Sentences about these workloads, with the settings that fix them.
         pending: The namespaces with queued work for a change, or for the first round.
         is_first_round: Whether the first round of this leader is still running.
         incomplete_namespaces: Where objects were left out; empty if that is nowhere, or may be anywhere.
         unfinished: The namespaces that the first round has not finished.
         accounts: The number of workloads by namespace and state.
         left_out: The objects that were left out, and why.
-        missing_inputs: The inputs that the operator lacks.
+        missing_inputs: The inputs that the operator is missing.
     """
 
     policies: Mapping[PolicyId, Counts] = _EMPTY

@@ -38,13 +38,13 @@ _RETRY: Final = 15.0
 """Seconds after which a failed write is repeated."""
 _LONGEST_WAIT: Final = 3600.0
 _NEWER_FIELDS: Final = frozenset({"matched", "failingWorkloads", "otherModes"})
-"""Status fields that older CRDs lack. Those CRDs are installed during a rollback, or before their upgrade."""
+"""Status fields that older CRDs do not have. Those CRDs are installed during a rollback, or before their upgrade."""
 _UNKNOWN_FIELD_ERROR: Final = "field not declared in schema"
 _RESOURCES_BY_KIND: Final[Mapping[str, ApiResource]] = {resource.kind: resource for resource in SIGWARD_RESOURCES}
 _LOG: Final = logging.getLogger("sigward.status")
 
 Warn = Callable[[Document, str, str], None]
-"""Receives an object, a reason (one word) and a text for people."""
+"""Receives an object, a reason (one word) and a message for people."""
 
 
 class StatusWriter:

@@ -53,7 +53,7 @@ _CAUSES: Final = {
         "networkPolicy.webhookFrom. With an overlay network, set webhook.hostNetwork"
     ),
 }
-"""Likely causes by a pattern of the API server's error. The first match counts."""
+"""Likely causes by a pattern of the API server's error. The first match applies."""
 _OTHER_CAUSE: Final = "the connection breaks. Check webhook.clientCaConfigMap, and any proxy or service mesh on the way"
 
 

@@ -6,7 +6,7 @@ The switch is an RBAC grant. The webhooks for Pods have a match condition that s
 `<name>-start-open` is allowed the made-up verb `start-open`. `open_if_new` creates a RoleBinding that grants it. `run`
 repeats *the check*: a dry run that passes if the API server reaches the webhook (`check.py`). Then it deletes the binding.
 
-The RoleBinding is not part of the Helm release, so no upgrade, rollback or sync creates it again. Any additional grant of
+The RoleBinding is not part of the Helm release, so no upgrade, rollback or sync creates it again. Any other grant of
 the verb has the same effect. Both are reported as drift: a `Difference` between the webhook and what the chart rendered.
 """
 
@@ -49,7 +49,7 @@ class _Progress(Struct):
         has_passed: Whether a check has ever passed.
         reported_cause: The cause of the last reported failure; empty after a success.
         own_grant: The difference to report while the RoleBinding of the first installation exists; otherwise empty.
-        other_grant: The same for any additional binding that grants `start-open`.
+        other_grant: The same for any other binding that grants `start-open`.
         is_enforced: Whether the log has said that enforcement is on.
     """
 

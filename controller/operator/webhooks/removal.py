@@ -64,7 +64,7 @@ class WebhookRemoval:
             while True:
                 self._changed.clear()
                 successes = await asyncio.gather(*(self._update(reflector) for reflector in self._configurations))
-                # Wait until a watched object changes. After a failed request, also try again after a growing pause.
+                # Wait until a watched object changes. After a failed request, also try again after a growing delay.
                 timeout = None if all(successes) else retry.next()
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(timeout):

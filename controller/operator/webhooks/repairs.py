@@ -135,7 +135,7 @@ def _restore_conditions(field: str, path: str, expected: Hook, live: Hook) -> It
     rendered = {entry["name"]: entry for entry in expected.get(field) or ()}
     # From the end, so that a removal does not shift the other positions.
     for position, condition in reversed(list(enumerate(live[field]))):
-        # `expressions` returns a set of CEL texts. So a condition with a rendered expression is kept, whatever its name.
+        # `expressions` returns a set of CEL strings. So a condition with a rendered expression is kept, whatever its name.
         is_as_rendered = expressions([condition]) <= expressions(rendered.values())
         if is_as_rendered:
             continue

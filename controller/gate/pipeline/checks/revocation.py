@@ -1,4 +1,4 @@
-"""Fetch and cache the revocation status of certificates: OCSP responses, revocation lists and answers of AWS Signer."""
+"""Fetch and cache the revocation status of certificates: OCSP responses, revocation lists and responses of AWS Signer."""
 
 import asyncio
 from collections.abc import Callable, Iterable

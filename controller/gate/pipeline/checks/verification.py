@@ -4,7 +4,7 @@ Results are cached by evidence, authority and digest. The fingerprint of an auth
 edited policy finds its earlier results, and an authority with a changed key finds none.
 
 A short payload is verified on the event loop, and everything else in threads (`CheckThreads`). A verifier does no I/O: if it
-needs the revocation status of a certificate, it raises `NeedsStatus`, and is resumed with the answer. With the setting
+needs the revocation status of a certificate, it raises `NeedsStatus`, and is resumed with the response. With the setting
 `secondOpinion`, sigstore-python verifies keyless evidence a second time.
 """
 
@@ -323,7 +323,7 @@ class Verification:
                 if self._offloading is None:
                     self._offloading = offloading.StatementOffloading(lambda: bool(self._load and self._load.is_postponing))
                 check = partial(self._offloading.run, check)
-            # The threads for rules are no backlog: the slow rule of one tenant would keep other tenants from starting.
+            # The threads for rules are not a backlog: the slow rule of one tenant would keep other tenants from starting.
             with in_backlog() if pool is self._signature_pool else nullcontext():
                 result = await pool.run(check, authority, key, is_huge=is_huge)
 

@@ -245,7 +245,7 @@ class _Evaluation:
         return evaluated
 
     def _select_views(self) -> list[Need]:
-        """Build the view of every inquiry, and return what these views lack. Policies with equal sources share a view."""
+        """Build the view of every inquiry, and return what they are missing. Policies with equal sources share a view."""
         views = self._views = {}
         self._known.now = self._evaluator.clock()
         needs: list[Need] = []
@@ -291,7 +291,7 @@ class _Evaluation:
         needs = [need for case in self._cases for need in self._decide_case(case)]
         if not needs and not self._has_widened:
             self._ask_for_explanations()
-        # A request holds the payloads of one further round at a time.
+        # A request holds the payloads of one additional round at a time.
         rounds = [need for need in needs if isinstance(need, RoundNeed)]
         return [min(rounds, key=lambda need: need.location.is_signature_repository)] if rounds else needs
 
@@ -362,7 +362,7 @@ class _Evaluation:
         return self._decision.of_policy(policy, findings, self._platform_aliases(policy)), findings
 
     def _platform_aliases(self, policy: CompiledPolicy) -> list[Digest]:
-        """Return the additional digests of the platforms that any policy has read. A revocation counts for all of them."""
+        """Return the additional digests of the platforms that any policy has read. A revocation applies to all of them."""
         if not policy.revoked.digests:
             return []
         manifests = [content for need, content in self._known.contents.items() if isinstance(need, PlatformNeed)]
@@ -418,7 +418,7 @@ class _Evaluation:
     def _need_for_absence(self, report: Report) -> ExplanationNeed | None:
         """Return the need for the manifest of a denied digest. Without it, a mistyped digest looks like an unsigned image.
 
-        Only a registry that has just answered is asked, so that the refusal does not wait for an unavailable one. If a
+        Only a registry that has just responded is asked, so that the refusal does not wait for an unavailable one. If a
         policy has failed as a whole, such as for a revoked digest, that reason stays.
         """
         image = self._image
@@ -441,7 +441,7 @@ class _Evaluation:
         return bool(evidence) and not any(each.pieces for each in evidence)
 
     def _explain_absence(self, report: Report, need: ExplanationNeed) -> Report:
-        """If the registry lacks or blocks the image, give this as the reason. The verdict stays the same."""
+        """If the registry does not have the image or blocks it, give this as the reason. The verdict stays the same."""
         error = self._known.contents[need]
         if not isinstance(error, Refused) or error.reason.code not in {Code.NOT_FOUND, Code.BLOCKED}:
             return report
@@ -500,7 +500,7 @@ class _Evaluation:
         ttl = cache.evidence_ttl if passed else cache.refusal_ttl
         times = [next_change(case.policy, case.findings)]
         for location, answer in view.answers.items():
-            # A failure with the answer of another replica may lack a signature that was just added.
+            # A failure with the answer of another replica may be missing a signature that was just added.
             is_doubtful = not passed and answer.asked_by is AskedBy.REPLICA
             if is_doubtful or not view.evidence[location].is_settled or not answer.is_current:
                 return 0.0

@@ -95,8 +95,8 @@ class Secrets(NamedTuple):
 
     Attributes:
         readers: Separate readers, because lookups that wait for a silent registry use up the limits of the others.
-        replay: Returns a source that repeats the stored answers for the logins of a source.
-        contents: Reads the content that these sources lack; None without `sharedCache.outages`.
+        replay: Returns a source that repeats the stored answers for the credentials of a source.
+        contents: Reads the content that these sources are missing; None without `sharedCache.outages`.
     """
 
     readers: Readers
@@ -105,7 +105,7 @@ class Secrets(NamedTuple):
 
 
 class Suppliers(Struct, frozen=True):
-    """Everything that can respond to a need, and the metrics that count it."""
+    """Everything that can answer a need, and the metrics that count it."""
 
     registry: Readers
     secrets: Secrets | None
@@ -115,7 +115,7 @@ class Suppliers(Struct, frozen=True):
 
 
 class _Job:
-    """A task that responds needs. For a first round, `locations` has the sources, and `lookups` the lookup of each."""
+    """A task that answers needs. For a first round, `locations` has the sources, and `lookups` the lookup of each."""
 
     task: asyncio.Task[None]
 

@@ -1,4 +1,4 @@
-"""Say what a policy still needs after a result. This is the one place that responds "why was this fetched?".
+"""Say what a policy still needs after a result. This is the one place that answers "why was this fetched?".
 
 A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in order, and takes the first that applies:
 
@@ -208,7 +208,7 @@ def _outcomes(result: PolicyResult) -> list[Outcome]:
 
 
 def _with_renewed_answers(inquiry: Inquiry, view: View, known: Known) -> Inquiry | None:
-    """Ask the registry before a policy fails with an answer that may lack a signature that was just added.
+    """Ask the registry before a policy fails with an answer that may be missing a signature that was just added.
 
     That is an answer of another replica, or one that is older than `cache.refusalTtl`.
     """
@@ -251,7 +251,7 @@ def with_explanations(inquiry: Inquiry, view: View, result: PolicyResult, *, exp
 
 
 def may_use_earlier(view: View, result: PolicyResult, known: Known) -> bool:
-    """Whether a result lacks the answer of a source that may have an outage.
+    """Whether a result is missing the answer of a source that may have an outage.
 
     Any other failure in the image's repository, such as a rejected login, rules that out. A source that is only slow counts
     after half of the time, so that the earlier evidence is verified before the deadline.

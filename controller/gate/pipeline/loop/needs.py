@@ -1,6 +1,6 @@
 """What the evaluation of an image may need, and what it knows so far.
 
-A *need* is a question that only I/O can respond. `fetcher.py` turns each into an answer or a failure in `Known`, so no need
+A *need* is a question that only I/O can answer. `fetcher.py` turns each into an answer or a failure in `Known`, so no need
 comes up twice, and the loop in `evaluation.py` ends. With `stored`, a need is answered from the operator's Secrets.
 """
 
@@ -91,7 +91,7 @@ class Rounds(Struct):
         answers: Their answers by `UnreadEntry.id`.
         interruption: Set if the last round did not finish. No round follows it.
         rejection: The cause of the interruption if it cannot be an outage, such as a rejected login.
-        rejected_entries: The entries for which the login was rejected.
+        rejected_entries: The entries for which the credentials were rejected.
     """
 
     count: int = 0
@@ -114,9 +114,9 @@ class Known(Struct):
         requested: When the gate got the request, in event loop time.
         has_secrets: Whether `stored` needs can be answered.
         may_ping: Whether a `PingNeed` can be answered.
-        is_wanted: Only in the operator: whether the Secrets lack the answer with a key, and have room for it.
+        is_wanted: Only in the operator: whether the Secrets are missing the answer with a key, and have space for it.
         contents: The results of the needs for manifests and configurations.
-        answers: The results of the needs for first rounds. None stands for an answer that the Secrets lack.
+        answers: The results of the needs for first rounds. None stands for an answer that the Secrets do not have.
         asked: The needs in `answers` for which the registry itself was asked during this evaluation.
         late: The needs in `answers` for which the registry was given too little time.
         remembered: What the store had of each source, whatever its age.
@@ -125,7 +125,7 @@ class Known(Struct):
         overdue: The needs that are slow. They have a provisional failure, so that the evaluation can look ahead.
         queued: The overdue needs that wait in Sigward's own queues.
         is_half_time: Whether half of the time has passed.
-        is_earlier_late: Whether the time has ended before the earlier evidence was read and verified.
+        is_earlier_late: Whether the time ran out before the earlier evidence was read and verified.
         earlier_lacks_feed: Whether the earlier evidence of a policy is undecided without a feed of advisories.
         is_down: Whether a registry is down, by a ping or by the lookup of the tag.
         results: The results of the verification, by the ID of the piece and the digest to which it is attached.

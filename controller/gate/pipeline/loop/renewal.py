@@ -1,9 +1,9 @@
 """Renew the manifests and configurations in the operator's Secrets (ADR 0023).
 
-Memory keeps them without a time limit, so an evaluation causes no response that the operator could store. But the Secrets
+Memory keeps them without a time limit, so an evaluation causes no answer that the operator could store. But the Secrets
 drop them after `cache.maxStale`, unless a younger answer refers to them. So the image's own manifest is read again from time
 to time. Its stored answer refers to the platform manifests and their configurations, so the Secrets keep them too. They are
-read again only if the store lacks them, and has room for them.
+read again only if the store is missing them, and has space for them.
 """
 
 from collections.abc import Awaitable, Callable, Collection

@@ -1,6 +1,6 @@
 """Select from all that is known the part that a policy may see. This module does no I/O.
 
-A policy sees only its own sources, at its own depth, whatever was fetched for additional policies (law 1).
+A policy sees only its own sources, at its own depth, whatever was fetched for other policies (law 1).
 """
 
 from collections.abc import Container, Mapping
@@ -44,7 +44,7 @@ class Inquiry(Struct, frozen=True):
     Attributes:
         sources: The sources of the policy.
         depth: The depth that its results need.
-        explained_at: A depth that only improves its messages. It is not used if a manifest does not respond.
+        explained_at: A depth that only improves its messages. It is not used if the request for a manifest gets no response.
         uses_hints: Whether signatures are read only from the place to ask first.
         names_documents: Whether a refusal names the documents inside the index.
         renewed: The sources whose answer must come from the registry, because the policy cannot use an older one.
@@ -280,7 +280,7 @@ class View:
         return renewal_need, self._after_failed_renewal(location, answer, renewal)
 
     def _after_failed_renewal(self, location: Location, answer: Answer, renewal: Answer) -> Answer:
-        """Return what counts if the registry was asked to confirm an answer, and has failed (ADR 0039)."""
+        """Return what applies if the registry was asked to confirm an answer, and has failed (ADR 0039)."""
         known = self._known
         # A failure does not turn into an outage while it may still be cached, or if the registry had too little time.
         is_recent = known.now - answer.since < known.settings.cache.refusal_ttl

@@ -30,11 +30,11 @@ class BlockedImages:
         self._reasons[_key(source, reference)] = block.reason
 
     def remove(self, source: Source, reference: Reference) -> None:
-        """Forget the block, because the registry has given another answer."""
+        """Forget the block, because the registry has given another response."""
         self._reasons.pop(_key(source, reference), None)
 
     def find(self, source: Source, reference: Reference) -> Refused | None:
-        """Return the block if it was the registry's last answer about the image."""
+        """Return the block if it was the registry's last response about the image."""
         if not self._reasons:  # the usual case, which needs no key
             return None
         reason = self._reasons.get(_key(source, reference))

@@ -1,6 +1,6 @@
-"""The content that a lookup need not download again, because an earlier answer to the same logins has its pieces (ADR 0074).
+"""The content that a lookup need not download again: an earlier answer for the same credentials has its pieces (ADR 0074).
 
-It is not a cache of its own, and no response: the lookup still reads the listing, and the registry confirms every blob.
+It is not a cache of its own, and not an answer: the lookup still reads the listing, and the registry confirms every blob.
 """
 
 from collections.abc import Callable, Iterable, Mapping

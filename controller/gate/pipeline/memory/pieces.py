@@ -85,7 +85,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
 
     @property
     def has_only_failures(self) -> bool:
-        """Whether it is not settled, and has found no piece, no deletion, and no entry that an additional round could read."""
+        """Whether it is not settled, and has found no piece, no deletion, and no entry that another round could read."""
         return not (self.is_settled or self.pieces or any(gap.unread or gap.is_deleted for gap in self.gaps))
 
     @property
@@ -102,7 +102,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         return any(entry.key in keys for entry in self.held_entries())
 
     def rejected_entries(self) -> set[EntryKey]:
-        """Return the entries for which the registry has rejected the login."""
+        """Return the entries for which the registry has rejected the credentials."""
         return {gap.listed.key for gap in self.gaps if gap.listed and gap.reason.code is Code.UNAUTHORIZED}
 
     def deletions(self) -> dict[EntryKey, frozenset[Digest | None]]:

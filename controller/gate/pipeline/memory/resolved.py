@@ -25,12 +25,12 @@ _MAX_TYPE_CHARACTERS: Final = 100
 
 
 class Resolved(Struct, frozen=True, gc=False):
-    """The digest of an image or index. All additional fields are empty if only the digest is known.
+    """The digest of an image or index. All other fields are empty if only the digest is known.
 
     Attributes:
         digest: The digest.
         children: The manifests that an index lists, on all levels.
-        stale: The registry is unavailable, and this is its last known answer.
+        stale: The registry is unavailable, and this is its last known response.
         is_index: Whether the digest names an index.
         platforms: The children that a runtime can select, as pairs of platform name and digest.
         aliases: Digests of the same bytes by additional algorithms.

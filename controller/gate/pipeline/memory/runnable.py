@@ -43,14 +43,14 @@ def artifact_config(manifest: Manifest) -> Descriptor | None:
 
 
 def is_empty(config: Descriptor) -> bool:
-    """Whether the digest of a configuration proves that it has no members."""
+    """Whether the digest of a configuration proves that it has no fields."""
     return config.digest in _EMPTY_CONFIG_DIGESTS
 
 
 def may_configure_image(content: bytes) -> bool:
     """Whether a runtime may read a platform or a file system from a configuration.
 
-    The runtimes are written in Go, whose JSON parser ignores the case of member names: `RootFS` counts as `rootfs`.
+    The runtimes are written in Go, whose JSON parser ignores the case of field names: `RootFS` is read as `rootfs`.
     """
     try:
         document = json.loads(content)

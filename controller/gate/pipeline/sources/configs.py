@@ -85,7 +85,7 @@ class ImageConfigs:
         if self._shared is None:
             return await fetch(caller.source)
         # Unlike the cache in memory, the shared cache needs a maximum age. `fetch` gets a `source` that replays another
-        # replica's answer if that is at most `evidence_ttl` old, and otherwise a `source` that asks the registry.
+        # replica's response if that is at most `evidence_ttl` old, and otherwise a `source` that asks the registry.
         name = ("config", str(repository), str(descriptor.digest), str(descriptor.size))
         content, _ = await self._shared.run(caller, AcceptedAnswers(name, self._settings.cache.evidence_ttl), fetch)
         return content

@@ -1,8 +1,8 @@
 """Resolve image references to digests, and read the manifests that an index lists.
 
 Two caches are in memory. A tag may move, so its digest is cached for `cache.tagTtl`. The bytes of a digest never change, so
-manifests are cached without a time limit. Failed lookups are never cached. Replicas may also share the registry's answers
-through a third cache, `shared`, in which every answer has a maximum age.
+manifests are cached without a time limit. Failed lookups are never cached. Replicas may also share the registry's responses
+through a third cache, `shared`, in which every response has a maximum age.
 
 A digest is *announced* if the registry only stated it in a header, and *read* if Sigward fetched the manifest and hashed it.
 An announced digest is enough if it will be written into the Pod (*pinning*), because then the node runs exactly the digest
@@ -64,7 +64,7 @@ class DigestResolver:
         An announced digest is accepted only for an image that `will_be_pinned` to it.
 
         Raises:
-            Refused: The image does not exist, the registry blocks it, or the registry's answer is invalid.
+            Refused: The image does not exist, the registry blocks it, or the registry's response is invalid.
             Undecided: No response in time.
         """
         lookup = self._resolve(caller, reference, will_be_pinned=will_be_pinned)
@@ -149,7 +149,7 @@ class DigestResolver:
         return self._manifests.get((source.scope_of(repository), repository, digest)) is not None
 
     def _is_blocked(self, source: Source, repository: Repository, digest: Digest) -> bool:
-        """Whether the registry's last answer about a digest was a block."""
+        """Whether the registry's last response about a digest was a block."""
         return bool(self._blocked) and self._blocked.find(source, Reference(repository, digest=digest)) is not None
 
     def keep_manifest(self, source: Source, repository: Repository, resolved: Resolved) -> None:
@@ -279,7 +279,7 @@ class DigestResolver:
         self, caller: Caller, reference: Reference, key: Hashable, *, digest_suffices: bool = False
     ) -> Resolved:
         """Fetch a manifest or digest, through the cache that replicas share if configured, and keep it in memory."""
-        since = self._clock()  # before the request: the answer may be as old as the request
+        since = self._clock()  # before the request: the response may be as old as the request
         fetch = partial(self._fetch, reference, digest_suffices=digest_suffices)
         if self._shared is None:
             resolved = await fetch(caller.source)
@@ -288,7 +288,7 @@ class DigestResolver:
             name = (kind, str(reference.repository), str(reference.digest or reference.wanted_tag))
             max_age = self._settings.cache.evidence_ttl if reference.digest else self._settings.cache.tag_ttl
             accepted = AcceptedAnswers(name, max_age, self._oldest_shared_answer(caller.source, reference, key))
-            # `shared_at` is the time of another replica's answer, or None if this replica has asked the registry.
+            # `shared_at` is the time of another replica's response, or None if this replica has asked the registry.
             resolved, shared_at = await self._shared.run(caller, accepted, fetch)
             since = since if shared_at is None else shared_at
         if reference.digest:
@@ -298,9 +298,9 @@ class DigestResolver:
         return resolved
 
     def _oldest_shared_answer(self, source: Source, reference: Reference, key: Hashable) -> float:
-        """Return the time of the oldest acceptable answer from another replica. An older one could move a tag back."""
+        """Return the time of the oldest acceptable response from another replica. An older one could move a tag back."""
         if self._blocked.find(source, reference):
-            return math.inf  # only the registry can lift its block
+            return math.inf  # only the registry can remove its block
         sighting = self._last_sighting(key)
         if sighting is None:
             return 0.0
@@ -333,7 +333,7 @@ class DigestResolver:
             await self._forget_image(reference, source, error, asked_at)
             raise
         except Undecided as error:
-            # No outage may bring back a tag that these logins are not allowed to read (law 3).
+            # No outage may bring back a tag that these credentials are not allowed to read (law 3).
             if error.reason.code is Code.UNAUTHORIZED and not reference.digest:
                 self._note_tag(_tag_key(source, reference), None, asked_at)
             raise

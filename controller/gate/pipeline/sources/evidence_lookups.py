@@ -1,7 +1,7 @@
 """Ask sources for their evidence, and put the answers into the store. Nothing is decided here.
 
 The sources of a digest in one repository are asked in one lookup, which all requests for them share. Each source finishes by
-itself, so one that hangs keeps no response from a requirement that does not need it (law 1).
+itself, so one that hangs withholds no answer from a requirement that does not need it (law 1).
 """
 
 import asyncio
@@ -87,7 +87,7 @@ class EvidenceLookups:
 
     Attributes:
         payload_bytes: Limits the bytes that all lookups together are downloading.
-        running: The lookups that are asking a source, by the scope of their logins and the source.
+        running: The lookups that are asking a source, by the scope of their credentials and the source.
     """
 
     def __init__(
@@ -458,7 +458,7 @@ class FirstRound:
                 del running[self.key.scope, location]
 
     def _accepted(self) -> AcceptedAnswers:
-        """Accept no response of another replica from before this replica's own answers, or from before `expire`."""
+        """Accept no answer of another replica from before this replica's own answers, or from before `expire`."""
         store, locations = self._lookups.store, self.key.locations
         not_before = math.inf
         if self.key.accepts_shared:
