@@ -1,4 +1,4 @@
-"""Commands in these tests use neither the kubeconfig nor the registry logins of the developer."""
+"""Commands in these tests use neither the kubeconfig nor the registry credentials of the developer."""
 
 from collections.abc import Iterator
 

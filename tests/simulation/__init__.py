@@ -4,7 +4,7 @@
     generate.py     a history from a seed
     content.py      the images, evidence and policies that a history names
     virtual_time.py the event loop
-    registry.py     the registry below Sigward's client, with a ledger of its answers
+    registry.py     the registry below Sigward's client, with a ledger of its responses
     cluster.py      runs a history with two replicas and the operator, and returns its trace
     laws.py         checks a trace
     search.py       checks a seed, and shortens a failing history

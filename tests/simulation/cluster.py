@@ -55,7 +55,7 @@ class State(Struct, frozen=True):
 
 
 class Admission(Struct, frozen=True):
-    """The answer about an image.
+    """The response about an image.
 
     Attributes:
         step: The position of `ask` in the history.
@@ -67,8 +67,8 @@ class Admission(Struct, frozen=True):
         policies: The policies for the namespace.
         revoked: The revoked keys and images.
         started: The time of the request.
-        ended: The time of the answer.
-        report: The answer.
+        ended: The time of the response.
+        report: The response.
         pinned: The time at which `/mutate` has responded; infinity if it was not asked.
         covered_step: The operator's last request, if it reports its images as covered, and the server is unharmed since.
     """
@@ -277,7 +277,7 @@ class _Running:
     async def evaluate(
         self, ask: Ask, secrets: Sequence[PullSecret], snapshot: Snapshot, *, is_pinned: bool
     ) -> tuple[Sequence[Report], float]:
-        """Answer as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does.
+        """Respond as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does.
 
         Return the reports, and `Admission.pinned`.
         """

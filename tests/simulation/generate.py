@@ -98,7 +98,7 @@ def generate_half_down(seed: int) -> History:
 
 
 def _with_half_down_registry(story: History, chance: random.Random) -> History:
-    """Let the registry answer some of its outages with 401. A failure of zot's storage needs `_HalfDownGenerator`."""
+    """Let the registry respond with 401 in some of its outages. A failure of zot's storage needs `_HalfDownGenerator`."""
     if chance.random() >= 0.4:
         return story
     how: HalfDown = "database" if story.setup.logins == "none" else chance.choice(("database", "database", "service key"))

@@ -44,7 +44,7 @@ Requirement = Literal[
 Listed = Literal["badlib", "goodlib", "otherlib"]
 """The only package in a feed. A bad SBOM has `badlib`, every other has `goodlib`, and none has `otherlib`."""
 HalfDown = Literal["database", "service key", "storage"]
-"""An outage that a registry responds with 401 or 404: Harbor's database, Quay's service key, or zot's storage."""
+"""An outage in which a registry responds with 401 or 404: Harbor's database, Quay's service key, or zot's storage."""
 Part = Literal["ping", "token", "tag", "tags", "manifest", "config", "referrers", "fallback", ".sig", ".att", "content"]
 """What a request asks for. `content` is a manifest or blob that a place lists, and `tags` is the list of all tags."""
 
@@ -68,7 +68,7 @@ class Setup(Value, frozen=True):
 
     Attributes:
         logins: `none` is a public registry. Otherwise the namespaces have `equal` or `different` pull secrets. With
-            `blind`, they differ, and the registry shows no evidence to the login of `bank`.
+            `blind`, they differ, and the registry shows no evidence to the credentials of `bank`.
         has_referrers_api: Whether the registry has it.
         mirror: A mirror has `everything`, or only the `images`. A `cache` passes everything on, except the referrers API.
             There it lists the first referrer of an image, and keeps every additional one that is pulled through it.
@@ -193,9 +193,9 @@ class Wait(Value, frozen=True):
 
 
 class Fail(Value, frozen=True):
-    """Until `Heal`, answer with a status, fail to connect in one of three ways, never respond, answer late, or be half down.
+    """Until `Heal`, respond with a status, fail to connect in one of three ways, respond late or never, or be half down.
 
-    `seconds` is the `Retry-After` of a status, or the delay of a late answer in place of `registry.LATE`.
+    `seconds` is the `Retry-After` of a status, or the delay of a late response in place of `registry.LATE`.
     """
 
     how: Literal[401, 404, 429, 503, "refuse", "no route", "no name", "hang", "late"] | HalfDown = 503
@@ -234,7 +234,7 @@ class Restart(Value, frozen=True):
 class Ask(Value, frozen=True):
     """A workload with these images, by digest or as `tag`. The operator asks about a Pod that is running.
 
-    With `overlaps`, the history goes on without waiting for the answer.
+    With `overlaps`, the history goes on without waiting for the response.
     """
 
     images: tuple[str, ...] = ("app",)

@@ -47,9 +47,9 @@ from tests.simulation.history import (
 from tests.simulation.registry import PLACES, THE_TAG, Location, Served, View, is_blind
 
 _SLACK: Final = LOOKUP_TIMEOUT + 2
-"""A cache time may count from the end of a lookup, and so end this much later than its oldest answer suggests."""
+"""A cache time may count from the end of a lookup, and so end this much later than its oldest response suggests."""
 _RENEWAL: Final = MAX_STALE / 48
-"""The operator does not renew the time of an unchanged answer sooner."""
+"""The operator does not renew the time of an unchanged response sooner."""
 _WRITE_AND_READ: Final = 10.0
 """Seconds in which the operator writes a Secret, and the copy of a replica expires."""
 _SIGNATURES: Final = frozenset({"signature", "two-signatures"})
@@ -208,7 +208,7 @@ class _Judge:
         self._ledger = ledger
         self._admission = admission
         self._is_replica = admission.ask.process != "operator"
-        # A request may join a lookup that met a fault before, and a host stays silent until a probe is answered.
+        # A request may join a lookup that met a fault before, and a host stays silent until a probe gets a response.
         # Exception: a rejected password is remembered for `REFUSAL_TTL`, which is shorter than a lookup's time.
         self._faults = {fault for state in self._states(LOOKUP_TIMEOUT) for fault in state.faults}
         # Exception: a rejected login is not an outage.
@@ -244,7 +244,7 @@ class _Judge:
     # What the registry held, and what the process was told.
 
     def _states(self, seconds_before: float) -> list[State]:
-        """The states of the registry from some seconds before the request to its answer."""
+        """The states of the registry from some seconds before the request to its response."""
         states = [state for state in self._trace.states if state.since <= self._admission.ended]
         first = sum(state.since <= self._admission.started - seconds_before for state in states) - 1
         return states[max(first, 0) :]
@@ -259,7 +259,7 @@ class _Judge:
         return [served for served in entries if served.delivered <= self._admission.ended]
 
     def _has_seen(self, served: Served) -> bool:  # noqa: PLR0911 - a list of exceptions
-        """Whether the process had an answer before the request, or has asked for it on behalf of this request."""
+        """Whether the process had a response before the request, or has asked for it on behalf of this request."""
         admission = self._admission
         if served.process != admission.process:
             return False
@@ -278,7 +278,7 @@ class _Judge:
                 return served.delivered + LOOKUP_TIMEOUT < admission.started
             if faults & _SLOW:
                 return served.delivered + READ_TIMEOUT < admission.started and not self._may_end_its_lookup(served)
-        # The tag is replaced by `/mutate`, which may end before `/validate` receives a late answer.
+        # The tag is replaced by `/mutate`, which may end before `/validate` receives a late response.
         ended = min(admission.ended, admission.pinned) if served.location == THE_TAG else admission.ended
         is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < ended
         return served.delivered < admission.started or is_for_this_request
@@ -294,7 +294,7 @@ class _Judge:
         )
 
     def _is_in_the_secrets(self, served: Served) -> bool:
-        """Whether the operator has got an answer from a healthy registry, and has had the time to replace its older ones."""
+        """Whether the operator has received a response from a healthy registry, and had time to replace its older ones."""
         written = served.delivered + _WRITE_AND_READ
         if not served.process.startswith("operator") or written > min(
             self._admission.started, self._trace.stops.get(served.process, written)
@@ -339,17 +339,17 @@ class _Judge:
         )
 
     def _usable(self, location: Location, *, may_be_stale: bool, even_if_replaced: bool) -> list[View]:
-        """The views of a location that the result may are based on."""
+        """The views of a location that the result may be based on."""
         admission, setup = self._admission, self._trace.setup
         served = self._served(location)
         ttl = TAG_TTL if location == THE_TAG else EVIDENCE_TTL
-        if may_be_stale and self._is_out_of_reach(location):  # Exception: earlier answers count in an outage.
+        if may_be_stale and self._is_out_of_reach(location):  # Exception: earlier responses are accepted in an outage.
             ttl = MAX_STALE
         last_seen = 0.0 if even_if_replaced else max((entry.read for entry in served if self._has_seen(entry)), default=0.0)
         last_stored = max((entry.read for entry in served if self._is_in_the_secrets(entry)), default=0.0)
         views = self._actual(location)
         for entry in served:
-            # Exception: a mirror's listing stands in for that of a registry that fails, unless it lacks a known entry.
+            # Exception: a mirror's listing stands in for that of a registry that fails, unless it is missing a known entry.
             if entry.is_from_mirror and location.part in _LISTINGS and not self._may_stand_in(entry):
                 continue
             is_stored = entry.process.startswith("operator")
@@ -448,7 +448,7 @@ class _Judge:
                 if result.is_undecided and not self._faults and result.effect < Effect.DENY:
                     yield "law 4: load helps", f"{policy.name}/{name} is {result}"
                 if image and not result.is_undecided and result.effect < Effect.DENY:
-                    # A slow process reads an answer some time after its delivery, so it is unknown what it has seen.
+                    # A slow process reads a response some time after its delivery, so it is unknown what it has seen.
                     locations = _locations(policy, name, image)
                     if not self._is_explained(policy, name, result, locations, even_if_replaced=True):
                         yield "law 4: load helps", f"{policy.name}/{name} is {result}, and no usable responses explain that"
@@ -596,7 +596,7 @@ class _Judge:
             yield "rule 10: sufficient evidence is not enough", "but the sources that answer meet it"
 
     def _check_rejection(self, policy: Policy, results: Mapping[Requirement, Result]) -> Iterator[_Finding]:
-        """Law 3: after its sources have rejected the logins, a requirement passes only on a later answer."""
+        """Law 3: after its sources have rejected the credentials, a requirement passes only on a later response."""
         admission = self._admission
         if not admission.image or not admission.report.stale:
             return
@@ -613,7 +613,7 @@ class _Judge:
                 continue
             for name, rejected in results_of(earlier.report, policy).items():
                 locations = _locations(policy, name, admission.image)
-                # A source is not asked while its answer is in a cache.
+                # A source is not asked while its response is in a cache.
                 is_served = any(
                     served.read >= earlier.started - EVIDENCE_TTL - _SLACK for at in locations for served in self._served(at)
                 )
@@ -629,7 +629,7 @@ class _Judge:
                     )
 
     def _check_bridging(self, policy: Policy, results: Mapping[Requirement, Result]) -> Iterator[_Finding]:
-        """Law 3: an outage does not deny what the same policy has admitted with the answers that are still the latest."""
+        """Law 3: an outage does not deny what the same policy has admitted with the responses that are still the latest."""
         admission = self._admission
         denying = [result for result in results.values() if result.is_undecided and result.effect is Effect.DENY]
         if not denying or not self._is_replica:
@@ -640,7 +640,7 @@ class _Judge:
         # A ping does not fail on 429. So a round that an earlier fault has left unread stays `Busy` (ADR 0026).
         recent_faults = {fault for state in self._states(EVIDENCE_TTL + _SLACK) for fault in state.faults}
         is_partial |= len(recent_faults) > 1 and any(fault.how == 429 for fault in self._faults)
-        # The same if slow answers leave too little time for the next step. A registry that responds has no outage.
+        # The same if slow responses leave too little time for the next step. A registry that responds has no outage.
         is_slow = any(fault.how == "late" for fault in self._faults)
         # A registry that has recovered has no outage either, although hanging requests may still fill the queue (ADR 0023).
         has_recovered = not any(state.faults for state in self._states(0))
@@ -666,10 +666,10 @@ class _Judge:
         """Whether the evidence of an earlier admission is still there, and does not deny."""
         admission = self._admission
         setup = self._trace.setup
-        # Exception: Secrets that overflow may lack the evidence, but the operator must have said so.
+        # Exception: Secrets that overflow may be missing the evidence, but the operator must have said so.
         has_room = not setup.shared_bytes or (earlier.step == admission.covered_step and policy.mode == "Enforce")
         is_stored = setup.has_operator and earlier.ask.process == "operator" and has_room
-        # Exception: what was never fetched is unknown. So the earlier request had the same policy, keys and login.
+        # Exception: what was never fetched is unknown. So the earlier request had the same policy, keys and credentials.
         has_policy = any(_admits_no_less(policy, other) for other in earlier.policies)
         if (earlier.login, earlier.revoked) != (admission.login, admission.revoked) or not has_policy:
             return False
@@ -703,7 +703,7 @@ class _Judge:
             if at.part in {"referrers", "fallback"}
         ):
             return False
-        # Exception: the operator judges a configuration from memory. Only an answer of the registry renews the stored one.
+        # Exception: the operator evaluates a configuration from memory. Only a registry response renews the stored one.
         has_faults = any(state.faults for state in since_then if state.since <= earlier.ended)
         if earlier.process != admission.process and "config" in policy.requires and has_faults:
             return False

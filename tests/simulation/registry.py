@@ -24,7 +24,7 @@ from tests.support.servers.zoo_failures import NO_DATABASE
 
 ROUND_TRIP: Final = 0.01
 LATE: Final = 4.0
-"""Seconds of a late answer. A request has time for two of them in a row, and not for three."""
+"""Seconds of a late response. A request has time for two of them in a row, and not for three."""
 SECOND: Final = "second-"
 """The start of the user name in a second pull secret."""
 PLACES: Final[tuple[Part, ...]] = ("referrers", "fallback", ".sig", ".att")
@@ -72,7 +72,7 @@ class Served(Struct, frozen=True):
 
 
 class Sent(Struct, frozen=True):
-    """A request, and the fault that it met. `is_gone` says that the registry lacks the content that was asked for."""
+    """A request, and the fault that it met. `is_gone` says that the registry does not have the requested content."""
 
     process: str
     path: Path
@@ -110,7 +110,7 @@ def _found(item: Content | None) -> _Response:
 
 
 def _half_down(how: object, path: Path, url: URL, challenge: str) -> _Response | None:
-    """Return the answer of a registry that is half down; None if that of a healthy one is the same."""
+    """Return the response of a registry that is half down; None if that of a healthy one is the same."""
     if how == "database" and path.part == "token":
         return _Response(200, json.dumps({"token": _NO_RIGHTS, "expires_in": 1800}).encode())
     if how == "storage" and url.path == _CATALOG:
@@ -168,7 +168,7 @@ def _parse(host: str, url_path: str) -> tuple[Path, str]:  # noqa: PLR0911 - a c
 
 
 class Registry:
-    """Holds the evidence and the faults, and writes down all requests and answers.
+    """Holds the evidence and the faults, and writes down all requests and responses.
 
     A deleted referrer is gone. Its blobs stay, as in a registry that has not collected its garbage.
     """
@@ -255,14 +255,14 @@ class Registry:
             response.body = b""
         await asyncio.sleep(delay)
         if how != "late" and now() - read > (timeout.sock_connect or math.inf):
-            raise TimeoutError  # a slow CPU has not seen the answer in time
+            raise TimeoutError  # a slow CPU has not seen the response in time
         if view is not None and path.part and path.subject is not None and path.repository:
             location = Location(path.part, path.subject, path.repository)
             self.ledger.append(Served(process, login, location, view, read, now(), is_from_mirror=path.host == "mirror"))
         yield response
 
     def _answer(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:  # noqa: PLR0911 - one for each part
-        """Return the answer of a healthy host, and the view that it shows. A mirror may lack anything."""
+        """Return the response of a healthy host, and the view that it shows. A mirror may be missing anything."""
         match path.part:
             case "ping":
                 return _Response(200, b"{}"), None
@@ -340,7 +340,7 @@ class Registry:
 
 
 def _login(authorization: str) -> str:
-    """The login of a request, as `user.password`. A token has the same text."""
+    """The credentials of a request, as `user.password`. A token has the same text."""
     scheme, _, value = authorization.partition(" ")
     return base64.b64decode(value).decode().replace(":", ".") if scheme == "Basic" else value.removeprefix("anonymous")
 

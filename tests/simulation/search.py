@@ -79,7 +79,7 @@ def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
 
 
 def _on_a_slow_processor(history: History, chance: random.Random) -> Iterator[History]:
-    """Repeat a request when its answers have expired: with a healthy registry, and during an outage."""
+    """Repeat a request when its responses have expired: with a healthy registry, and during an outage."""
     asks = [position for position, step in enumerate(history.steps) if isinstance(step, Ask) and step.process != "operator"]
     if not asks or chance.random() >= _SLOWED:
         return

@@ -82,7 +82,7 @@ def test_an_older_signature_without_its_payload_is_fetched_again_for_a_new_key()
 
 
 def test_the_operator_stores_older_scans_again_that_the_shared_cache_has_lost() -> None:
-    """The Secrets have room only for pointers, so the operator must download the content again."""
+    """The Secrets have space only for pointers, so the operator must download the content again."""
     scans = [Push(Piece("app", "scan", "referrers", age=age)) for age in range(3)]
     stored = (Ask(process="operator"), EXPIRY)
     setup = Setup(

@@ -481,7 +481,7 @@ def test_a_failed_lookup_does_not_erase_what_another_failed_lookup_has_found() -
 
 def test_a_silent_host_that_returns_during_a_request_leaves_time_for_earlier_evidence() -> None:
     silent = (Apply(Policy("corp", ("sbom",))), Ask(("tag",)), Wait(125), Fail("refuse"), Ask(("tag",)), Ask())
-    # The next probe is answered while the replica waits for the shared cache.
+    # The next probe gets a response while the replica waits for the shared cache.
     returns = (Heal(), Ask(("tag",), process="second"), Fail("hang", Path(repository="app")))
     report = answer(*silent, *returns, Ask(), setup=Setup(has_shared_cache=True))
 

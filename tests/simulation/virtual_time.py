@@ -62,7 +62,7 @@ def slow_down(turn_seconds: float) -> None:
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine. Meanwhile all clocks of the process show the loop's time, and pauses have no jitter."""
+    """Run a coroutine. Meanwhile all clocks of the process show the loop's time, and backoffs have no jitter."""
     loop = _Loop()
     with ExitStack() as stack:
         stack.enter_context(patch.object(time, "monotonic", loop.time))

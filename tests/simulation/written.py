@@ -1,4 +1,4 @@
-"""Runs a written history, and returns its answers."""
+"""Runs a written history, and returns its responses."""
 
 from controller.base.errors import Code
 from controller.gate.decision.report import Report, Verdict

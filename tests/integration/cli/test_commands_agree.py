@@ -1,7 +1,7 @@
 """Laws for generated clusters and manifests: the commands agree with each other, with the operator and with the webhook.
 
 Taking away access never turns a bad result into `Verified` or "nothing found". The generator knows which image each Pod
-runs and would get, so it also knows the right answers.
+runs and would get, so it also knows the right results.
 """
 
 import json

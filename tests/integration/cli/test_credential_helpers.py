@@ -1,4 +1,4 @@
-"""Logins from a Docker credential helper: commands run it only for the registry of the image."""
+"""Credentials from a Docker credential helper: commands run it only for the registry of the image."""
 
 import asyncio
 import json

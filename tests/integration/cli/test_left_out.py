@@ -207,6 +207,6 @@ async def test_a_policy_in_a_subfolder_does_not_soften_a_refusal(scene: SearchSc
     (scene.folder / "policies" / "team").mkdir(parents=True)
     scene.write("policies/team/team.yaml", policy("team", authorities=TRUSTED))
     flags = ("--policy", scene.folder / "policies", "--insecure-registry", scene.registry.host)
-    for match in (["127.0.0.1:1/**"], ["*/**"]):  # the image is unmatched, or lacks its signature
+    for match in (["127.0.0.1:1/**"], ["*/**"]):  # the image is unmatched, or is missing its signature
         scene.write("policies/corp.yaml", policy_trusting("other", match={"images": match}))
         assert (await sigward("verify", scene.deployments["web"], *flags)).code == 1

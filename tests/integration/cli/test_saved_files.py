@@ -29,7 +29,7 @@ ROBOT = BasicAuthentication(Account("robot$ci", "s3cret-1"))
 
 
 def logins(host: str) -> str:
-    """A login without padding, after two invalid entries."""
+    """Credentials without padding, after two invalid entries."""
     auths = json.loads((CASES / "09-unpadded/config.json").read_text().replace("127.0.0.1:5000", host))["auths"]
     return json.dumps({"auths": {"no host": {"username": "x"}, f"{host}/shop": {"auth": "!"}, **auths}})
 

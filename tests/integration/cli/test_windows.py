@@ -1,4 +1,4 @@
-"""Commands in a Python without the parts that Windows lacks. No test runs on Windows itself."""
+"""Commands in a Python without the parts that Windows does not have. No test runs on Windows itself."""
 
 import os
 import subprocess

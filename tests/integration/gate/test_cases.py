@@ -1,4 +1,4 @@
-"""Documents and registry answers of real tools, with the expected results from `sigward verify`."""
+"""Documents and registry responses of real tools, with the expected results from `sigward verify`."""
 
 from pathlib import Path
 

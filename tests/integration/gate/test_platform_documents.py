@@ -1,4 +1,4 @@
-"""Rule 14 in the whole gate: a document counts only for the platform that it describes."""
+"""Rule 14 in the whole gate: a document applies only to the platform that it describes."""
 
 import asyncio
 import json

@@ -73,7 +73,7 @@ async def test_every_requirement_gets_its_own_result_from_a_single_parse(
 
 
 def together(count: int) -> Behavior:
-    """Answer only when `count` such requests are open at the same time."""
+    """Respond only when `count` such requests are open at the same time."""
     barrier = asyncio.Barrier(count)
 
     async def behave(call: Call) -> web.StreamResponse:

@@ -29,7 +29,7 @@ REAL_CASES = cases()
 
 @pytest.fixture(autouse=True)
 def _scrambled(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Scramble a text when it is read. That also reaches the reasons that modules hold as constants, and empty texts."""
+    """Scramble a message when it is read. That also reaches reasons that modules hold as constants, and empty strings."""
 
     def scrambling(field: Any) -> Callable[[Reason], str]:
         return lambda reason: hashlib.sha256(ascii(field.__get__(reason)).encode()).hexdigest()[:8]

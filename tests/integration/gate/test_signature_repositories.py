@@ -53,7 +53,7 @@ async def test_a_signature_in_another_repository_counts_only_for_policies_that_n
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["NoEvidence"])
     assert len(faulty_registry.requests) == 0
     assert (await gate.evaluate(image.reference, snapshot(signed("corp", place), number=2))).verdict is Verdict.ALLOW
-    # the evidence counts only for the policy that names the repository
+    # the evidence is accepted only for the policy that names the repository
     both = await gate.evaluate(image.reference, snapshot(signed("far", place), signed("near"), number=3))
     assert outcomes(both) == {"far": Outcome.PASS, "near": Outcome.MISSING}
 

@@ -1,4 +1,4 @@
-"""The digest in the response to HEAD counts only for Pods that get pinned to it (rule 7)."""
+"""The digest in the response to HEAD is trusted only for Pods that get pinned to it (rule 7)."""
 
 from pathlib import Path
 from typing import Any

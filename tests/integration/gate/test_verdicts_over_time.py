@@ -219,7 +219,7 @@ async def test_cached_verdicts_equal_those_of_a_new_process(
 async def test_a_certificate_on_hold_is_revoked_until_it_is_released(
     registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:
-    """The responder's response changes when the previous answer expires. Both processes then request it again."""
+    """The responder's response changes when the previous response expires. Both processes then request it again."""
     async with Responder() as responder:
         by = holder(ocsp=(responder.url("/ocsp"),))
         held = StatusSpec("revoked", reason=x509.ReasonFlags.certificate_hold, next=NOW + SOON)

@@ -1,4 +1,4 @@
-"""Refusals lead to the cure: the advice for every reason code, the command at the end, and the operator's help."""
+"""Refusals lead to the fix: the advice for every reason code, the command at the end, and the operator's help."""
 
 import re
 import shlex
@@ -67,7 +67,7 @@ async def test_the_command_names_the_labels_that_a_policy_selects(scenario: Scen
     selector = {"matchExpressions": [{"key": "tier", "operator": "Exists"}]}
     scenario.spec["match"] = {"images": ["*/**"], "objectSelector": selector}
     async with scenario.webhook() as webhook:
-        for tier in ("db", "web"):  # the second answer must not come from the cached report of the first
+        for tier in ("db", "web"):  # the second response must not come from the cached report of the first
             scenario.labels = {"tier": tier, "unread": "yes"}
             assert (await webhook.validate(scenario.review())).message.endswith(f" -n shop --label tier={tier}")
     command = await pasted(scenario)

@@ -1,4 +1,4 @@
-"""A feed counts only with the signature of its authority: keyless, with a certificate, or with a key in a KMS."""
+"""A feed is accepted only with the signature of its authority: keyless, with a certificate, or with a key in a KMS."""
 
 import asyncio
 import json

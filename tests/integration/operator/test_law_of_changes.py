@@ -2,7 +2,7 @@
 
 A seed gives a history of bursts. A burst mostly has one kind of change, because the work for one change can hide that
 another was missed. Watches get lost and the operator restarts in between. After each burst, a second operator starts in a
-copy of the cluster that lacks all results. SIGWARD_LONG (`make test-long`) runs more and longer histories.
+copy of the cluster that has no results. SIGWARD_LONG (`make test-long`) runs more and longer histories.
 
 That law cannot find a mistake that a new operator makes, too. So the account is also compared with what the generator has
 put into the cluster, and with `sigward report`, while inputs are missing.
@@ -56,7 +56,7 @@ GAUGES: Final = tuple(
     )
 )
 TIMES: Final = frozenset({"lastTransitionTime", "timestamp", "resultID"})
-"""The members that depend on when something was published. A `resultID` hashes a message."""
+"""The fields that depend on when something was published. A `resultID` hashes a message."""
 NOW_IN_MESSAGE: Final = re.compile(r"\S+Z(?= \(now)|(?<=found )[\d.]+ ?h")
 """The time of an evaluation, or an age at that time."""
 
@@ -110,7 +110,7 @@ async def check_law(
             for each in api.all(plural):
                 copy.load(plural, each | {"status": {}} if plural in RESOURCES else each)
         async with operating(copy, folder / "copy", settings, clock=cluster.now) as new:
-            # An empty queue alone is not a sign: a change may still be on its way through a watch.
+            # An empty queue alone proves nothing: a change may still be on its way through a watch.
             deadline = time.monotonic() + PATIENCE
             while True:
                 await asyncio.sleep(0.2)

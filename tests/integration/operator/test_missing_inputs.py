@@ -1,4 +1,4 @@
-"""`status` gives no all-clear while the operator lacks an input or has left something out, and names the cause."""
+"""`status` gives no all-clear while the operator is missing an input or has left something out, and names the cause."""
 
 import asyncio
 import logging

@@ -296,7 +296,7 @@ class TestWebhooks:
 
     @pytest.mark.slow
     async def test_drift_that_keeps_moving_between_fields_is_reported(self, api: ApiServer, tmp_path: Path) -> None:
-        """Otherwise an attacker could keep a drift open by moving it before the grace period ends."""
+        """Otherwise an attacker could keep a drift open by moving it before the grace period expires."""
         quick = Settings(limits=QUICK.model_copy(update={"webhook_grace": 0.6}))
         hook = webhook_configuration("validate.sigward.dev", "policies.sigward.dev")["webhooks"][0]
         (rule,) = hook["rules"]

@@ -95,7 +95,7 @@ async def test_status_names_a_registry_that_fails_between_two_rounds(
         assert corp["outage"].endswith("Other images are denied")
 
         faulty_registry.heal()
-        faulty_registry.inject(faults.status(401))  # a registry that rejects a login is available
+        faulty_registry.inject(faults.status(401))  # a registry that rejects credentials is available
         await until(lambda: not has_outage(api))
         assert "unavailable" not in (await sigward(*command)).out
 

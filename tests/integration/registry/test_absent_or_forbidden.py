@@ -1,4 +1,4 @@
-"""Registries that answer 403: for evidence that is absent, as Artifactory does, or to a login that has no right."""
+"""Registries that respond with 403: for absent evidence, as Artifactory does, or to credentials without permission."""
 
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -40,7 +40,7 @@ WITH_BILL = snapshot(corp(SIGNED, BILL, onUnavailable="Deny"))
 
 
 def like_artifactory(registry: FaultyRegistry) -> None:
-    """Answer 403 for every absent manifest and for the referrers API."""
+    """Respond with 403 for every absent manifest and for the referrers API."""
     registry.inject(faults.instead_of_404(403), Kind.MANIFEST)
     registry.inject(faults.status(403), Kind.REFERRERS)
 
@@ -79,7 +79,7 @@ class TestAbsent:
     async def test_an_unsigned_image_is_denied_after_a_single_extra_request(
         self, gate: RunningGate, faulty_registry: FaultyRegistry, image: Image
     ) -> None:
-        """All tags share the check of the login, which follows the last 403."""
+        """All tags share the check of the credentials, which follows the last 403."""
         like_artifactory(faulty_registry)
         faulty_registry.inject(faults.slow(0.1), Kind.REFERRERS)
         report = await gate.evaluate(image.reference, snapshot(corp(SIGNED, BILL)))
@@ -134,7 +134,7 @@ class TestAbsent:
     async def test_the_login_for_a_mirror_is_not_sent_to_the_registry(
         self, faulty_registry: FaultyRegistry, image: Image
     ) -> None:
-        """The mirror redirects to the registry, which responds with 403 to the request without a login."""
+        """The mirror redirects to the registry, which responds with 403 to the request without credentials."""
         like_artifactory(faulty_registry)
         async with FaultyRegistry() as mirror:
             mirror.inject(faults.redirect(f"http://{faulty_registry.host}"))
@@ -169,7 +169,7 @@ class TestForbidden:
     async def test_a_login_revoked_during_the_lookup_is_undecided(
         self, gate: RunningGate, faulty_registry: FaultyRegistry, image: Image
     ) -> None:
-        """The image is signed. The login can read the image before the 403, but not after it."""
+        """The image is signed. The credentials can read the image before the 403, but not after it."""
         Signer(faulty_registry).sign(image, RELEASE)
         faulty_registry.inject(faults.status(403), Kind.MANIFEST, path="/sha256")
         assert outcome(await gate.evaluate(image.reference, LENIENT)) == (Verdict.WARN, ["Unauthorized"])
@@ -194,7 +194,7 @@ class TestForbidden:
     async def test_a_403_of_only_the_referrers_api_is_undecided(
         self, gate: RunningGate, faulty_registry: FaultyRegistry, image: Image
     ) -> None:
-        """The registry responds with 404 for absent tags, so its 403 says that this login may not list referrers."""
+        """The registry responds with 404 for absent tags, so its 403 says that these credentials may not list referrers."""
         Signer(faulty_registry).sign(image, RELEASE)
         faulty_registry.inject(faults.status(403), Kind.REFERRERS)
         report = await gate.evaluate(image.reference, WITH_BILL)
@@ -202,14 +202,14 @@ class TestForbidden:
 
 
 class AsAlice(Anonymous):
-    """Alice's login for every repository."""
+    """Alice's credentials for every repository."""
 
     async def find(self, repository: Repository) -> Credential | None:  # noqa: ARG002 - the protocol's
         return Credential(ALICE.name, ALICE.password)
 
 
 def refuse_stale_tokens_with_403() -> Behavior:
-    """A registry that responds with 403, and not 401, to a login that has expired."""
+    """A registry that responds with 403, and not 401, to credentials that have expired."""
 
     async def behave(call: Call) -> web.StreamResponse:
         try:
@@ -260,7 +260,7 @@ class TestExpiredLogin:
 
 
 class TestSignatureRepositories:
-    """Evidence in a repository without the image: reading a manifest from its tag list proves that the login is valid."""
+    """Evidence in a repository without the image: reading a manifest from its tag list proves the credentials valid."""
 
     async def test_absent_evidence_behind_403_is_absent(
         self, registry: EmbeddedRegistry, faulty_registry: FaultyRegistry

@@ -15,7 +15,7 @@ _PATIENCE = 20
 
 
 def answer_and_wait_for_the_end(listener: socket.socket, context: ssl.SSLContext) -> None:
-    """Answer a request, and read until TCP ends. The end of TLS is never confirmed."""
+    """Respond to a request, and read until TCP ends. The end of TLS is never confirmed."""
     with context.wrap_socket(listener.accept()[0], server_side=True) as tls:
         tls.settimeout(_PATIENCE)
         tls.recv(4096)

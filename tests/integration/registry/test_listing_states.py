@@ -68,7 +68,7 @@ def sample(count: int, answers: Sequence[Says] = USUAL, mirrors: int = 1) -> lis
 
 
 def as_read(api: Says, tag: Says) -> tuple[Says, Says]:
-    """Return what counts of the listings of a host. The API's response decides how the tag is read."""
+    """Return what is used of the listings of a host. The API's response decides how the tag is read."""
     if api in {Says.REJECTS, Says.MALFORMED} or (api not in WITH_GOOD and tag not in {*WITH_GOOD, Says.ABSENT}):
         return Says.FAILS, Says.FAILS
     return api, {Says.MALFORMED: Says.ABSENT, Says.REJECTS: Says.FAILS}.get(tag, tag)

@@ -262,7 +262,7 @@ async def test_an_identity_token_is_exchanged(token_registry: FaultyRegistry, im
 
 
 async def test_an_expired_identity_token_is_a_refused_login(token_registry: FaultyRegistry, image: Image) -> None:
-    """Token services answer 400 (RFC 6749, section 5.2)."""
+    """Token services respond with 400 (RFC 6749, section 5.2)."""
     token_registry.inject(faults.status(400, body=b'{"error":"invalid_grant"}'), Kind.TOKEN, methods=("POST",))
     credentials = Known(token_registry.host, credential=Credential("<token>", "", identity_token="expired"))
     async with transport(token_registry) as connections:

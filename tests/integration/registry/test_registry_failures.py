@@ -246,7 +246,7 @@ async def test_an_image_with_a_sha512_digest_is_resolved(registry: FaultyRegistr
 
 
 async def test_independent_requests_are_sent_simultaneously(registry: FaultyRegistry, image: Image) -> None:
-    """The first two requests are answered only after both have arrived."""
+    """The first two requests get responses only after both have arrived."""
     Signer(registry).sign(image, signing_key())
     tag, listing = asyncio.Event(), asyncio.Event()
 

@@ -171,7 +171,7 @@ async def test_a_login_search_ends_when_its_lookup_is_canceled(closed: FaultyReg
 
 
 async def test_lookups_that_wait_for_each_others_login_search_end_at_the_deadline(closed: FaultyRegistry) -> None:
-    """A lookup searches a login for a repository and waits for a second lookup's search, and vice versa. Both time out."""
+    """A lookup searches for a repository's login and waits for a second lookup's search, and vice versa. Both time out."""
     repositories = [Repository(closed.host, f"shop/{name}") for name in ("a", "b")]
     closed.inject(faults.hang(), before_authentication=True)
     async with transport(closed, limits=PATIENTLY) as connections:

@@ -36,7 +36,7 @@ def _resources(ran: CommandResult) -> list[Any]:
 
 
 def _folder(world: Signers, **kustomizations: dict[str, Any]) -> Path:
-    """Write the directory `base` with a policy without a namespace and a cluster policy, and a kustomization per directory."""
+    """Write `base` with a policy without a namespace and a cluster policy, and a kustomization per directory."""
     cluster = _documents("openshift: ")[0]
     root = world.folder / "repository"
     for name in {"base", *kustomizations}:

@@ -1,4 +1,4 @@
-"""The log of a replica that lacks the Secret with the serving certificate."""
+"""The log of a replica that is missing the Secret with the serving certificate."""
 
 import logging
 from pathlib import Path

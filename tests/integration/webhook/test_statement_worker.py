@@ -1,4 +1,4 @@
-"""A replica parses a burst of SBOMs in its worker process, and gives the same responses with a working or a broken worker."""
+"""A replica parses a burst of SBOMs in its worker process, and gives the same responses with a working or broken worker."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""A Pod with known images is answered from the caches, without a task."""
+"""A Pod with known images gets its response from the caches, without a task."""
 
 import asyncio
 from unittest import mock

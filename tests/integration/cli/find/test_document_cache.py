@@ -1,4 +1,4 @@
-"""The cache of documents saves downloads, and changes no response."""
+"""The cache of documents saves downloads, and changes no result."""
 
 import os
 import stat

@@ -1,4 +1,4 @@
-"""The answer is about the image that runs, whatever one of its documents leaves out."""
+"""The result is about the image that runs, whatever one of its documents leaves out."""
 
 import json
 from datetime import UTC, datetime
