@@ -47,7 +47,7 @@ class _Review(msgspec.Struct):
 
 
 class NoResponseError(Exception):
-    """The connection broke, or the response is not the response to the request."""
+    """The connection broke, or the response does not belong to the request."""
 
 
 @cache

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, field
 
 @dataclass(frozen=True)
 class Order:
-    """The requests to send: `rate` per second (0: as fast as possible), for `seconds`. Answers must contain `expect`."""
+    """The requests to send: `rate` per second (0: as fast as possible), for `seconds`. Responses must contain `expect`."""
 
     port: int
     path: str

@@ -1,4 +1,4 @@
-"""Measure how soon the operator has judged 3,000 Pods by a new feed of advisories: `python -m bench.new_feed`.
+"""Measure how soon the operator has evaluated 3,000 Pods against a new feed of advisories: `python -m bench.new_feed`.
 
 The Pods have 500 images, each with a signature and an SBOM of 300 npm packages. The feeds have 250,000 records, and the
 second affects 5 images. All cached evidence has expired when it arrives, as on the next day.

@@ -137,7 +137,7 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             bystander = asyncio.create_task(_bystander(replica, [known] * _BURST, first_attempt, pause=0.25))
             answers = await first_attempt
             latencies = await bystander
-            # Every request must be answered, which costs at least as much as for a known image.
+            # Every request needs a response, which costs at least as much as for a known image.
             seconds = options.millicores / 1000 * (_TIMEOUT - 0.5) - (count + len(latencies)) * answer_cost
             possible = min(max(seconds, 0) / (cost - answer_cost), count)
             verdicts, late = answers.count(True), answers.count(None) + latencies.count(math.inf)

@@ -29,7 +29,7 @@ class Panel:
     Attributes:
         empty: The text while the queries have no result. It says what that means.
         base: The color below the first of `steps`, and without a result.
-        words: Texts in place of values.
+        words: Strings in place of values.
         colors: Colors by legend, in place of the thresholds or the palette.
     """
 
@@ -392,7 +392,7 @@ def _document(panel: Panel, number: int, place: dict[str, int]) -> dict[str, Any
         "reduceOptions": {"calcs": ["last"]},
         "colorMode": "value",
         "graphMode": "none",
-        "wideLayout": False,  # otherwise a number stands closer to the next name than to its own
+        "wideLayout": False,  # otherwise a number is closer to the next name than to its own
         "textMode": "value_and_name" if panel.colors else "value",
     }
     return {

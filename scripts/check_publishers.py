@@ -62,7 +62,7 @@ class VersionFinder(RegistryClient):
             SigwardError: The tags cannot be listed, or none is a version.
         """
         versions = {}
-        registry = self._transport.endpoints.of(repository.registry)[-1]  # a mirror may lack the newest tag
+        registry = self._transport.endpoints.of(repository.registry)[-1]  # a mirror may not have the newest tag
         for tag in await self._read_at(repository, _list_tags, None, registry) or ():
             if version := _VERSION.fullmatch(tag):
                 versions[tuple(map(int, version.groups()))] = tag
@@ -72,7 +72,7 @@ class VersionFinder(RegistryClient):
 
 
 async def _list_tags(requests: RepositoryRequests) -> list[str]:
-    """Read all pages. Only the query of a link is used, so the login stays with the repository."""
+    """Read all pages. Only the query of a link is used, so the credentials stay with the repository."""
     what, query = f"tags of {requests.repository}", "?n=1000"
     tags: list[str] = []
     for _ in range(_PAGES):

@@ -1,4 +1,4 @@
-"""Generate the evidence of policies/*/tests: keys in the policies, signed images and recorded registry responds.
+"""Generate the evidence of policies/*/tests: keys in the policies, signed images and recorded registry responses.
 
 `python -m scripts.examples policies` (make examples) writes everything again with the current time. The private keys are
 discarded after the run: a user who copies the key of an example must not trust a key that is stored in the repository.

@@ -20,7 +20,7 @@ from controller.policy.predicates.licenses.texts import words
 _ADDRESS: Final = re.compile(r"https?://(?:www\.)?(.+)")
 _ELSEWHERE: Final = re.compile(r"archive\.org/|#")
 """URLs that no package names as its license: copies in archives, and links to lines of files."""
-_TITLES: Final = frozenset({"license", "licence", "lizenz", "commons"})  # codespell:ignore license
+_TITLES: Final = frozenset({"license", "licence", "lizenz", "commons"})  # codespell:ignore
 _UNTITLED: Final = frozenset({"copyright", "year", "permission", "redistribution", "redistributions"})
 """A text begins with its title if one of the former is among its first words, and none of the latter before it."""
 _SHORTEST: Final = 9
@@ -45,7 +45,7 @@ def openings(texts: Mapping[str, str]) -> dict[str, str]:
 
 
 def entries(listed: Sequence[Mapping[str, Any]], texts: Mapping[str, str]) -> Iterator[tuple[str, list[Any]]]:
-    """Each present identifier with its full name, the first words of its text, and its addresses without scheme."""
+    """Each current identifier with its full name, the first words of its text, and its addresses without scheme."""
     first = openings({one["licenseId"]: texts.get(one["licenseId"], "") for one in listed})
     addresses: dict[str, list[str]] = defaultdict(list)
     for one in listed:

@@ -29,7 +29,7 @@ class ComparisonError(Exception):
 
 
 class Outcome(Enum):
-    """The right answer for a Pod. The value names it in the table."""
+    """The right response for a Pod. The value names it in the table."""
 
     ADMITTED = "admitted"
     WARNED = "warned"

@@ -1,6 +1,6 @@
 """Runs the webhook of Sigstore's policy-controller as the peer.
 
-A real API server would take CPU time from the peer, so a read-only simulation answers. The peer runs as a replica that
+A real API server would take CPU time from the peer, so a read-only simulation responds. The peer runs as a replica that
 is not the leader: its policy is already compiled.
 """
 

@@ -24,7 +24,7 @@ def response(status: int, body: bytes, media_type: str = "application/json", hea
 
 
 class Responder(ABC):
-    """Counts requests, and answers each after `delay` seconds.
+    """Counts requests, and responds to each after `delay` seconds.
 
     `round_trips` is the longest chain of requests of which each arrived after the response to the one before.
     """

@@ -239,7 +239,7 @@ class Installation:
         return second
 
     async def command(self, name: str, *arguments: str) -> tuple[int, str, Cost]:
-        """Run a command as a person with a login for the registry. Return its exit status, output and cost."""
+        """Run a command as a person with credentials for the registry. Return its exit status, output and cost."""
         self._reset_counts()
         started, before, peak = time.monotonic(), resource.getrusage(resource.RUSAGE_CHILDREN), 0.0
         with self._process(name, *arguments, DOCKER_CONFIG=str(self._folder / "reader")) as process:

@@ -133,7 +133,7 @@ async def _with_secrets(bed: Testbed, folder: Path, chosen: set[str]) -> AsyncIt
             blobs = set(cost.traffic.blobs)
             yield await _round("round after new scans", operator, cost)
             value = f"{len(blobs & new):,} new scans, {len(blobs - new):,} others"
-            others = len(new) // 8  # they fill the room that becomes free in full Secrets
+            others = len(new) // 8  # they fill the space that becomes free in full Secrets
             is_met = new <= blobs and len(blobs - new) <= others
             yield Row("round after new scans: blobs downloaded", value, f"{len(new):,} and <= {others:,}", is_met)
         if "secrets" in chosen:

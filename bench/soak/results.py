@@ -21,7 +21,7 @@ class Miss(StrEnum):
     DENIAL = "wrong denials"
     DIGEST = "wrong or missing digests from /mutate"
     DEADLINE = "missed deadlines"
-    NO_ANSWER = "requests that a running replica did not respond"
+    NO_ANSWER = "requests that a running replica did not respond to"
 
 
 @dataclass

@@ -47,7 +47,7 @@ class Scene:
         return rate
 
     def cache_entries(self, rate: float) -> int:
-        """Return a size that new images fill three times in the warm-up, with room for the images that stay in use."""
+        """Return a size that new images fill three times in the warm-up, with space for the images that stay in use."""
         return max(int(rate / NEW_EVERY / _REPLICAS * self.warm_up / 3), 5 * len(self.traffic.pods))
 
     async def run(self, rate: float) -> None:

@@ -151,7 +151,7 @@ webhook:
   # paths of their Pod templates or images.
   customKinds: []
   # Do not send updates that leave the Pod template unchanged (Kubernetes 1.28). So scaling and labeling work while no replica
-  # answers. Sigward would admit these updates anyway.
+  # responds. Sigward would admit these updates anyway.
   skipUnchanged: true
   # Namespaces that are not checked, in addition to Sigward's own. Add the namespaces of everything that Sigward needs to start:
   # the network plugin, storage drivers (calico-system, kube-flannel, …), and a registry or mirror in this cluster that serves
@@ -184,7 +184,7 @@ webhook:
 
 pinning:
   # Replace `name:tag` in Pods with `name:tag@sha256:…`, so that the nodes run the image that was verified. While no replica
-  # answers, Pods stay unchanged. So do images in mode Audit, and those of policies with unsafeKeepTag (docs/explanation/pinning.md).
+  # responds, Pods stay unchanged. So do images in mode Audit, and those of policies with unsafeKeepTag (docs/explanation/pinning.md).
   enabled: true
   # How long the API server waits for this, in seconds (1 to 30). Keep the sum with webhook.timeoutSeconds at 30 or less: all
   # webhooks of a request share 34 seconds.

@@ -70,7 +70,7 @@ COMMANDS: Final[Mapping[str, str]] = {name: summary for group in COMMAND_GROUPS.
 _PACKAGE_COMMANDS: Final = frozenset({"batch", "demo", "find", "report", "status", "suggest", "test", "tree"})
 """The commands that are packages. They start in `command.py`."""
 _POSIX_COMMANDS: Final = frozenset({"demo", "operate", "serve", "serve-signing", "test"})
-"""The commands that need signals or handles of directories, which Windows lacks."""
+"""The commands that need signals or handles of directories, which Windows does not have."""
 _NO_SPACE_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """A full disk, a used-up quota, and a limit for the size of files."""
 

@@ -35,7 +35,7 @@ def differences(section: str, released: Items, present: Items, *, written: bool 
         released: Items of the released version.
         present: Items of this version.
         written: Whether Sigward writes these items and users read them. A later version then still writes each required
-            member, and no additional type.
+            field, and no additional type.
     """
     for name, item in released.items():
         if name not in present:
@@ -76,7 +76,7 @@ def _may_be_written(key: str, before: Any, after: Any) -> bool:
 
 
 def _contains(whole: Any, part: Any) -> bool:
-    """Whether `whole` has every member of `part`, both lists or both mappings. Different texts never match."""
+    """Whether `whole` has every field of `part`, both lists or both mappings. Different strings never match."""
     if isinstance(whole, str) or isinstance(part, str):
         return False
     if isinstance(part, dict):
@@ -85,7 +85,7 @@ def _contains(whole: Any, part: Any) -> bool:
 
 
 def _both(before: Any, after: Any) -> str:
-    """Return both values as text; of two lists or mappings only the members that differ."""
+    """Return both values as text; of two lists or mappings only the fields that differ."""
     if isinstance(before, list) and isinstance(after, list):
         before, after = [one for one in before if one not in after], [one for one in after if one not in before]
     elif isinstance(before, dict) and isinstance(after, dict):

@@ -37,12 +37,12 @@
     resources: ClusterTrustPolicy v1alpha1 spec: rules: released ["!has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')"], present ["has(self.namespaceModes) || !has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')"]
     resources: TrustPolicy v1alpha1 spec: rules: released ["!has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')"], present ["has(self.namespaceModes) || !has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')", "!has(self.namespaceModes) || size(self.namespaceModes) == 0", "!has(self.unsafeKeepTag)"]
     resources: TrustPolicy v1alpha1 spec: rules: released ["!has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')"], present ["has(self.namespaceModes) || !has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')", "!has(self.namespaceModes) || size(self.namespaceModes) == 0"]
-- reason: Every exception in Git lacks a time of creation, so this rule failed the documented hook with --strict.
+- reason: Every exception in Git does not have a time of creation, so this rule failed the documented hook with --strict.
   differences: |
     lint: exception-without-age: severity: released "Warning", present "Info"
 - reason: An exception that had expired in Git was invalid, and failed lint in every pull request.
   test: tests/integration/cli/test_exceptions_and_modes.py::test_the_exception_of_the_guide_fails_no_check_before_or_after_its_expiry
-- reason: The exception of this test lifts a policy that revokes digests, which the new lint rule revocation-avoidable reports.
+- reason: The exception of this test waives a policy that revokes digests, which the new lint rule revocation-avoidable reports.
   differences: |
     installation: writes TrustException outage: conditions: released {"LintPassed": "True"}, present {"LintPassed": "False"}
 - reason: Pods were refused until the operator had written caBundle. The upgrade that ends a break-glass starts open.
@@ -59,7 +59,7 @@
   test: tests/attacks/test_buildkit_source_replaced.py::test_a_replaced_context_is_no_source
 - reason: A commit that BuildKit fetched without checking the ref passed as this ref.
   test: tests/attacks/test_buildkit_source_replaced.py::test_a_commit_that_was_fetched_by_its_hash_has_no_ref
-- reason: A masked login made the address of a repository another address.
+- reason: Masked credentials made the address of a repository another address.
   test: tests/attacks/test_buildkit_source_replaced.py::test_a_login_is_no_part_of_the_address
 - reason: An installer with unsigned sectors at its end passed.
   test: tests/interop/release/test_executables.py::test_unsigned_sectors_after_an_installer_are_refused
@@ -131,7 +131,7 @@
   test: tests/attacks/test_blocked_image_counts_as_outage.py::test_a_deleted_tag_does_not_return_in_an_outage
 - reason: A denied digest that does not exist has the code NotFound.
   test: tests/integration/gate/test_absent_image.py::test_a_digest_that_was_never_pushed_is_not_found
-- reason: A warning has a next step, also in the member next of the JSON output.
+- reason: A warning has a next step, also in the field next of the JSON output.
   test: tests/integration/messages/test_advice_is_safe.py::test_a_warning_has_the_step_of_the_refusal_in_every_output
 - reason: Provenance that the signer's certificate contradicts is refused.
   test: tests/attacks/test_provenance_contradicts_certificate.py::test_each_claim
@@ -165,7 +165,7 @@
   test: tests/unit/policy/predicates/test_scan_kinds.py::test_a_wrapper_is_named
 - reason: A reusable workflow as a subject, without a claim about its caller, is a lint finding.
   test: tests/integration/webhook/test_reusable_workflows.py::test_only_a_claim_about_the_caller_helps
-- reason: A newer OpenVEX statement about a Go program withdraws, also if one version has no tag or the name lacks its major version.
+- reason: A newer OpenVEX statement about a Go program withdraws, also if one version has no tag or the name does not have its major version.
   test: tests/unit/policy/predicates/test_vex_products.py::test_a_newer_statement_withdraws
 - reason: An imported Kyverno rule stays enforced if any version of Kyverno enforces it.
   test: tests/attacks/test_laxer_import.py::test_a_rule_that_kyverno_enforces_stays_enforced

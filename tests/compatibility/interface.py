@@ -194,7 +194,7 @@ def _rendered(made: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def output() -> Items:
-    """Every member of the documents that `--output json` writes, by the document's kind."""
+    """Every field of the documents that `--output json` writes, by the document's kind."""
     schema = json.loads((_ROOT / "docs/reference/output.schema.json").read_text(encoding="utf-8"))
     found: Items = {}
     for kind, reference in schema["discriminator"]["mapping"].items():

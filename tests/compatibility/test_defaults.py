@@ -14,7 +14,7 @@ from tests.compatibility.schemas import Items
 
 
 def new_defaults(released: Items, present: Items) -> list[str]:
-    """Return the fields of released kinds with a default that the release lacks."""
+    """Return the fields of released kinds with a default that the release does not have."""
     return [
         name
         for name, item in present.items()

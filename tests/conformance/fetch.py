@@ -23,7 +23,7 @@ class Source(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class FetchError(Exception):
-    """A source cannot be cloned, or lacks a file."""
+    """A source cannot be cloned, or is missing a file."""
 
 
 def read_sources(path: Path) -> dict[str, list[Source]]:

@@ -37,7 +37,7 @@ def content(path: Path) -> bytes:
 
 
 def images_in(value: Any) -> list[str]:
-    """Every string in a member `image`, found by a search of the whole document."""
+    """Every string in a field `image`, found by a search of the whole document."""
     if isinstance(value, dict):
         own = [value["image"]] if isinstance(value.get("image"), str) else []
         return own + [image for inner in value.values() for image in images_in(inner)]

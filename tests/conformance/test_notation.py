@@ -112,7 +112,7 @@ class TestTimestamped:
         assert fact.valid_until == float("inf"), "a proven time holds after the certificate has expired"
 
     def test_a_timestamp_keeps_the_signature_valid_after_the_certificate_expired(self, name: str) -> None:
-        later = 2100000000.0  # 2036; the certificate ended in 2033
+        later = 2100000000.0  # 2036; the certificate expired in 2033
         assert verify(name, authority(trusted(name), revocation=Revocation.SKIP), later).claim is Claim.SIGNATURE
         with pytest.raises(Refused) as caught:
             verify(name, authority(TrustAnchors(ca=anchors(name)), revocation=Revocation.SKIP), later)

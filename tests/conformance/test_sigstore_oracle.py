@@ -125,7 +125,7 @@ def instead(value: Any, _: Any) -> Any:
 
 
 def variants(document: dict[str, Any], choose: random.Random) -> Iterator[tuple[Any, Any]]:
-    """For every element: another type, the element removed, an additional member, or a repeated first item."""
+    """For every element: another type, the element removed, an additional field, or a repeated first item."""
     for path in paths(document):
         odd = ODD_JSON if LONG else choose.sample(ODD_JSON, 1)
         for value in odd:

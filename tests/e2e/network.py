@@ -1,7 +1,7 @@
 """A TCP proxy between the processes: a connection that tests can cut, and the address of a Service with several replicas.
 
 No kube-proxy runs, so `Network` replaces it: a new connection goes to a ready endpoint, and a change of readiness
-does not affect existing connections. As for the kubelet, a replica is ready if its `/readyz` answers so.
+does not affect existing connections. As for the kubelet, a replica is ready if its `/readyz` says so.
 
 The endpoint is chosen at random, as by kube-proxy with iptables. The API server has separate connections for `/mutate` and
 `/validate`, and renews them alternately. If two replicas took turns, one of them could get no `/validate` call for minutes.

@@ -9,7 +9,7 @@ from tests.support.builders.reviews import KINDS, pod_spec, workload
 Document = dict[str, Any]
 
 PLACES: Final = ("containers", "initContainers", "volumes")
-"""Members of a pod spec with images at creation. Ephemeral containers need their subresource."""
+"""Fields of a pod spec with images at creation. Ephemeral containers need their subresource."""
 
 POINTERS: Final = {
     "containers": "/containers/0/image",
@@ -40,7 +40,7 @@ def pod(name: str, namespace: str, image: Image | str, **more: Any) -> Document:
 
 
 def spec_with(place: str, image: Image | str, other: Image | str) -> Document:
-    """A pod spec with `image` in the member `place` and `other` in its container."""
+    """A pod spec with `image` in the field `place` and `other` in its container."""
     if place == "containers":
         return pod_spec(named(image))
     if place == "initContainers":

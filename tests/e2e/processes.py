@@ -97,6 +97,6 @@ def until(condition: Callable[[], bool], description: str, log: Path | None = No
 def pause(began: float) -> None:
     """Sleep between two attempts of a wait that began at this monotonic time.
 
-    The pause grows, because most attempts start kubectl, which takes the CPU from the process that the test waits for.
+    The delay grows, because most attempts start kubectl, which takes the CPU from the process that the test waits for.
     """
     time.sleep(min(0.05 + (time.monotonic() - began) / 5, 1.0))

@@ -1,6 +1,6 @@
-"""Resource definitions for both kinds of reports, with the members that Sigward writes.
+"""Resource definitions for both kinds of reports, with the fields that Sigward writes.
 
-Names, types, allowed values and required members come from:
+Names, types, allowed values and required fields come from:
 https://github.com/openreports/reports-api/blob/6e36367da1fba084d29385a3685ced74809ead6e/apis/openreports.io/v1alpha1/report_types.go
 https://github.com/kyverno/kyverno/blob/19b26c8b5d1eaa5b35abb60cfcd3d1b73bbb4faa/config/crds/policyreport/wgpolicyk8s.io_policyreports.yaml
 """

@@ -86,7 +86,7 @@ class Day:
     Attributes:
         folder: The working directory.
         steps: The text of each step that is still to be followed.
-        values: Replaces texts of the page, such as the example of a digest. `registry.example.com` is preset.
+        values: Replaces strings of the page, such as the example of a digest. `registry.example.com` is preset.
         edits: A function for each block `diff` that is still to be followed.
     """
 

@@ -257,7 +257,7 @@ def test_pods_start_only_when_the_secret_has_arrived_and_the_image_passes(privat
     until(lambda: refused() == {"late", "never", "unsigned"}, "the refusals of all Pods")
     assert pod_images(private) == set()
     private.cluster.apply(pull_secret(private, "late"))
-    private.kubectl("annotate", "replicasets", "--all", "retry=now")  # ends the controller's growing pause
+    private.kubectl("annotate", "replicasets", "--all", "retry=now")  # ends the controller's backoff
     until(lambda: refused() == {"never", "unsigned"}, "the end of one refusal")
     wait_for_pods(private, late)
     private.refuse("unsigned", unsigned, imagePullSecrets=of("late"))

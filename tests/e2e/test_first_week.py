@@ -207,7 +207,7 @@ def enforce(week: Week, operator: Operator) -> None:
 
 
 def refused_restart(week: Week, operator: Operator) -> None:
-    """The exception ends before the image is signed."""
+    """The exception expires before the image is signed."""
     billing = week.billing
     billing.cluster.apply(workload_object("CronJob", "billing", pod_spec(named(week.images[0])), "report"))
     week.start_pods("billing", "app=app-0")

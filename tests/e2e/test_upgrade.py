@@ -147,7 +147,7 @@ class Traffic:
             yield
 
     def check(self) -> None:
-        """Wait for 10 additional answers per kind of Pod. All responses so far must be correct."""
+        """Wait for 10 additional responses per kind of Pod. All responses so far must be correct."""
         loads = (self.signed, self.unsigned, self.excepted)
         enough = [load.answers + 10 for load in loads]
         until(lambda: all(load.answers >= least for load, least in zip(loads, enough, strict=True)), "more answers")

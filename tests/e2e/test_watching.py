@@ -226,7 +226,7 @@ def test_a_namespace_missing_from_the_watch_is_requested_from_the_api_server(sho
         assert message.returncode != 0
         assert "namespace" in message.stderr
         assert "policy corp" in message.stderr
-    until(lambda: shop.cluster.apply(pod("web", name, bad), check=False).returncode == 0, "it is not a prod")
+    until(lambda: shop.cluster.apply(pod("web", name, bad), check=False).returncode == 0, "it is not prod")
     shop.kubectl("delete", "namespace", name, "--wait=false")
 
 

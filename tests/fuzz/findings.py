@@ -14,7 +14,7 @@ SECONDS_PER_INPUT: Final = 2.0
 
 
 class TooSlow(BaseException):
-    """An input took more than its CPU time. It is no `Exception`, so that no parser catches it."""
+    """An input took more than its CPU time. It is not an `Exception`, so that no parser catches it."""
 
 
 class Findings:
@@ -31,7 +31,7 @@ class Findings:
                 signal.setitimer(signal.ITIMER_PROF, self._seconds)
                 read(data)
             except (Invalid, Refused) as error:
-                str(error).encode()  # the message goes into logs and answers
+                str(error).encode()  # the message goes into logs and responses
             finally:
                 signal.setitimer(signal.ITIMER_PROF, 0)
         except STOP_EXCEPTIONS:

@@ -246,7 +246,7 @@ def timestamp_seeds() -> list[bytes]:
     return [tsa.stamp(MANIFEST), tsa.token(MANIFEST, stamp_spec=full)]
 
 
-# Revocation. Most of a response is read only if its signature is valid, so the changed answer is signed again.
+# Revocation. Most of a response is read only if its signature is valid, so the changed response is signed again.
 
 
 def _signed_again(signed: bytes) -> bytes:

@@ -19,7 +19,7 @@ _SECONDS: Final = 300
 
 @dataclass(frozen=True)
 class Image:
-    """An unpacked image. `config` is the member `config` of its configuration."""
+    """An unpacked image. `config` is the field `config` of its configuration."""
 
     root: Path
     config: Mapping[str, Any]

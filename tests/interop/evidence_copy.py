@@ -55,7 +55,7 @@ class Piece:
         return str(statement["predicateType"])
 
     def with_envelope(self, **changes: object) -> "Piece":
-        """Return a copy with changed members of the envelope."""
+        """Return a copy with changed fields of the envelope."""
         envelope = {**self.envelope, **changes}
         document = {**json.loads(self.content), "dsseEnvelope": envelope} if self.in_bundle else envelope
         return replace(self, content=json.dumps(document).encode())
@@ -136,7 +136,7 @@ def pieces(image: PushedImage) -> Iterator[Piece]:
 def attach(image: PushedImage, artifact_type: str, layer_type: str, content: bytes, **changes: object) -> None:
     """Attach a file as ORAS does: a manifest of that artifact type, an empty config, a layer with a title.
 
-    `changes` replace members of the manifest.
+    `changes` replace fields of the manifest.
     """
     repository = image.repository
     title = {"org.opencontainers.image.title": "file"}
@@ -164,7 +164,7 @@ def _copy_tag(source: PushedImage, target: PushedImage, suffix: str, edit: Edit)
 
 
 def put_tag(image: PushedImage, suffix: str, kept: Sequence[Piece], like: Mapping[str, Any] | None = None) -> None:
-    """Store pieces under a cosign tag of the image. `like` is a manifest to copy the remaining members from."""
+    """Store pieces under a cosign tag of the image. `like` is a manifest to copy the remaining fields from."""
     manifest = dict(like or {"schemaVersion": 2, "mediaType": OCI_MANIFEST})
     config = json.dumps({"rootfs": {"type": "layers", "diff_ids": [sha256(piece.content) for piece in kept]}}).encode()
     manifest["config"] = _stored(image.repository, Piece(OCI_CONFIG, config, {}))

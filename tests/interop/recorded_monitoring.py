@@ -165,7 +165,7 @@ def _panels() -> Any:
 
 
 def _rule_at(rule: Mapping[str, Any], recording: str, changed_at: int) -> dict[str, Any]:
-    """Return a rule that fires at present if `rule` has fired in any minute after the change."""
+    """Return a rule that fires now if `rule` has fired in any minute after the change."""
     expression, minutes = f"({rule['expr']})", int(rule.get("for", "0m").removesuffix("m"))
     has_lasted = f"{expression} and count_over_time({expression}[{60 * minutes + 30}s:1m]) > {minutes}"
     return {

@@ -115,7 +115,7 @@ async def test_the_command_signs_the_name_of_the_image(user: User) -> None:
     else:
         assert refusal.codes == {"signed": "NameNotSigned"}
     flags = refusal.message.partition("\n  cosign sign ")[2].partition(" --key KEY IMAGE")[0].split()
-    user.cosign.sign(image.by_digest, user.key, user.storage, None, *flags)  # the last value of a flag counts
+    user.cosign.sign(image.by_digest, user.key, user.storage, None, *flags)  # the last value of a flag applies
     assert (await user.ask(image, require)).allowed
 
 

@@ -13,7 +13,7 @@ from tests.support.builders.clusters import LARGE, ORDINARY, Size
 
 
 async def measured(size: Size, shared_bytes: int, folder: Path, *chosen: str) -> dict[str, str]:
-    """Check the budgets of the chosen rows, and return their values. Pauses are short, and timeouts long."""
+    """Check the budgets of the chosen rows, and return their values. Delays are short, and timeouts long."""
     timeouts = dict.fromkeys(("objectTimeout", "clusterTimeout", "connectTimeout", "readTimeout", "followTimeout"), "60s")
     lease = {"leaseRetry": "200ms", "leaseRenewDeadline": "100s", "leaseDuration": "150s"}
     settings = {

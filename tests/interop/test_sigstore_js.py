@@ -269,7 +269,7 @@ OPTIONAL_FOR_SIGWARD: Final[tuple[tuple[Place, frozenset[str]], ...]] = (
     # In a bundle 0.1 the promise is enough. Sigward ignores a proof without a checkpoint.
     ((MATERIAL, "tlogEntries", 0, "inclusionProof", "checkpoint"), frozenset({"bundle 0.1"})),
 )
-"""Members that only the JavaScript verifier requires, with the shapes that Sigward accepts without them."""
+"""Fields that only the JavaScript verifier requires, with the shapes that Sigward accepts without them."""
 
 
 def is_optional(shape: str, path: Place) -> bool:

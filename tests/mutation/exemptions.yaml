@@ -153,7 +153,7 @@ controller/policy/predicates/scans/trivy.py:
 controller/policy/predicates/scans/vex_matching.py:
   - function: _is_other_program
     checks: ["occurrence.program is None"]
-    reason: "`match_package` never responds NO for an unknown package, so the result is the same."
+    reason: "`match_package` never returns NO for an unknown package, so the result is the same."
 controller/policy/predicates/validations.py:
   - function: check_rule
     checks: ["rule.message"]

@@ -25,7 +25,7 @@ class Answers:
     Attributes:
         admitted: The images of the admitted Pods.
         denied: Sigward's messages.
-        errors: The remaining answers.
+        errors: The remaining responses.
     """
 
     image: Image

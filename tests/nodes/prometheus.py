@@ -33,7 +33,7 @@ class Prometheus:
 
 @contextmanager
 def running(cluster: Cluster, folder: Path) -> Iterator[Prometheus]:
-    """Scrape the API server, and the endpoints that the chart's ServiceMonitor selects at present."""
+    """Scrape the API server, and the endpoints that the chart's ServiceMonitor currently selects."""
     rules = yaml.safe_load((ROOT / "charts/sigward/files/alerts.yaml").read_text(encoding="utf-8"))
     for group in rules["groups"]:
         for rule in group["rules"]:

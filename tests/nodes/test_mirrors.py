@@ -110,7 +110,7 @@ def test_the_guide_protects_pods_behind_a_rewriting_webhook(
     policy["spec"] |= {"match": {"images": [f"{ORIGIN}/shop/**"]}, "revoked": {"digests": [revoked.digest]}}
     cluster.apply(policy)
 
-    # The mirror alone answers, so an unsigned image is refused for certain.
+    # The mirror alone responds, so an unsigned image is refused for certain.
     follow_guide("A pull-through cache", "A cluster without internet access")
     quickstart.wait_for_answer(cluster, original(unsigned), 'no signature by "me"')
 

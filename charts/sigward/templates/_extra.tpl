@@ -1,4 +1,4 @@
-{{/* The documents of extraObjects, as a JSON list of texts. */}}
+{{/* The documents of extraObjects, as a JSON list of strings. */}}
 {{- define "sigward.extraDocuments" -}}
 {{- $documents := list -}}
 {{- range .Values.extraObjects -}}

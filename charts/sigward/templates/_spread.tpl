@@ -25,7 +25,7 @@ labelSelector:
 matchLabelKeys: [pod-template-hash]
 {{- end }}
 
-{{/* The label for zones, if the platform sets it on every node. On a node that lacks the label of one constraint, the scheduler ignores all. */}}
+{{/* The label for zones, if the platform sets it on every node. On a node that does not have the label of one constraint, the scheduler ignores all. */}}
 {{- define "sigward.zoneOfEveryNode" -}}
 {{ if has (include "sigward.platform" .) (list "eks" "gke" "gke-autopilot" "aks") }}topology.kubernetes.io/zone{{ end }}
 {{- end }}

@@ -11,7 +11,7 @@ metadata:
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
   {{- if semverCompare ">=1.27-0" .Capabilities.KubeVersion.Version }}
-  # A replica that is not ready answers no requests, so it must not block draining a node.
+  # A replica that is not ready serves no requests, so it must not block draining a node.
   unhealthyPodEvictionPolicy: AlwaysAllow
   {{- end }}
   selector:

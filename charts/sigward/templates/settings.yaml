@@ -17,7 +17,7 @@ data:
   {{- end }}
   webhooks.yaml: |
     {{- if eq (.Values.platform | default "") "gke-autopilot" }}
-    {{- /* Autopilot adds its own namespaces to the selector of every mutating webhook. That is not a drift. */}}
+    {{- /* Autopilot adds its own namespaces to the selector of every mutating webhook. That is not drift. */}}
     {{- $expected := include "sigward.webhooks" . | fromYaml }}
     {{- range $expected.MutatingWebhookConfiguration }}{{ $_ := set . "platformMayExclude" (list "gke-*" "gkebackup" "gmp-system" "kube-system") }}{{ end }}
     {{- toYaml $expected | nindent 4 }}

@@ -1,4 +1,4 @@
-"""`sigward check`: prove that the API server reaches the webhook. The chart runs it after an installation or upgrade.
+"""`sigward check`: verify that the API server reaches the webhook. The chart runs it after an installation or upgrade.
 
 The check is a dry run that creates an invalid TrustPolicy: only a working webhook denies it. A first installation does not
 send images to the webhook until this check has passed, so that a broken installation cannot block the cluster.

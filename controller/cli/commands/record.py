@@ -123,7 +123,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     with waiting_notice("the registries"):
         recorder, reports = asyncio.run(_record(images, arguments, settings, policies, compile_with))
-    # A record with an unanswered request would be incomplete. A definite answer, such as "not found", is recorded.
+    # A record with an unanswered request would be incomplete. A definite response, such as "not found", is recorded.
     if recorder.unanswered:
         source = f"{len(recorder.unanswered)} lookups"
         raise Undecided(Code.REGISTRY_ERROR, f"nothing was recorded: {recorder.unanswered[0]}", source=source)

@@ -35,7 +35,7 @@ def where_trusted(arguments: argparse.Namespace) -> int:
 
 
 def without_key(arguments: argparse.Namespace) -> int:
-    """Print what gets worse without a key, and return the exit status.
+    """Print what would be refused or lose a check without a key, and return the exit status.
 
     Raises:
         SigwardError: The flags, the key or the cluster cannot be used.

@@ -132,7 +132,7 @@ def _field_problem(allowed: _AllowedFields, fields: Mapping[str, Any]) -> Reason
 
 
 def _is_valid_value(name: str, content: object) -> bool:
-    """Whether the value of a field is a text. `signature` may also be a list of at least one text."""
+    """Whether the value of a field is a string. `signature` may also be a list of at least one string."""
     if name == "signature" and isinstance(content, list):
         return len(content) > 0 and all(_is_text(item) for item in content)
     return _is_text(content)

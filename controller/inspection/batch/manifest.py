@@ -119,7 +119,7 @@ def _parse_entry(position: int, value: Any) -> Entry:
     """Parse the entry at this position of `artifacts`.
 
     Raises:
-        Invalid: It is not an object, lacks a required field, or has a value that is not text.
+        Invalid: It is not an object, is missing a required field, or has a value that is not a string.
     """
     field = f"artifacts[{position}]"
     if not isinstance(value, dict):

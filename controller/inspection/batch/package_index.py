@@ -1,7 +1,7 @@
 """Fetch the attestations of a package from a package index, such as PyPI or the npm registry.
 
 An *entry* is an object in the JSON file of `sigward batch`. It names a package to verify, and the URL of the index. That URL
-may contain a login, which must not reach another host. So no redirect is followed, and no link to a different host.
+may contain credentials, which must not reach another host. So no redirect is followed, and no link to a different host.
 Python: https://packaging.python.org/specifications/simple-repository-api/. npm: https://github.com/npm/registry.
 """
 
@@ -56,7 +56,7 @@ class PackageIndex:
         if (url.scheme, url.host, url.port) != (page.scheme, page.host, page.port):
             message = f"{self._name} has the provenance at another address; download it and name it in signature"
             raise Undecided(Code.ADDRESS_NOT_ALLOWED, message, found=url.host or "")
-        # The link is on the index's own host, so it may get the login from the index's URL.
+        # The link is on the index's own host, so it may get the credentials from the index's URL.
         url = url.with_user(page.user).with_password(page.password)
         return [await self._get_json(url, "application/vnd.pypi.integrity.v1+json, application/json")]
 

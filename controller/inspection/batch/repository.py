@@ -29,7 +29,7 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     has_whitespace = revision.split() != [revision]
     if has_whitespace:
         raise Invalid(Code.INVALID_MANIFEST, "not the name of a tag or commit", found=repr(tag or commit))
-    # git answers "ID TYPE SIZE", or "NAME missing".
+    # git prints "ID TYPE SIZE", or "NAME missing".
     header = _cat_file(path, "--batch-check", revision, timeout).split()
     if len(header) != _HEADER_WORDS:
         raise Refused(Code.NOT_FOUND, f"the repository has no {'tag' if tag else 'commit'} {tag or commit}")
@@ -39,7 +39,7 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
         raise no_signature_error("a lightweight tag")
     if int(size) > limits.signature_bytes:
         raise Refused(Code.LIMIT_EXCEEDED, "the git object is too long", expected=f"at most {limits.signature_bytes} bytes")
-    # With `--batch`, git answers with the header line, the content of the object, and a newline.
+    # With `--batch`, git prints the header line, the content of the object, and a newline.
     _, _, content = _cat_file(path, "--batch", object_id.decode(), timeout).partition(b"\n")
     raw = content[:-1]
 

@@ -83,7 +83,7 @@ class Purpose(Enum):
     RUNNING = auto()
     """Which running workloads would be refused? Idle workloads are kept apart."""
     KEY_REMOVAL = auto()
-    """What gets worse without a key? This includes idle workloads and all AdvisoryFeeds, which the caller fetches."""
+    """What would be refused or lose a check without a key? This includes idle workloads and all AdvisoryFeeds, which the caller fetches."""
     REPORT = auto()
     """What is the state of all workloads?"""
     FIND = auto()
@@ -250,7 +250,7 @@ def _inventory(
     environment = sources.environment
     policies = policies or compile_policies((), 1, settings.limits)
     predicts_cluster = purpose not in {Purpose.VERIFY, Purpose.SUGGEST}
-    # Commands deny an image that no policy matches by default, but a cluster admits it. The cluster's own setting counts
+    # Commands deny an image that no policy matches by default, but a cluster admits it. The cluster's own setting applies
     # only with its own policies: one of these may match an image that the given policies do not.
     is_decided = (
         environment.has_settings_file or environment.sets_unmatched or (has_installed and not sources.names_policies)

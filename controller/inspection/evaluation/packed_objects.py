@@ -34,7 +34,7 @@ class _PackedObject(Mapping[str, Any]):
         return len(_unpack(self._content, self._sample))
 
 
-@lru_cache(maxsize=1)  # the members of an object are read one after the other
+@lru_cache(maxsize=1)  # the fields of an object are read one after the other
 def _unpack(content: bytes, sample: bytes) -> dict[str, Any]:
     value: dict[str, Any] = json.decode(zlib.decompressobj(zdict=sample).decompress(content))
     return value

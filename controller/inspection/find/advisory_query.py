@@ -31,7 +31,7 @@ from controller.policy.predicates.sbom.package_lists import PackageList
 
 
 class Records(Struct, frozen=True):
-    """A feed, notes about what it lacks, and the identifiers of the user's own records that cannot match.
+    """A feed, notes about what it does not have, and the identifiers of the user's own records that cannot match.
 
     `unread` describes records that exist, but were not given.
     """

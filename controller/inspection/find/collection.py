@@ -53,10 +53,10 @@ class SearchTools(Struct, frozen=True):
 
 
 class DocumentCollection:
-    """The answers of the documents of one image. `origin` is the image's name after remapping.
+    """The results of the documents of one image. `origin` is the image's name after remapping.
 
     Attributes:
-        by_digest: The answers by the index or platform that their documents are attested for.
+        by_digest: The results by the index or platform that their documents are attested for.
         unread: The errors that may have hidden additional documents.
     """
 
@@ -176,7 +176,7 @@ class DocumentCollection:
                 self._untrusted_ids.add(skipped.holder)
 
     def _search_piece(self, location: SearchLocation, piece: VerifiedPiece) -> None:
-        """Record the answers of one signature, attestation or stored document in `by_digest`.
+        """Record the results of one signature, attestation or stored document in `by_digest`.
 
         Evidence without a trusted signer is searched only with `--unverified`. Otherwise it is counted in `ignored`.
         """

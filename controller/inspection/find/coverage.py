@@ -1,6 +1,6 @@
 """Decide which platforms of an image its documents describe, and what remains unknown. No I/O.
 
-`sigward find` may respond "not found" only for an image that was searched completely: every platform has a usable document
+`sigward find` may report "not found" only for an image that was searched completely: every platform has a usable document
 (an SBOM, scan or provenance), and nothing that may hold an additional document is unread.
 
 A *hit* is a match of the user's query, such as a package. A document with a `problem` is not usable: its hits are shown, but
@@ -37,7 +37,7 @@ class UnknownPart(NamedTuple):
 
 
 class SearchedImage(Struct):
-    """The answer for an image.
+    """The result for an image.
 
     Attributes:
         digest: The digest, if it is known.
@@ -95,7 +95,7 @@ class ImageManifests(Struct, frozen=True):
 def assess_coverage(
     manifests: ImageManifests, by_digest: Mapping[Digest, Sequence[SearchedDocument]], missing_reason: Reason
 ) -> SearchedImage:
-    """Return the answer for an image, from the documents by the digest (index or platform) that they are attached to.
+    """Return the result for an image, from the documents by the digest (index or platform) that they are attached to.
 
     `missing_reason` is the reason to give for a platform without a usable document.
     """

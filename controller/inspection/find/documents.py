@@ -1,10 +1,10 @@
-"""Turn the verified evidence for a digest into the answers of its documents, for `sigward find`. No I/O.
+"""Turn the verified evidence for a digest into the results of its documents, for `sigward find`. No I/O.
 
 A document is an SBOM, a scan or provenance. A hit is something in it that matches the query, such as a package. A hit is
 reported if any authority (trusted signer) of a matching policy signed the document.
 
 The absence of a hit needs more. If a policy requires SBOMs by the authority `builder`, an SBOM by its authority `developer`
-does not prove that a package is absent. That SBOM is still searched, but its answer gets a `problem`.
+does not prove that a package is absent. That SBOM is still searched, but its result gets a `problem`.
 """
 
 from collections.abc import Iterator
@@ -51,7 +51,7 @@ class DocumentTrust(Struct, frozen=True):
 
 
 class SearchedDocument(Struct, frozen=True):
-    """The answer of a document or signature.
+    """The result of a document or signature.
 
     Attributes:
         answer: The hits.
@@ -75,7 +75,7 @@ class SearchedDocument(Struct, frozen=True):
         return self.problem is not None and not is_inconclusive(self.problem)
 
     def of_build_stage(self) -> "SearchedDocument":
-        """Return the answer for the SBOM of a build stage. Its packages may be compiled or bundled into the image."""
+        """Return the result for the SBOM of a build stage. Its packages may be compiled or bundled into the image."""
         remark = f"in the build stage {self.answer.title.removeprefix('sbom-')[:80]}".strip()
         hits = tuple(replace(hit, text=f"{hit.text} ({remark})", is_in_stage=True) for hit in self.answer.hits)
         problem = self.problem or inconclusive_reason("it describes a build stage, and not the image")
@@ -115,7 +115,7 @@ class TrustedSigners:
                 self._accepted_by_requirements.update(_accepted_trust(query, policy))
         # Only the revocations of cluster policies apply to all policies. As in admission, a namespace's own policy must
         # not hide the documents that another policy trusts. `policies.all` also has the matching policies that fail without
-        # evaluation: their revocations count, too.
+        # evaluation: their revocations apply, too.
         self._revoked_by_cluster = revoked_by(policy for policy in policies.all if policy.is_cluster)
 
     @property
@@ -129,7 +129,7 @@ class TrustedSigners:
         return frozenset(kind for _, authority in self._authorities for kind in authority.uses)
 
     def documents(self, findings: Findings, signature_repository: Repository | None) -> Iterator[SearchedDocument]:
-        """Yield the answers of the trusted documents.
+        """Yield the results of the trusted documents.
 
         `signature_repository` is None for evidence in the image's repository. Evidence from a separate repository is
         used only for the policies that list this repository in `signatureRepositories`.
@@ -154,7 +154,7 @@ class TrustedSigners:
                 yield from _revoked_hits(self._query, findings, policy, authority, revoked)
 
     def _document_of_fact(self, fact: Verified, trust: DocumentTrust) -> SearchedDocument | None:
-        """Return the answer of a verified signature or attestation; None if the query does not ask for its type."""
+        """Return the result of a verified signature or attestation; None if the query does not ask for its type."""
         query, signer = self._query, fact.signer
         if isinstance(query, SignerQuery):
             return SearchedDocument(query.read_signer(signer, trust.authority), signer=signer.name, trust=trust)
@@ -166,7 +166,7 @@ class TrustedSigners:
             problem = inconclusive_reason(
                 f"no requirement accepts it from {trust.authority} with storedAs {trust.stored_as}"
             )
-        # The authority has run the query while it verified the document (`_with_query`), and left the answer in `content`.
+        # The authority has run the query while it verified the document (`_with_query`), and left the result in `content`.
         answer = fact.content[0] if fact.content else QueryAnswer()
         return SearchedDocument(answer, problem, signer.name, trust, fact.subject_hashes, fact.platform_hashes)
 

@@ -91,7 +91,7 @@ class ImageQuery:
             self._names.add(_ImageName(str(reference.repository), reference.tag if has_tag else None, typed))
 
     def check_arguments(self, images: Sequence[str]) -> None:
-        """Refuse `--image A B`, which searches for A in B. Its answer would seem to say that neither runs.
+        """Refuse `--image A B`, which searches for A in B. Its result would seem to say that neither runs.
 
         Raises:
             Invalid: The query has only names, and none of them matches an argument.
@@ -109,7 +109,7 @@ class ImageQuery:
         raise Invalid(Code.INVALID_USAGE, problem, field="IMAGE", expected=expected)
 
     def read_names(self, target: SearchTarget) -> SearchedImage:
-        """Compare the name in the workload, and the digests that it and its node state. The registry may lack the image."""
+        """Compare the name in the workload, and the digests that it and its node state. The registry may not have the image."""
         try:
             written = Reference.parse(target.running.written if target.running else target.image)
             names = {str(name.repository) for name in (written, self._settings.origin(written))}

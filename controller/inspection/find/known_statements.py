@@ -38,7 +38,7 @@ class KnownStatements:
         self._reader = f"{__version__} {Digest.of(limits.model_dump_json().encode())}"
 
     def is_of_other_type(self, attachment: Attachment) -> bool:
-        """Whether it is a statement that cannot respond to the query, whoever has signed it."""
+        """Whether it is a statement that cannot match the query, whoever has signed it."""
         predicate_type = self._cache.read_record(f"type {self._reader} {attachment.blob}", str)
         return predicate_type is not None and not self._query.matching_type(predicate_type)
 

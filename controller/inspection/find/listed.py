@@ -1,4 +1,4 @@
-"""Read only the members that a query compares, from any document. No I/O.
+"""Read only the fields that a query compares, from any document. No I/O.
 
 The readers of policies refuse a document with a defect, because it cannot show that something is absent. It can still show
 that something is there. So these functions check nothing, skip every value of another form, and never raise an error.
@@ -14,7 +14,7 @@ from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.scans.model import ScanFinding, parse_severity, texts_under
 
 _PACKAGE_LISTS: Final = ("components", "packages", "artifacts", "@graph")
-"""The members with packages in CycloneDX, SPDX 2, Syft's JSON and SPDX 3."""
+"""The fields with packages in CycloneDX, SPDX 2, Syft's JSON and SPDX 3."""
 
 
 def document(value: Any) -> Mapping[str, Any]:

@@ -59,7 +59,7 @@ class PackageTable(Struct, frozen=True):
             Invalid: The cells do not fit the header.
         """
         cells = _cells(row, self.separator)
-        # Only the last column may contain the separator without quotes. A row may lack cells at its end.
+        # Only the last column may contain the separator without quotes. A row may be missing cells at its end.
         if self.versions == self.columns - 1 and cells[self.columns :]:
             cells[self.versions :] = [", ".join(cells[self.versions :])]
         if not self.versions < len(cells) <= self.columns or not cells[self.versions]:

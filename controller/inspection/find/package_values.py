@@ -237,7 +237,7 @@ def _refuse_other_things(text: str) -> None:
 
 
 def _is_name(name: str) -> bool:
-    """Whether a text is the name of a single package, without a version."""
+    """Whether a string is the name of a single package, without a version."""
     if not _NAME.fullmatch(name) or name.endswith("/") or package_urls.parse_purl(f"pkg:generic/{name}") is None:
         return False
     return not entry_mistakes.has_version_in_name(DeniedPackage.parse(f"pkg:generic/{name}", "--package"))
@@ -263,7 +263,7 @@ def _with_versions(url: str, versions: str) -> DeniedPackage:
 
 
 def _entries_of_url(text: str) -> tuple[DeniedPackage, ...]:
-    """Return the entry for a package URL. If it lacks its namespace, add an entry for every namespace."""
+    """Return the entry for a package URL. If it does not have its namespace, add an entry for every namespace."""
     entry = DeniedPackage.parse(text, "--package")
     if entry_mistakes.has_mistaken_type(entry):
         raise _invalid("has an unknown type", f"{entry_mistakes.corrected_name(entry)}, or only the name", text)

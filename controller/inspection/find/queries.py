@@ -68,7 +68,7 @@ class Hit(Struct, frozen=True):
 
 
 class QueryAnswer(Struct, frozen=True):
-    """The answer of a document.
+    """The result of a document.
 
     Attributes:
         hits: The packages, licenses, vulnerabilities, sources or signers that match.
@@ -102,7 +102,7 @@ def is_inconclusive(reason: Reason) -> bool:
 
 
 class PredicateQuery(ABC):
-    """A question to the documents of some predicate types. `read` returns its answer as `content=(QueryAnswer,)`.
+    """A question to the documents of some predicate types. `read` returns its result as `content=(QueryAnswer,)`.
 
     Attributes:
         document: The name of such a document in messages.
@@ -120,7 +120,7 @@ class PredicateQuery(ABC):
 
     @cached_property
     def fingerprint(self) -> str:
-        """A text that identifies the flag and its values. It keeps the cached answers of different queries apart."""
+        """A string that identifies the flag and its values. It keeps the cached results of different queries apart."""
         return hashlib.sha256(repr((type(self).__name__, self.values)).encode()).hexdigest()
 
     def matching_type(self, predicate_type: str) -> str:
@@ -224,7 +224,7 @@ class SourceQuery(PredicateQuery):
         except Refused as error:  # the source can still match
             build, problem = Build.parse(_with_any_builder(predicate)), error.reason
         source = source_of(build)
-        # If the provenance names no source, `source_of` returns a text that says why.
+        # If the provenance names no source, `source_of` returns a string that says why.
         if isinstance(source, str):
             return ReadResult(problem or inconclusive_reason(f"the provenance names no source: {source[:200]}"))
         repository = _host_and_path(source.repository)

@@ -44,7 +44,7 @@ class SbomPackages(Struct, frozen=True):
 
     @classmethod
     def of(cls, predicate: Any, context: ReadContext, limits: Limits) -> Self | None:
-        """Return None for an SBOM with a defect, or by ko. Its answer depends on more than its components."""
+        """Return None for an SBOM with a defect, or by ko. Its result depends on more than its components."""
         rule = SbomRule((_ANY_ENTRY,), LicenseLists(), requires_supplier=False, max_components=limits.sbom_components)
         try:
             result = rule.read(predicate, context)

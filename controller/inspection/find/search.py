@@ -2,10 +2,10 @@
 
 A target is an image with the policies that match it (`targets.py`). In a running Pod it has two names: the name in
 the spec, and the digest that the kubelet reported. They may differ because the tag has moved, or because the node reported
-a platform of the index in the spec. `sigward find` must respond for the image that runs. Two digests are the same image if
+a platform of the index in the spec. `sigward find` must report on the image that runs. Two digests are the same image if
 their image configurations are the same.
 
-To search an image is to read its *documents*, such as SBOMs or vulnerability scans. The *answer* (`SearchedImage`) has these
+To search an image is to read its *documents*, such as SBOMs or vulnerability scans. The *result* (`SearchedImage`) has these
 documents, and the reasons why parts of the image are unknown.
 """
 
@@ -41,7 +41,7 @@ _TIMED_OUT: Final = Reason(Code.DEADLINE, "no response within --timeout")
 
 
 class ImageSearch:
-    """Answers a query for images. `time_limit` (seconds) applies per image."""
+    """Runs a query for images. `time_limit` (seconds) applies per image."""
 
     def __init__(
         self,
@@ -54,7 +54,7 @@ class ImageSearch:
         unverified: bool,
     ) -> None:
         self._query = query
-        cache = None if isinstance(query, ImageQuery) else cache  # its answer depends on which manifests still exist
+        cache = None if isinstance(query, ImageQuery) else cache  # its result depends on which manifests still exist
         self._source = CachingSource(source, cache, settings.limits) if cache else source
         self._settings = settings
         self._time_limit = time_limit
@@ -164,7 +164,7 @@ class ImageSearch:
         return image
 
     async def _search_running(self, target: SearchTarget, reference: Reference, caller: Caller) -> SearchedImage:
-        """Search the image of a target, and then check that answer against the digest that the kubelet has reported.
+        """Search the image of a target, and then check that result against the digest that the kubelet has reported.
 
         A node that has pulled the same image configuration under several digests may report any of them.
         """
@@ -184,7 +184,7 @@ class ImageSearch:
             reported_name = Reference.parse(running.with_digest(running.reported))
             return await self._compare_with_reported(target, reported_name, manifests, image, caller)
         # The second name does not exist: the tag was deleted, or the node has the digest from another registry. So there is
-        # nothing additional to search.
+        # nothing else to search.
         except Refused:
             return image
         except Undecided as error:
@@ -198,7 +198,7 @@ class ImageSearch:
         reported_answer: SearchedImage,
         caller: Caller,
     ) -> SearchedImage:
-        """Complete the answer for the reported digest with the documents of the spec's image, if that is the same image."""
+        """Complete the result for the reported digest with the documents of the spec's image, if that is the same image."""
         in_spec = await self._read_manifests(target, spec_name, caller)
         if not _are_distinct_and_comparable(in_spec, reported):
             return reported_answer
@@ -219,7 +219,7 @@ class ImageSearch:
         spec_answer: SearchedImage,
         caller: Caller,
     ) -> SearchedImage:
-        """Return the answer for the spec's image, unless the reported digest is a different image. Then search that."""
+        """Return the result for the spec's image, unless the reported digest is a different image. Then search that."""
         reported = await self._read_manifests(target, reported_name, caller)
         if _are_distinct_and_comparable(in_spec, reported) and reported.configs.isdisjoint(in_spec.configs):
             return await self._search_once(target, reported_name, reported, caller)
@@ -280,7 +280,7 @@ class ImageSearch:
 
 
 def _with_unknown(image: SearchedImage, reasons: Sequence[Reason]) -> SearchedImage:
-    """Return a copy of the answer, with additional reasons why the whole image is unknown."""
+    """Return a copy of the result, with additional reasons why the whole image is unknown."""
     return replace(image, unknown=image.unknown + [UnknownPart(WHOLE_IMAGE, reason) for reason in reasons])
 
 
@@ -295,8 +295,8 @@ def _are_distinct_and_comparable(first: ImageManifests, second: ImageManifests) 
 
 
 def _merge_answers(reported_answer: SearchedImage, spec_answer: SearchedImage) -> SearchedImage:
-    """Combine the answers for two digests of the same image. The documents of both describe the running image."""
-    # Only the missing documents of `primary` are reported. So the reported digest is primary only if its answer is complete.
+    """Combine the results for two digests of the same image. The documents of both describe the running image."""
+    # Only the missing documents of `primary` are reported. So the reported digest is primary only if its result is complete.
     if reported_answer.unknown:
         primary, secondary = spec_answer, reported_answer
     else:
@@ -308,5 +308,5 @@ def _merge_answers(reported_answer: SearchedImage, spec_answer: SearchedImage) -
 
 
 def _unreadable_parts(image: SearchedImage) -> list[UnknownPart]:
-    """Return the parts that could not be read, without the platforms that merely lack a document."""
+    """Return the parts that could not be read, without the platforms that are merely missing a document."""
     return [part for part in image.unknown if part.reason.code is not Code.NO_EVIDENCE]

@@ -66,7 +66,7 @@ def read_evidence(query: Query, piece: VerifiedPiece, digest: Digest, limits: Li
 def read_layer(
     query: PredicateQuery, layer: UnsignedLayer, subjects: Sequence[Digest], limits: Limits
 ) -> Iterator[tuple[Digest, SearchedDocument]]:
-    """Search a document without an envelope, and yield its answer for the `subjects` that it claims to describe."""
+    """Search a document without an envelope, and yield its result for the `subjects` that it claims to describe."""
     try:
         if layer.is_statement:
             parsed = statement.parse(layer.content, limits)

@@ -1,6 +1,6 @@
 """Compiles the policies of a command with all that they name: trusted roots, keys in a KMS, and feeds of advisories.
 
-Feeds are never cached on disk, so a command judges by the feed that the registry has at present.
+Feeds are never cached on disk, so a command uses the feed that the registry currently has.
 """
 
 import asyncio
@@ -69,7 +69,7 @@ async def fetch_feeds(
     """Fetch and verify the feeds that policies name, and `more_feeds`.
 
     `statuses` returns a source of certificate statuses for each feed. If an AdvisoryFeed among `documents` comes from a
-    cluster, the newest build in its status counts, as in a replica.
+    cluster, the newest build in its status applies, as in a replica.
     """
     recorded = {document.name: recorded_build(document) for document in documents if document.kind == ADVISORY_FEED}
     return {

@@ -1,7 +1,7 @@
-"""Read the logins that `docker login` or `podman login` stored for the user: in a file, or in a credential helper.
+"""Read the credentials that `docker login` or `podman login` stored for the user: in a file, or in a credential helper.
 
 A credential helper is another program. Only commands that a person runs start helpers. The webhook and the operator
-serve the whole cluster and start no programs; their logins must be written in `auths` of the Docker config.
+serve the whole cluster and start no programs; their credentials must be written in `auths` of the Docker config.
 
 `DockerLogins` and `SeveralLoginFiles` supply credentials to the registry client. Their `scope` identifies the credentials:
 only clients with equal scopes share cached responses.
@@ -31,7 +31,7 @@ _DOCKER_HUB: Final = "https://index.docker.io/v1/"
 """The name of Docker Hub in `docker login`."""
 _IDENTITY_TOKEN_USER: Final = "<token>"  # noqa: S105 - a helper returns this user name with an identity token
 _NOT_FOUND: Final = "credentials not found"
-"""Every helper starts its response with this text if it has no login."""
+"""Every helper starts its response with this text if it has no credentials."""
 _TIMEOUT: Final = 30.0
 """Seconds: a helper may ask the user for a password."""
 _MAX_ANSWER_BYTES: Final = 64 * KIB
@@ -39,14 +39,14 @@ _MAX_MESSAGE_CHARACTERS: Final = 120
 
 
 def command_credentials(settings: Settings) -> credentials.Credentials | None:
-    """Return the credentials that the settings name, as in a replica, or else the user's own logins."""
+    """Return the credentials that the settings name, as in a replica, or else the user's own credentials."""
     if settings.docker_config:
         return DockerConfigFile(settings.docker_config)
     return user_logins()
 
 
 def user_logins() -> "DockerLogins | SeveralLoginFiles | None":
-    """Return the user's logins; None without a file of logins.
+    """Return the user's credentials; None without a file of credentials.
 
     Raises:
         Invalid: A file cannot be read.
@@ -68,7 +68,7 @@ def _login_paths() -> list[Path]:
     docker_file = Path(docker_folder, "config.json") if docker_folder else Path.home() / ".docker/config.json"
     if podman_file := os.environ.get("REGISTRY_AUTH_FILE"):
         return [docker_file, Path(podman_file)]
-    if docker_folder:  # skip Podman's default paths, so that an empty `DOCKER_CONFIG` directory means "send no login"
+    if docker_folder:  # skip Podman's default paths, so that an empty `DOCKER_CONFIG` directory means "send no credentials"
         return [docker_file]
     runtime_folder = os.environ.get("XDG_RUNTIME_DIR")
     config_folder = os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
@@ -77,21 +77,21 @@ def _login_paths() -> list[Path]:
 
 
 class SeveralLoginFiles:
-    """The logins of several files, in their order."""
+    """The credentials of several files, in their order."""
 
     def __init__(self, files: Sequence["DockerLogins"]) -> None:
         self._files = files
         self.scope = " ".join(file.scope for file in files)
 
     async def find(self, repository: Repository) -> Credential | None:
-        """Return the first login for a repository, or None."""
+        """Return the first credentials for a repository, or None."""
         for file in self._files:
             if credential := await file.find(repository):
                 return credential
         return None
 
     async def logins(self, repository: Repository) -> credentials.Logins:
-        """Return the logins of all files, without duplicates. The last entry is None: the attempt without a login."""
+        """Return the credentials of all files, without duplicates. The last entry is None: the attempt without credentials."""
         all_logins: list[Credential] = []
         for file in self._files:
             file_logins = await file.logins(repository)
@@ -99,7 +99,7 @@ class SeveralLoginFiles:
         return credentials.Logins((*dict.fromkeys(all_logins), None))
 
     def note(self, repository: Repository) -> str:
-        """Explain why the files gave no login."""
+        """Explain why the files gave no credentials."""
         return "; ".join(filter(None, (file.note(repository) for file in self._files)))
 
 
@@ -114,7 +114,7 @@ class DockerLogins:
         self._file = file
         self._timeout = timeout
         self._helper_lock = asyncio.Lock()
-        self._answers: dict[str, Credential | str] = {}  # by registry: the helper's login, or why it gave none
+        self._answers: dict[str, Credential | str] = {}  # by registry: the helper's credentials, or why it gave none
         self.scope = file.scope
 
     async def find(self, repository: Repository) -> Credential | None:
@@ -130,21 +130,21 @@ class DockerLogins:
         return await self._file.find(repository)
 
     async def logins(self, repository: Repository) -> credentials.Logins:
-        """Return all logins for a repository: the login of the helper comes before the logins in the file."""
+        """Return all credentials for a repository: the credentials of the helper come before the credentials in the file."""
         first = await self.find(repository)
         in_file = (await self._file.logins(repository)).candidates
         logins = (first, *in_file) if first else in_file
         return credentials.Logins(tuple(dict.fromkeys(logins)))
 
     def note(self, repository: Repository) -> str:
-        """Explain for an error message why the helper or the file gave no login; may be empty."""
+        """Explain for an error message why the helper or the file gave no credentials; may be empty."""
         answer = self._answers.get(repository.registry, "")
-        if not isinstance(answer, str):  # the helper gave a login
+        if not isinstance(answer, str):  # the helper gave credentials
             return ""
         return "; ".join(filter(None, (answer, self._file.problem(repository))))
 
     async def _ask_helper(self, helper: str, registry: str) -> Credential | str:
-        """Return the helper's login for a registry, or an error message."""
+        """Return the helper's credentials for a registry, or an error message."""
         program = f"docker-credential-{helper}"
         if not _HELPER_NAME.fullmatch(helper):
             return f"docker's config has an invalid name of a credential helper: {helper[:40]!r}"
@@ -189,7 +189,7 @@ async def _run_helper(path: str, server: str, time_limit: float) -> tuple[int, b
 
 
 def _parse_answer(answer: bytes, program: str) -> Credential | str:
-    """Return the login, or an error message. The response is a secret: no part of it may appear in the message."""
+    """Return the credentials, or an error message. The response is a secret: no part of it may appear in the message."""
     try:
         document = strict_json.read_object(answer, program, limit=_MAX_ANSWER_BYTES, fold_names=False)
         username = strict_json.optional_string_member(document, "Username", program)

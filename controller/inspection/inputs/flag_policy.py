@@ -63,7 +63,7 @@ class Root(Struct, frozen=True):
 
 
 class FlagIdentity(Struct, frozen=True):
-    """A signer without a key. `subject` and `issuer` are patterns as in a policy: `exact`, `glob` or `regex` with a text.
+    """A signer without a key. `subject` and `issuer` are patterns as in a policy: `exact`, `glob` or `regex` with a string.
 
     The signer may use `root` or any of `further_roots`. Every root gets a separate authority in the policy, so a
     certificate from the CA of a root cannot be combined with the log of a different root.

@@ -27,7 +27,7 @@ _MAX_VISITED_VALUES: Final = 10_000
 
 
 def probable_places(document: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
-    """Return the members of an object that look like Pod templates or images: the field of an entry, and its path."""
+    """Return the fields of an object that look like Pod templates or images: the field of an entry, and its path."""
     content = {member: value for member, value in document.items() if member not in {"metadata", "status"}}
     return tuple(dict.fromkeys(_probable_places(content)))
 
@@ -86,7 +86,7 @@ def _probable_places(content: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
 
 
 def _scalar(text: str) -> str:
-    """Return a text as a value in a YAML flow mapping."""
+    """Return a string as a value in a YAML flow mapping."""
     return text if re.fullmatch(r"[A-Za-z/][\w./*-]{5,}", text, re.ASCII) else json.dumps(text)
 
 
@@ -146,13 +146,13 @@ def _typos(value: Any, tokens: Sequence[str]) -> Iterator[tuple[str, str]]:
 
 
 def _resembles_group(written: str, group: str) -> bool:
-    """Whether a text is the API group with a typo, with a version (`argoproj.io/v1`), or only its start or end."""
+    """Whether a string is the API group with a typo, with a version (`argoproj.io/v1`), or only its start or end."""
     written = written.partition("/")[0]
     return _is_similar(written, group) or group.endswith(f".{written}") or group.startswith(f"{written}.")
 
 
 def _resembles_kind(written: str, kind: str) -> bool:
-    """Whether a text is the kind, with a typo, or as the name of its resource (`policies`, `clusters.example.com`)."""
+    """Whether a string is the kind, with a typo, or as the name of its resource (`policies`, `clusters.example.com`)."""
     written = written.partition(".")[0].casefold()
     singulars = {written, re.sub("ies$", "y", written), written.removesuffix("es"), written.removesuffix("s")}
     return any(_is_similar(singular, kind) for singular in singulars)

@@ -22,7 +22,7 @@ class CommandKmsKeys:
     """Fetches a key at most once in a run of a command.
 
     Attributes:
-        answers: The responses so far, by URI.
+        answers: The KMS responses so far, by URI.
     """
 
     def __init__(self, settings: Settings) -> None:

@@ -173,7 +173,7 @@ class _ManifestReader(yaml_file.YamlReader):
         return key
 
     def _merged_members(self, event: Any, value: Any) -> dict[str, Any]:
-        """Return the members that `<<` adds. In a list, the earlier mapping wins."""
+        """Return the fields that `<<` adds. In a list, the earlier mapping wins."""
         members: dict[str, Any] = {}
         sources = value if isinstance(value, list) else [value]
         for source in reversed(sources):

@@ -51,7 +51,7 @@ class SkippedObject(Struct, frozen=True):
         kind: Kind and group, such as `Rollout.argoproj.io`.
         name: Namespace and name.
         file: Its file and line.
-        names_images: Whether it has members that look like Pod templates or images.
+        names_images: Whether it has fields that look like Pod templates or images.
         images: The images in the values of a HelmRelease.
         advice: How to check the images of its kind; empty if that is unknown.
         needs_setting: Whether the advice is to change the settings.
@@ -196,7 +196,7 @@ def _group_and_kind(document: Document) -> GroupKind:
 def _classify_unknown_kinds(
     counts: Mapping[GroupKind, int], table: ImageTable, present_kinds: set[GroupKind]
 ) -> tuple[dict[str, int], list[str]]:
-    """Return `Manifests.skipped` and further `Manifests.notes`, for the unknown kinds that may run images.
+    """Return `Manifests.skipped` and additional `Manifests.notes`, for the unknown kinds that may run images.
 
     A kind gets a note if an entry of `imagePaths` was probably meant for it. Otherwise it is listed as skipped.
     `counts` has the number of objects by unknown kind. `present_kinds` are the known kinds in the manifests.

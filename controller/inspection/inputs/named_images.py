@@ -80,7 +80,7 @@ def _in_text(label: str, text: str) -> Iterator[str]:
 
 
 def is_valid(image: str) -> bool:
-    """Whether a text is the name of an image."""
+    """Whether a string is the name of an image."""
     try:
         Reference.parse(image)
     except Invalid:

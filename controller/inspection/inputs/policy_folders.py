@@ -100,7 +100,7 @@ class SharedObjects:
         ]
 
     def missing_from(self, documents: Sequence[Document]) -> list[Document]:
-        """Return the trusted roots, feeds and keys that the set `documents` lacks.
+        """Return the trusted roots, feeds and keys that the set `documents` does not have.
 
         A set without policies, such as a directory of TrustExceptions, also gets the policies and Namespaces, because its
         exceptions refer to them.

@@ -85,7 +85,7 @@ def _kind_of(rule: Rule) -> _Kind | None:
 
 
 def _image_key(report: Report) -> str:
-    """Return a text that is equal for all names of the same digest in a repository."""
+    """Return a string that is equal for all names of the same digest in a repository."""
     if report.reference and (digest := report.digest or report.reference.digest):
         return f"{report.reference.repository}@{digest}"
     return str(report.reference)

@@ -131,7 +131,7 @@ def _remedy_steps(workloads: Sequence[ReportedWorkload]) -> Iterator[_WeightedSt
 
 
 def _remedy_for(image: ReportedImage, problem: ImageProblem) -> _Remedy:
-    """Return the remedy for a problem. The reason decides; the kind of requirement only names the evidence that lacks."""
+    """Return the remedy for a problem. The reason decides; the kind of requirement only names the missing evidence."""
     if problem.state == "Undecided":
         return _Remedy(f"Complete the checks for {image.registry}", problem.next)
     title = _TITLE_BY_CODE.get(problem.code)

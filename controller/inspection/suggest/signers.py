@@ -134,7 +134,7 @@ def keys_in_force(policies: Sequence[CompiledPolicy], repositories: Sequence[Rep
 class SignerFinder:
     """Verifies evidence with candidate keys, and under trusted roots.
 
-    With `needs_second_opinion`, keyless evidence counts only if sigstore-python accepts it, too.
+    With `needs_second_opinion`, keyless evidence is accepted only if sigstore-python accepts it, too.
     """
 
     def __init__(

@@ -78,7 +78,7 @@ class StoredDocumentFinder:
             yield signer, snapshot
 
     async def _find_documents(self, signer: CandidateSigner, snapshot: Snapshot, image: ObservedImage) -> frozenset[Fact]:
-        """Evaluate a signer's trial policy for an image, and return facts for the lacking documents that it finds.
+        """Evaluate a signer's trial policy for an image, and return facts for the missing documents that it finds.
 
         A document is found if its requirement passes for all platforms. If it passes in both places, the first is taken.
         """

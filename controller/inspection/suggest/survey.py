@@ -49,7 +49,7 @@ class ObservedImage(Struct, frozen=True):
         problem: Why the image or a part of its evidence could not be read.
         undecided: Whether another attempt may read more.
         workloads: The workloads that use it.
-        platform_facts: The facts that the index lacks, and that all its platforms have. They are part of `facts`.
+        platform_facts: The facts that the index does not have, and that all its platforms have. They are part of `facts`.
         has_other_platform_signer: Whether a platform has a signature by a signer that is not in `facts`.
         publisher: Its vendor or project, if that is among the known publishers.
         is_index: Whether it has several platforms.
@@ -73,7 +73,7 @@ class ObservedImage(Struct, frozen=True):
 
 
 class Survey:
-    """Reads images through the registry client of the webhook, with its limits and pauses."""
+    """Reads images through the registry client of the webhook, with its limits and backoffs."""
 
     def __init__(
         self,
@@ -155,7 +155,7 @@ class Survey:
         return discovery
 
     async def _add_platform_facts(self, image: ObservedImage, index: Manifest) -> ObservedImage:
-        """Add the signatures, SBOMs and provenance that the index lacks and that all its platforms have.
+        """Add the signatures, SBOMs and provenance that the index does not have and that all its platforms have.
 
         If the index is not signed, its platforms decide whether the image is. Only then does their unread or unverified
         evidence count as a problem of the image.
@@ -200,11 +200,11 @@ class Survey:
         """
         source, limits = self._session.source, self._settings.limits
         nested = await nested_indexes(source, reference.repository, index, limits)
-        # `buildkit.platforms` leaves out the entries that are no runnable images, such as BuildKit's attestation manifests.
+        # `buildkit.platforms` leaves out the entries that are not runnable images, such as BuildKit's attestation manifests.
         platform_entries = buildkit.platforms(
             entry for current_index in (index, *nested) for entry in current_index.manifests
         )
-        # Too many platforms to read. The image is then judged by the evidence of its index alone.
+        # Too many platforms to read. The image is then evaluated with the evidence of its index alone.
         if len(platform_entries) > limits.platforms_per_index:
             return []
         platforms = []

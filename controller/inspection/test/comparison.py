@@ -52,7 +52,7 @@ def compare(path: Path, case: Case, reports: tuple[Report, ...], time: datetime,
 def verdict_with_reasons(reports: Sequence[Report]) -> tuple[str, list[Cause]]:
     """Return the strictest verdict, as a test file writes it, and its reasons.
 
-    A denial that is due only to unknown results, such as a lookup that the record lacks, is `Undecided`.
+    A denial that is due only to unknown results, such as a lookup that the record does not have, is `Undecided`.
     """
     verdicts = []
     for report in reports:
@@ -94,7 +94,7 @@ def _matches(because: Because, cause: Cause) -> bool:
 
 
 def _describe_missing_lookups(reports: Sequence[Report], folder: Path) -> Iterator[str]:
-    """Yield a line per image for which the record lacks a lookup. The line names only the first such lookup.
+    """Yield a line per image for which the record does not have a lookup. The line names only the first such lookup.
 
     The terminal output shows the first word of a line as a label: `missing`, followed by the text `not in FOLDER: …`.
     """

@@ -44,7 +44,7 @@ def _parse_code(value: Any) -> Any:
 
 
 def _parse_path(value: Any) -> Any:
-    """Convert a text that is not empty to a path. Any other value stays as it is, so that validation rejects it."""
+    """Convert a string that is not empty to a path. Any other value stays as it is, so that validation rejects it."""
     return Path(value) if isinstance(value, str) and value else value
 
 

@@ -31,7 +31,7 @@ class CaseResult(Struct, frozen=True):
         found: The actual verdict with its reasons, as text.
         reports: The evaluation of the images of the test.
         problems: Lines with the expected and the found verdict; empty if the test passed.
-        time: The time that the evaluation took as the present.
+        time: The time that the evaluation took as the current time.
     """
 
     file: Path

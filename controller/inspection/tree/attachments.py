@@ -113,7 +113,7 @@ async def list_attachments(
         snapshot: The policies; None to verify nothing.
         limits: Counts and sizes.
         now: Time of verification, POSIX seconds.
-        needs_second_opinion: Whether keyless evidence counts only if sigstore-python accepts it, too.
+        needs_second_opinion: Whether keyless evidence is accepted only if sigstore-python accepts it, too.
         second_name: Returns the original name if policies match it, too.
 
     Raises:

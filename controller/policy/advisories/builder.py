@@ -25,7 +25,7 @@ class FeedBuilder:
     """Collects the content of a feed.
 
     Args:
-        built_at: The build time, in seconds since 1970. A record that is withdrawn later still counts.
+        built_at: The build time, in seconds since 1970. A record that is withdrawn later still applies.
     """
 
     def __init__(self, built_at: float) -> None:
@@ -37,7 +37,7 @@ class FeedBuilder:
         self._exploited: set[str] = set()
 
     def add_record(self, record: Record, *, is_public: bool = False) -> None:
-        """Add a record. Of two with one identifier, the later `modified` counts (OSV schema, "id, modified fields").
+        """Add a record. Of two with one identifier, the later `modified` applies (OSV schema, "id, modified fields").
 
         Raises:
             Invalid: `LimitExceeded`.

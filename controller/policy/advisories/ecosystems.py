@@ -29,7 +29,7 @@ KINDS: Final[Mapping[str, str]] = {
 _KINDS_IN_LOWER_CASE: Final = {ecosystem.lower(): kind for ecosystem, kind in KINDS.items()}
 _CASE_SENSITIVE: Final = frozenset({"cran", "gem", "golang", "hackage", "maven", "npm"})
 _AROUND_REPOSITORY: Final = re.compile(r"^(?:[a-z+]+://)?(?:[^/@]+@)?|(?:\.git)?/?$")
-"""The parts of a Git address that the package URL of a Swift package lacks."""
+"""The parts of a Git address that the package URL of a Swift package does not have."""
 
 
 def kind_of(ecosystem: str) -> str:

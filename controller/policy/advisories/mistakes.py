@@ -23,7 +23,7 @@ def is_possible_name(kind: str, name: str) -> bool:
 
 
 def is_possible_version(kind: str, version: str) -> bool:
-    """Whether a text can be a single version of a package of this type."""
+    """Whether a string can be a single version of a package of this type."""
     if kind in _ONLY_ORDERED_VERSIONS:
         return versions.is_version(kind, version)
     return _SEVERAL_VERSIONS.search(version) is None

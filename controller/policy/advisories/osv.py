@@ -1,4 +1,4 @@
-"""Read a record in the OSV format (https://ossf.github.io/osv-schema/). Members that a feed does not use are not checked."""
+"""Read a record in the OSV format (https://ossf.github.io/osv-schema/). Fields that a feed does not use are not checked."""
 
 import re
 from collections.abc import Callable
@@ -62,11 +62,11 @@ class Record(Struct, frozen=True, gc=False):
     Attributes:
         id: The identifier.
         modified: The time of the last change, in seconds since 1970.
-        withdrawn: The time from which the record does not count; None if it is not withdrawn.
+        withdrawn: The time from which the record does not apply; None if it is not withdrawn.
         aliases: Other identifiers of the same vulnerability.
         entries: The affected packages with their keys. The entries have no aliases yet.
         omissions: The reasons why the other packages are left out.
-        mistakes: The members that follow the schema, but can match no package.
+        mistakes: The fields that follow the schema, but can match no package.
     """
 
     id: str
@@ -91,7 +91,7 @@ def record_of(document: Any, on_damaged_part: OnDamage | None = None) -> Record:
     """Read a decoded record. With `on_damaged_part`, a damaged time, alias, package, version or range is left out.
 
     Raises:
-        Invalid: `InvalidFile`, with the member at fault.
+        Invalid: `InvalidFile`, with the field at fault.
     """
     if not isinstance(document, dict):
         raise Invalid(Code.INVALID_FILE, "not an OSV record", expected="a JSON object", found=json_type(document))

@@ -40,7 +40,7 @@ _LISTED_NAMESPACES: Final = 3
 
 
 def describe_modes(namespace_modes: Mapping[str, str]) -> str:
-    """Return a text such as "Warn in dev, staging; Audit in 12 namespaces"; empty without namespaces."""
+    """Return a string such as "Warn in dev, staging; Audit in 12 namespaces"; empty without namespaces."""
     parts = []
     for mode in reversed(MODES_BY_STRICTNESS):
         names = sorted(name for name, its_mode in namespace_modes.items() if its_mode == mode)

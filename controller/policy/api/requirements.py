@@ -213,7 +213,7 @@ class Sbom(Part):
 
     @property
     def selected(self) -> Select:
-        """`select` with its default. Under `Any`, one SBOM that lacks a malicious package would admit the image."""
+        """`select` with its default. Under `Any`, one SBOM without a malicious package would admit the image."""
         return self.select or (Select.ALL if self.advisories else Select.ANY)
 
     @property

@@ -140,7 +140,7 @@ class YamlReader:
         self.lines = Lines(document_line=1)
 
     def documents(self, text: str) -> Iterator[Parsed]:
-        """Yield the documents of a text, including empty documents."""
+        """Yield the documents of a YAML stream, including empty documents."""
         events: Iterator[Any] = iter(yaml.parse(text, Loader=_LOADER))
         for event in events:
             if isinstance(event, yaml.DocumentStartEvent):
@@ -205,7 +205,7 @@ class YamlReader:
         return self.read_mapping(event, events, depth)
 
     def read_scalar(self, event: Any) -> Any:
-        """Return a text, a number, a boolean or None."""
+        """Return a string, a number, a boolean or None."""
         self.check_characters(event, is_key=False)
         text: str = event.value
         if event.tag in _TEXT_TAGS or not _is_unquoted_scalar(event):

@@ -95,7 +95,7 @@ def check(text: str, variable_types: Mapping[str, str]) -> Node:
             compiler = environment(declarations)
             respelled_text = _respell(text)
             # The type check cannot be stopped, so first refuse types that would use up all memory (see `type_sizes`).
-            # Such types need a macro with a variable, as in `map(x, …)`, so a text without a comma is harmless.
+            # Such types need a macro with a variable, as in `map(x, …)`, so a string without a comma is harmless.
             if "," in text:
                 parsed = compiler.compile(respelled_text, disable_check=True)
                 check_type_sizes(tree_decoding.read_unchecked(parsed.serialize()))

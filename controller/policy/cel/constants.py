@@ -28,7 +28,7 @@ _EXAMPLES: Final = {
     "uint": "42",
     "url": "https://example.com/path",
 }
-"""The functions that convert a text, with a text that they accept."""
+"""The functions that convert a string, with a string that they accept."""
 _CONVERTING_METHODS: Final = {"containsIP": "ip", "containsCIDR": "cidr"}
 """Methods that convert their argument, and the function that does the same."""
 _HOURS: Final = {"d": 24, "w": 7 * 24, "y": 365 * 24}
@@ -69,7 +69,7 @@ def _converts(function: str, text: str, options: list[Node], limits: Limits) -> 
 
 
 def _respellings(function: str, text: str) -> list[str]:
-    """Return other spellings of a text that the function may accept."""
+    """Return other spellings of a string that the function may accept."""
     compact = text.replace(" ", "")
     if function == "duration" and (match := _LONG_DURATION.fullmatch(text)):
         sign, count, unit, hours, rest = match.groups()

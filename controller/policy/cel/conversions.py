@@ -187,7 +187,7 @@ def _format_double(value: float) -> str:
 
 
 def to_timestamp(_: StepBudget, value: Any) -> Timestamp:
-    """`timestamp(value)` for a timestamp, POSIX seconds or a text of RFC 3339."""
+    """`timestamp(value)` for a timestamp, POSIX seconds or a string of RFC 3339."""
     match value:
         case int() if type(value) is int:  # not its subclasses bool and `UInt`
             return Timestamp(value * SECOND)
@@ -200,7 +200,7 @@ def to_timestamp(_: StepBudget, value: Any) -> Timestamp:
 
 
 def to_duration(_: StepBudget, value: Any) -> Duration:
-    """`duration(value)` for a duration or a text such as `720h`."""
+    """`duration(value)` for a duration or a string such as `720h`."""
     match value:
         case str():
             return Duration.parse(value)

@@ -37,7 +37,7 @@ _MAX_TIME_DIFFERENCE: Final = 9000 * 365 * 86400 * SECOND
 """The longest time between two timestamps that `-` accepts.
 
 CEL requires an error for the difference between year 1 and year 9999, so the limit must be below 9,998 years. Documents use
-these two years to mean "never", and subtracting the current from them must work, so the limit must exceed 8,000 years.
+these two years to mean "never", and subtracting the current time from them must work, so the limit must exceed 8,000 years.
 """
 
 

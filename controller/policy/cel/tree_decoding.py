@@ -15,7 +15,7 @@ from controller.policy.cel.wire_format import WireMessage
 _MAX_DEPTH: Final = 256
 """Levels of the tree. The library accepts 32 levels in the text, and a macro adds a few levels to the tree."""
 
-# The fields of the message `Expr`. It has an ID and exactly one further field, which determines the kind of the node.
+# The fields of the message `Expr`. It has an ID and exactly one other field, which determines the kind of the node.
 _ID: Final = 2
 _CONST_EXPR: Final = 3
 _IDENT_EXPR: Final = 4

@@ -254,7 +254,7 @@ def _add_content_checks(
         stored_as: The accepted ways to store a document.
         explain_other_type: Gives a better reason for a statement that has none of the `types`.
     """
-    # `context.authorities` lacks invalid authorities, so the indexes would be wrong. The policy is refused anyway.
+    # `context.authorities` does not have invalid authorities, so the indexes would be wrong. The policy is refused anyway.
     has_invalid_authority = len(context.authorities) != len(context.authority_names)
     if has_invalid_authority:
         return ()

@@ -78,12 +78,12 @@ class CompiledFeed(Struct, frozen=True):
         name: The name of the resource.
         invalid_reason: Set if the resource is invalid or does not exist. The other fields then have their defaults.
         image: The name of the feed in a registry.
-        source: A hash of `image` and `authority` as written. The newest build time counts only for the same source.
+        source: A hash of `image` and `authority` as written. The newest build time applies only for the same source.
         trust: The fingerprint of the compiled authority. It also changes with a key in a Secret or KMS, and with a root.
         max_age: Seconds from the build time after which the file is stale.
         denies_if_stale: Whether `onStale` is `Deny`.
         ignored: The end of each entry of `ignore` (POSIX seconds), by its identifier in lower case.
-        max_lookups: The setting `limits.advisoryLookups`. Documents are judged on the event loop, so the work needs a bound.
+        max_lookups: The setting `limits.advisoryLookups`. Documents are evaluated on the event loop, so the work needs a bound.
         loaded: The file; None if none was fetched.
         fetch_failure: Why no file was fetched; None if one was, or if there was no attempt.
     """
@@ -117,7 +117,7 @@ class CompiledFeed(Struct, frozen=True):
         return now >= self.stale_from
 
     def ignores(self, names: Iterable[str], now: float) -> bool:
-        """Whether `ignore` has one of the identifiers of an entry, and its time has not ended."""
+        """Whether `ignore` has one of the identifiers of an entry, and its time has not expired."""
         return any(now < self.ignored.get(name.lower(), -math.inf) for name in names)
 
     @property

@@ -87,7 +87,7 @@ def compile_exception(document: Document, limits: Limits, now: float | None = No
     problems.extend(exception.check(resource))
     timestamp = resource.metadata.creation_timestamp
     created = now if timestamp is None else timestamp.timestamp()
-    if created is None:  # the API server sets it, but a file may lack it
+    if created is None:  # the API server sets it, but a file may not have it
         expected = "the time of creation, such as 2026-01-31T00:00:00Z"
         problems.add("metadata.creationTimestamp", "is missing", expected=expected)
     else:

@@ -4,7 +4,7 @@ A key in the policy itself must be valid, or the policy is invalid. A key in a S
 change later, which must not break the whole policy. So the verifier depends on which keys could be read:
 
 - all: `KeyedAuthority`;
-- some: `IncompleteAuthority`. A signature by a readable key counts; without such a signature, the result is unknown;
+- some: `IncompleteAuthority`. A signature by a readable key is accepted; without such a signature, the result is unknown;
 - none: `UnavailableAuthority`. The result is always unknown.
 
 A key that its KMS reports as disabled is left out. If all keys are disabled, the verifier is a `DisabledAuthority`.

@@ -4,7 +4,7 @@ A compilation does no I/O, so these objects reach it in three steps:
 
 1. `find_references` searches the raw documents, and returns the objects that the caller must fetch by name.
 2. The caller fetches them, reduces them with `keep_referenced_texts`, and adds them to the documents.
-3. The compilation reads the texts from `ReferencedObjects`, which records every read.
+3. The compilation reads the values from `ReferencedObjects`, which records every read.
 
 A *document* is a Kubernetes object as parsed JSON, from a directory or a cluster. In this module, a *key* is a key in an
 object's `data`, and a *text* is its value. Only a *KMS key* is a cryptographic key. `policy_namespace` is the namespace of a
@@ -48,7 +48,7 @@ class ObjectRef(Struct, frozen=True):
 
 
 MaxBytesByKey = Mapping[str, int]
-"""Referenced keys in the data of an object, with the maximum length of their texts in bytes."""
+"""Referenced keys in the data of an object, with the maximum length of their values in bytes."""
 
 KeysByObject = Mapping[ObjectRef, MaxBytesByKey]
 """Referenced objects, with the referenced keys in their data."""
@@ -186,11 +186,11 @@ def _merge_references(references: KeysByObject, *, into: dict[ObjectRef, dict[st
 
 
 ReferencedTexts = Mapping[str, Mapping[str, str | Reason]]
-"""The referenced texts in `data`, `stringData` and `binaryData` of an object, or the reason why a text is not kept."""
+"""The referenced values in `data`, `stringData` and `binaryData` of an object, or the reason why a value is not kept."""
 
 
 def keep_referenced_texts(value: Mapping[str, Any], keys: MaxBytesByKey, *, secret: bool) -> ReferencedTexts:
-    """Reduce the Secret or ConfigMap `value` to the texts in `keys`. A text that is too long is replaced by a `Reason`."""
+    """Reduce the Secret or ConfigMap `value` to the values in `keys`. A value that is too long is replaced by a `Reason`."""
     texts: dict[str, dict[str, str | Reason]] = {}
     for field, is_base64 in _is_base64_by_field(secret=secret).items():
         for key, max_bytes in keys.items():
@@ -203,7 +203,7 @@ def keep_referenced_texts(value: Mapping[str, Any], keys: MaxBytesByKey, *, secr
 
 
 def _is_base64_by_field(*, secret: bool) -> dict[str, bool]:
-    """Return the fields of a Secret or ConfigMap that contain texts, and whether these texts are in base64.
+    """Return the fields of a Secret or ConfigMap that contain values, and whether these values are in base64.
 
     If both fields have the same key, the field that is listed first wins. In a Secret, that is `stringData`, because the API
     server lets it overwrite `data`.
@@ -230,7 +230,7 @@ def _too_long_reason(key: str, max_bytes: int, size: int) -> Reason:
 
 
 class TextInput(Struct, frozen=True):
-    """A text in a Secret or ConfigMap, as a policy refers to it."""
+    """A value in a Secret or ConfigMap, as a policy refers to it."""
 
     kind: str
     ref: DataRef
@@ -314,7 +314,7 @@ class ReferencedObjects:
             self._input_versions = outer_inputs
 
     def read_version(self, source: ExternalInput) -> InputVersion:
-        """Read a text or a KMS key again, and return its current version. For trusted roots, use `Roots.read_version`."""
+        """Read a value or a KMS key again, and return its current version. For trusted roots, use `Roots.read_version`."""
         with self.recording_inputs() as input_versions:
             if isinstance(source, KmsKeyName):
                 self.find_kms_key(source)
@@ -328,7 +328,7 @@ class ReferencedObjects:
 
     @property
     def used_hashes(self) -> tuple[str, ...]:
-        """Hashes of all texts that were read. They are equal on replicas that read the same texts."""
+        """Hashes of all values that were read. They are equal on replicas that read the same values."""
         return tuple(sorted(f"{source} {text_hash}" for source, text_hash in self._hash_by_source.items()))
 
     def _read(self, object_ref: ObjectRef, key: str) -> bytes | Reason:

@@ -72,11 +72,11 @@ class CompiledSignature(Struct, frozen=True):
     """`signature`: a number of authorities must have signed the image, with different signers.
 
     Attributes:
-        of: Indexes of the authorities that count.
+        of: Indexes of the authorities that are accepted.
         threshold: Number of authorities that must have signed.
         per_role: Number of authorities of a role that must be among them.
         annotations: Annotations that the signed content must contain.
-        min_age: A signature counts only if a log or timestamp proves that it is at least this many seconds old.
+        min_age: A signature is accepted only if a log or timestamp proves that it is at least this many seconds old.
         needs_repository_name: Whether a signature must name the repository of the image.
         wrapped_authorities: The authorities in `of`, in the same order, wrapped to evaluate `validations`, too. Empty if the
             requirement has none.
@@ -95,7 +95,7 @@ class CompiledAttestation(Struct, frozen=True):
     """`attestation`, and the base class of all requirements about attestations.
 
     Attributes:
-        of: Indexes of the authorities that count.
+        of: Indexes of the authorities that are accepted.
         predicate_types: The accepted predicate types.
         wrapped_authorities: The authorities in `of`, in the same order, wrapped to check the content of a statement, too.
             Empty if the requirement only checks the signer.
@@ -104,7 +104,7 @@ class CompiledAttestation(Struct, frozen=True):
             decide for which platform of an index the document counts.
         stored_as: The accepted ways to store a document.
         has_content_rules: Whether an SBOM or a scan can show something that the requirement forbids, such as a package.
-        feeds: The feeds by which an SBOM or a scan is judged after its verification.
+        feeds: The feeds against which an SBOM or a scan is evaluated after its verification.
     """
 
     of: tuple[int, ...]
@@ -230,7 +230,7 @@ class CompiledRequirement(Struct, frozen=True):
         ceiling: The strictest effect that both the policy's mode and the requirement's mode allow, such as Warn.
         enforced_missing: `on_missing` if both modes were Enforce.
         enforced_failure: `on_failure` if both modes were Enforce.
-        platforms: The evidence that counts for an index: the index's, the platforms', or both.
+        platforms: The evidence that is accepted for an index: the index's, the platforms', or both.
     """
 
     name: str

@@ -232,7 +232,7 @@ def check_root(document: Document, limits: Limits) -> TrustRootResource:
     """Validate a TrustRoot, and its trusted root if this is inline.
 
     Raises:
-        Invalid: The message names the invalid field, or the invalid member of the trusted root.
+        Invalid: The message names the invalid field of the resource or of the trusted root.
     """
     resource = _validate(document)
     if resource.spec.inline is not None:
@@ -262,10 +262,10 @@ def _parse(raw: bytes, name: str, field: str, limits: Limits) -> TrustedRoot:
 
 
 def root_problems(policy_authorities: Sequence[authorities.Authority], roots: Roots) -> list[Problem]:
-    """Return problems of trusted roots: a root is unavailable, or lacks the log that the authority requires.
+    """Return problems of trusted roots: a root is unavailable, or does not have the log that the authority requires.
 
     These problems are reported to the author of a policy. They do not disable a policy that is already in use: the affected
-    authority is undecided or verifies nothing, and the remaining authorities still count.
+    authority is undecided or verifies nothing, and the remaining authorities are still accepted.
     """
     problems: list[Problem] = []
     for index, authority in enumerate(policy_authorities):

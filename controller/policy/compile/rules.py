@@ -147,7 +147,7 @@ def _compile_signature(rule: Signature, context: RequirementContext, field: str)
         compile_validations(rule.validations or (), f"{field}.validations", variables.SIGNATURE_VALIDATION, context)
     )
     wrapped_authorities = []
-    # `context.authorities` lacks invalid authorities, so the indexes would be wrong. The policy is refused anyway.
+    # `context.authorities` does not have invalid authorities, so the indexes would be wrong. The policy is refused anyway.
     if validations and len(context.authorities) == len(context.authority_names):
         for authority in (context.authorities[index] for index in indexes):
             verifier = SignatureValidations(

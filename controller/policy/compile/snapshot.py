@@ -210,7 +210,7 @@ def usage_problem(namespace: str, total_usage: NamespaceUsage, limits: Limits) -
 
 def _compute_fingerprint(documents: Sequence[Document], roots: Roots) -> str:
     """Hash the documents and the trusted roots. Call this after the compilation, which records the inputs that it uses."""
-    # Of Secrets, ConfigMaps and KMS keys, only the texts that were read are part of the fingerprint.
+    # Of Secrets, ConfigMaps and KMS keys, only the values that were read are part of the fingerprint.
     parts = [
         _hash_document(document) for document in documents if document.kind not in {SECRET, CONFIG_MAP, KMS_KEY, FEED_FILE}
     ]

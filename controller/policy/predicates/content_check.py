@@ -224,7 +224,7 @@ class ContentAuthority:
 
 
 def _explain(explain: Callable[[Any], Reason | None], predicate: Any) -> ReadResult:
-    """Wrap the result of `explain`. From a worker process, None would mean "no response", and cause a second parsing."""
+    """Wrap the result of `explain`. From a worker process, None would mean "no result", and cause a second parsing."""
     return ReadResult(problem=explain(predicate))
 
 

@@ -1,9 +1,9 @@
 """Find the digests that tell for which platform of an index an SBOM or a scan was made.
 
-A document counts only for the platform that it describes. An SBOM may be attested for the whole index, but name
+A document is accepted only for the platform that it describes. An SBOM may be attested for the whole index, but name
 the manifest of linux/amd64: then it says nothing about linux/arm64.
 
-Only the JSON members that identify the described image are read, and never those of its dependencies. The digests are also
+Only the JSON fields that identify the described image are read, and never those of its dependencies. The digests are also
 needed if the document violates a rule or exceeds a limit. Without them, a failing SBOM of linux/arm64 would belong to no
 particular platform, and the passing SBOM of another platform could replace it.
 """
@@ -86,7 +86,7 @@ def _trivy_image_ids(document: Mapping[str, Any]) -> set[str]:
 
 
 def _package_remarks(package: Mapping[str, Any]) -> list[str]:
-    """Return the attribution texts of an SPDX package, which older releases of Trivy use, and its annotations."""
+    """Return the attribution strings of an SPDX package, which older releases of Trivy use, and its annotations."""
     remarks = list(texts(package.get("attributionTexts")))
     annotations = package.get("annotations")
     if isinstance(annotations, list):

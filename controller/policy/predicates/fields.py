@@ -1,6 +1,6 @@
-"""Read the members of documents in predicates. A missing member has an empty value.
+"""Read the fields of documents in predicates. A missing field has an empty value.
 
-Some signers store the document as a text. It is decoded with `controller.base.parsing.strict_json`, as all other JSON.
+Some signers store the document as a string. It is decoded with `controller.base.parsing.strict_json`, as all other JSON.
 """
 
 import re
@@ -22,7 +22,7 @@ def is_wrapped(predicate: Any) -> bool:
     """Whether a predicate is cosign's wrapper, with the document in `Data`.
 
     cosign writes it for the type `custom`, and until 2.0 for SBOMs (https://github.com/sigstore/cosign/pull/2718). An object
-    with additional members is not a wrapper: it is a document that happens to have a member `Data`.
+    with additional fields is not a wrapper: it is a document that happens to have a field `Data`.
     """
     return isinstance(predicate, dict) and "Data" in predicate and predicate.keys() <= {"Data", "Timestamp"}
 
@@ -70,7 +70,7 @@ def _is_unique_ignoring_case(names: tuple[str, ...]) -> bool:
 
 
 def as_list(value: Any, label: str) -> Sequence[Any]:
-    """Return `value` as a list, which is empty for null or a missing member.
+    """Return `value` as a list, which is empty for null or a missing field.
 
     Raises:
         Refused: `Malformed` for another value.
@@ -93,12 +93,12 @@ def member(value: Any, name: str) -> Mapping[str, Any]:
 
 
 def text(value: Any) -> str:
-    """Return a text without spaces around it, or an empty text for any other value."""
+    """Return a string without spaces around it, or an empty string for any other value."""
     return value.strip() if value.__class__ is str else ""
 
 
 def texts(value: Any) -> tuple[str, ...]:
-    """Return the texts in a list that are not empty, or nothing for any other value."""
+    """Return the strings in a list that are not empty, or nothing for any other value."""
     if not isinstance(value, list):
         return ()
     return tuple(filter(None, map(text, value)))

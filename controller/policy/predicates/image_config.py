@@ -1,7 +1,7 @@
 """The requirement `config`: read the configuration of an image, and evaluate rules in CEL about it.
 
-The members are those of https://github.com/opencontainers/image-spec/blob/006a4a78278692606f9d7ea93790ff6cd8f2373c/config.md
-and Docker's format. Only the labels, the user and the creation time are kept. Additional members, such as `Env` and
+The fields are those of https://github.com/opencontainers/image-spec/blob/006a4a78278692606f9d7ea93790ff6cd8f2373c/config.md
+and Docker's format. Only the labels, the user and the creation time are kept. Additional fields, such as `Env` and
 `history`, may contain secrets. The author of a TrustPolicy could find them out by writing rules and watching which rules
 pass.
 """
@@ -44,7 +44,7 @@ _LABEL_BYTES: Final = 160
 
 
 class ImageConfig(Struct, frozen=True):
-    """The members of a configuration that rules can read. The image's author has chosen them.
+    """The fields of a configuration that rules can read. The image's author has chosen them.
 
     Attributes:
         digest: The digest of the whole configuration.
@@ -100,7 +100,7 @@ class ImageConfig(Struct, frozen=True):
 
 
 def _members_ignoring_case(document: Mapping[str, Any], *names: str) -> dict[str, Any]:
-    """Return the members `names` of an object, in any letter case, as container runtimes (written in Go) read them.
+    """Return the fields `names` of an object, in any letter case, as container runtimes (written in Go) read them.
 
     Raises:
         Refused: `Ambiguous` if a name has two spellings, or one outside ASCII, which Go and Python compare differently.

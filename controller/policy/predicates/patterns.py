@@ -51,7 +51,7 @@ def any_matches(patterns: Iterable[UriPattern], value: str) -> bool:
 
 
 def describe_patterns(patterns: Iterable[UriPattern]) -> str:
-    """Return the patterns as a text for messages: `a or b or c or 2 more`."""
+    """Return the patterns as a string for messages: `a or b or c or 2 more`."""
     texts = [pattern.text for pattern in patterns]
     description = " or ".join(texts[:_MAX_PATTERNS_IN_MESSAGE])
     omitted = len(texts) - _MAX_PATTERNS_IN_MESSAGE

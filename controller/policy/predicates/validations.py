@@ -3,7 +3,7 @@
 `ValidationAuthority` wraps an authority, and marks its statements that violate a rule. `SignatureValidations` does the
 same for signatures.
 
-A `Path` is a variable and the members that a rule reads: `predicate.builder.id` is `("predicate", "builder", "id")`.
+A `Path` is a variable and the fields that a rule reads: `predicate.builder.id` is `("predicate", "builder", "id")`.
 The name of a variable may contain a dot, as in `image.tag`.
 
 An authority's *fingerprint* is a hash of everything that its results depend on, and is a part of their cache key. Rules may
@@ -52,7 +52,7 @@ _OBJECT_START: Final = re.compile(r"[\s\x00\ufeff\ufffd]*+\{")
 _NOT_JSON: Final[list[dict[str, str]]] = [{}]
 """Stands in the hash input for `Unknown`, a value in a request that JSON cannot encode.
 
-`Unknown` replaces a text that Sigward did not keep, such as a very long annotation. No text has the same JSON as this list.
+`Unknown` replaces a string that Sigward did not keep, such as a very long annotation. No string has the same JSON as this list.
 """
 
 
@@ -303,20 +303,20 @@ def _check_rule_in_wrapper(
 ) -> Reason | None:
     """Evaluate a rule for a predicate in cosign's wrapper, `{"Data": …, "Timestamp": …}`. `data` is the decoded `Data`.
 
-    cosign 1 wraps SBOMs, and cosign 2 does not. The members of `data` are copied into the predicate, so that a rule with
+    cosign 1 wraps SBOMs, and cosign 2 does not. The fields of `data` are copied into the predicate, so that a rule with
     `predicate.bomFormat` works for both.
     """
     predicate_paths = [path[1:] for path in rule.expression.paths if _variable_of(path) == "predicate"]
     reads_only_wrapper = all(path[:1] in {("Data",), ("Timestamp",)} for path in predicate_paths)
     # A rule that reads more than `Data` and `Timestamp` fails if `Data` is not the JSON object that the rule needs.
-    # Unreadable content must not look like a document without members: `!has(predicate.findings)` would pass.
+    # Unreadable content must not look like a document without fields: `!has(predicate.findings)` would pass.
     if not reads_only_wrapper and _is_unreadable(data, rule):
         message = rule.message or "the JSON in the statement's Data cannot be read"
         return Reason(Code.EXPRESSION_FAILED, message, "one JSON object in UTF-8 without repeated names", "other text")
     content = data if isinstance(data, dict) else {}
     predicate = {**content, **values["predicate"]}
-    # A rule may treat `Data` as a text (`predicate.Data.contains("x")`) or as decoded JSON (`predicate.Data.name`). Unless
-    # it reads members of `Data`, try the stored text first. If that fails with an error, try the decoded value.
+    # A rule may treat `Data` as a string (`predicate.Data.contains("x")`) or as decoded JSON (`predicate.Data.name`). Unless
+    # it reads fields of `Data`, try the stored text first. If that fails with an error, try the decoded value.
     reads_members_of_data = any(len(path) > 1 and path[0] == "Data" for path in predicate_paths)
     if not reads_members_of_data:
         problem = check_rule(rule, {**values, "predicate": predicate}, budget)
@@ -357,7 +357,7 @@ def _statement_values(fact: Verified, limits: Limits) -> dict[str, Any]:
 
 
 def _decode(predicate: Any, limits: Limits) -> Any:
-    """Return the JSON object or array in a predicate that is a text. Return any other predicate unchanged."""
+    """Return the JSON object or array in a predicate that is a string. Return any other predicate unchanged."""
     text = predicate.removeprefix("\ufeff") if isinstance(predicate, str) else ""
     if text.lstrip()[:1] not in {"{", "["}:
         return predicate
@@ -368,9 +368,9 @@ def _decode(predicate: Any, limits: Limits) -> Any:
 
 
 def _hash_input(values: Mapping[str, Any], path: Sequence[str]) -> list[Any] | str:
-    """Return the input for the hash of a path: `[value]`, or a text that says why and where the path ends early.
+    """Return the input for the hash of a path: `[value]`, or a string that says why and where the path ends early.
 
-    The list keeps a real text apart from these texts. Every kind of absence has a different text, because rules can tell
+    The list keeps a real string apart from these strings. Every kind of absence has a different string, because rules can tell
     them apart: `has(a.b.c)` is false if `a.b` has no `c`, and an error if `a` has no `b`. `a.?b` is absent if `a` is null,
     and an error if `a` is a string.
     """

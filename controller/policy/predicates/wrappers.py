@@ -13,9 +13,9 @@ from controller.base.remedy import Remedy
 
 _MAX_DEPTH: Final = 3
 _MAX_ENTRIES: Final = 16
-"""A wrapper is small: only so many members or entries are searched on each of `_MAX_DEPTH` levels."""
+"""A wrapper is small: only so many fields or entries are searched on each of `_MAX_DEPTH` levels."""
 _SEARCHED_CHARACTERS: Final = 4096
-"""Characters of a text in which a document's members are searched."""
+"""Characters of a string in which a document's fields are searched."""
 _MAX_NAME_LENGTH: Final = 80
 
 
@@ -27,7 +27,7 @@ def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: 
     Args:
         predicate: The value that should be the document.
         label: The document's name in the message, such as `the scan`.
-        members: The names by which the document is recognized.
+        fields: The names by which the document is recognized.
         path: The position of `predicate` in the statement, for the message.
 
     Raises:
@@ -47,7 +47,7 @@ def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: 
 
 
 def _is_document(value: Any, members: Sequence[str]) -> bool:
-    """Whether a value is an object with one of the `members`, or a text that looks like the JSON of such an object."""
+    """Whether a value is an object with one of the `members`, or a string that looks like the JSON of such an object."""
     if isinstance(value, str):
         return value.startswith("{") and any(f'"{name}"' in value[:_SEARCHED_CHARACTERS] for name in members)
     return isinstance(value, dict) and any(name in value for name in members)

@@ -133,7 +133,7 @@ def _check_entries(entries: Sequence[_ListedHash], lines: Sequence[str], name: s
 
 
 def _not_listed_error(entries: Sequence[_ListedHash], lines: Sequence[str], name: str) -> Refused:
-    """Return the error for a file that the list lacks, with the likely cause."""
+    """Return the error for a file that the list does not have, with the likely cause."""
     base_name = PurePosixPath(name).name
     no_hash_message = f"the signed list has no hash for {name}"
     for entry in entries:

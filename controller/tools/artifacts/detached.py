@@ -59,7 +59,7 @@ def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
     """Read the signatures over `content` from a file in any of the formats. A `Piece` is an unverified signature.
 
     Raises:
-        Refused: `WrongFormat` for a text in another format; the errors of the readers.
+        Refused: `WrongFormat` for a document in another format; the errors of the readers.
     """
     decoded = _decode(signature)
     if cms.is_signed_data(decoded):

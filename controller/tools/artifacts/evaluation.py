@@ -48,7 +48,7 @@ async def evaluate(
 ) -> Passed:
     """Check that all requirements of all policies pass. The mode and the `match` of a policy are ignored.
 
-    With `needs_second_opinion`, keyless evidence counts only if sigstore-python accepts it, too.
+    With `needs_second_opinion`, keyless evidence is accepted only if sigstore-python accepts it, too.
 
     Raises:
         Invalid: The policies cannot apply to a file.
@@ -162,7 +162,7 @@ def _facts_about_artifact(facts: Facts, piece: Piece, signed: SignedArtifact) ->
     the artifact's hash.
     """
     # A signature over a list of checksums covers the listed files. An attestation about that list, such as an SBOM, says
-    # nothing about the files. So if the subject is not the artifact itself, only plain signatures count.
+    # nothing about the files. So if the subject is not the artifact itself, only plain signatures are accepted.
     if piece.subject not in signed.digests and any(fact.claim is not Claim.SIGNATURE for fact in facts):
         return Refused(Code.WRONG_DIGEST, "the attestation is about the list of checksums, not about the file")
     return tuple(replace(fact, digest=signed.digests[0]) for fact in facts)

@@ -1,6 +1,6 @@
 """Signatures in JSON: Sigstore bundles, the bundles of cosign 2, and DSSE envelopes without a bundle.
 
-`read` recognizes the format by its members, and returns a `Piece`: unverified evidence, with the digest of the signed file.
+`read` recognizes the format by its fields, and returns a `Piece`: unverified evidence, with the digest of the signed file.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Detached OpenPGP signatures (RFC 9580 section 10.4) and clear-signed texts (section 7).
+"""Detached OpenPGP signatures (RFC 9580 section 10.4) and clear-signed messages (section 7).
 
 The verifier of images knows only OpenPGP messages that contain their content. So a signature is joined with the content
 into such a message, and returned as a `Piece`: unverified evidence for the authorities of a policy.

@@ -9,7 +9,7 @@ from msgspec import Struct
 class TokenScope(Struct, frozen=True):
     """The permissions for a request: actions (`pull`, `push`, `delete`) on a repository.
 
-    The empty scope names no repository. It is the scope of `GET /v2/`, which needs only a login.
+    The empty scope names no repository. It is the scope of `GET /v2/`, which needs only credentials.
     """
 
     repository: str = ""
@@ -36,4 +36,4 @@ class Authentication(Protocol):
         """Return None if the request is permitted, or else the header `WWW-Authenticate` of the 401 response."""
 
     async def token(self, request: web.Request) -> web.StreamResponse:
-        """Answer a request for a token."""
+        """Respond to a request for a token."""

@@ -113,7 +113,7 @@ class ImageBuilder:
     ) -> Image:
         """Push an image. Its digest depends only on the arguments.
 
-        `config` has the members of `config` in the image configuration, such as `User` and `Labels`. `created` is a time
+        `config` has the fields of `config` in the image configuration, such as `User` and `Labels`. `created` is a time
         in RFC 3339.
         """
         # Without content, the name serves as content, so that different images have different digests.

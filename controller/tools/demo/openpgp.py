@@ -73,7 +73,7 @@ class ExtensionRegistry(EmbeddedRegistry):
         self.entries: dict[str, list[dict[str, Any]]] = defaultdict(list)
 
     def add(self, image: Image, *messages: bytes, **changes: Any) -> None:
-        """Store signatures of an image. `changes` replace members of their entries."""
+        """Store signatures of an image. `changes` replace fields of their entries."""
         for message in messages:
             entry = {
                 "schemaVersion": 2,
@@ -85,7 +85,7 @@ class ExtensionRegistry(EmbeddedRegistry):
             self.entries[f"{image.path}/signatures/{image.digest}"].append({**entry, **changes})
 
     async def serve(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Answer as `EmbeddedRegistry.serve`, and list signatures."""
+        """Respond as `EmbeddedRegistry.serve`, and list signatures."""
         if request.path.startswith(_EXTENSION_PATH):
             return self._list_signatures(request)
         # Clients look for the header in every response of the registry, including errors such as 401.

@@ -17,7 +17,7 @@ _BUNDLE_HASHES: Final = {Hash.SHA256: "SHA2_256", Hash.SHA384: "SHA2_384", Hash.
 
 
 def encode(document: object) -> bytes:
-    """Return JSON without spaces, as Go writes it. The members keep their order."""
+    """Return JSON without spaces, as Go writes it. The fields keep their order."""
     return json.dumps(document, separators=(",", ":"), ensure_ascii=False).encode()
 
 
@@ -88,7 +88,7 @@ def bundle(content: Mapping[str, Any], hint: str, *, media_type: str = SIGSTORE_
         content: A mapping with `dsseEnvelope` or `messageSignature`.
         hint: The hint to the key. It is not signed.
         media_type: The media type, which contains the version.
-        material: Additional members of `verificationMaterial` (`tlogEntries`, `certificate`).
+        material: Additional fields of `verificationMaterial` (`tlogEntries`, `certificate`).
     """
     return encode(
         {"mediaType": media_type, "verificationMaterial": {"publicKey": {"hint": hint}, **material}, **content},

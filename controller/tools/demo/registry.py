@@ -121,7 +121,7 @@ class EmbeddedRegistry(Store):
         await self.stop()
 
     async def serve(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Authenticate a request, and answer it with `handler`. Tests override this method to add faults."""
+        """Authenticate a request, and respond to it with `handler`. Tests override this method to add faults."""
         self.authenticate(request)
         return await handler(request)
 
@@ -253,7 +253,7 @@ class EmbeddedRegistry(Store):
 
     async def _list_referrers(self, request: web.Request) -> web.StreamResponse:
         if not self.referrers_api:
-            # Registries before version 1.1 answer in plain text.
+            # Registries before version 1.1 respond in plain text.
             raise web.HTTPNotFound(text="404 page not found\n")
         path, subject = request.match_info["name"], parse_digest(request.match_info["digest"])
         referrers = self.referrers(path, subject)

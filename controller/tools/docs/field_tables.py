@@ -121,9 +121,9 @@ def _short_table(model: type[BaseModel], examples: Mapping[str, str], omitted: s
 
 
 def _without_repeats(all_rows: Sequence[Row]) -> list[Row]:
-    """Replace repeated descriptions and repeated members by references to their first occurrence.
+    """Replace repeated descriptions and repeated subfields by references to their first occurrence.
 
-    The members of a field are the rows below its path. Example: every `secretKeyRef` has `namespace`, `name` and `key`.
+    The subfields of a field are the rows below its path. Example: every `secretKeyRef` has `namespace`, `name` and `key`.
     These rows stay below the first `secretKeyRef`, and every later `secretKeyRef` refers to the first.
     """
     result = []
@@ -139,7 +139,7 @@ def _without_repeats(all_rows: Sequence[Row]) -> list[Row]:
             description = f"See `{first_with_description}`."
 
         members = [other for other in all_rows if other.path.startswith((f"{row.path}.", f"{row.path}[]."))]
-        # Without the field's own path, the members of two fields can be compared: `.name` equals `.name`.
+        # Without the field's own path, the subfields of two fields can be compared: `.name` equals `.name`.
         relative_members = tuple(replace(member, path=member.path.removeprefix(row.path)) for member in members)
         first_with_members = first_path_by_members.setdefault(relative_members, row.path)
         if members and first_with_members != row.path:

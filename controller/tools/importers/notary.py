@@ -7,7 +7,7 @@ so its translation calls the public functions, too.
 `run` collects the drafts, and the notes for the user. A field that is never read, or an `UntranslatableError` inside
 `run.attempt`, *blocks* a draft: its policy then refuses all its images. `run.stricter(node, difference, advice)` notes that
 Sigward refuses more than the original. A `Node` is a field of the file. `node.choice(default, *others)` returns its text, or
-`default` if the field is absent, and raises for a text that is not listed.
+`default` if the field is absent, and raises for a string that is not listed.
 
 The meaning of the fields is from
 https://github.com/notaryproject/specifications/blob/main/specs/trust-store-trust-policy.md.

@@ -46,7 +46,7 @@ def _store_certificates(
     """Return the certificates of the trust store `kind:name`, which the field `node` names.
 
     `stores` (`verificationCertStores`) lists providers by type and name, or in an older form only by name, for CAs. If it
-    lacks the store, the files in `paths` (`verificationCerts`) are read.
+    does not have the store, the files in `paths` (`verificationCerts`) are read.
     """
     is_typed = any(isinstance(store.value, dict) for store in stores.fields().values())
     references: list[Node] = []

@@ -81,7 +81,7 @@ def _check_markers(run: Translation, node: Node, text: str) -> None:
 
 
 def first_key(run: Translation, node: Node, text: str) -> list[Json]:
-    """Translate the public key in a text, for a tool that reads only the first PEM block."""
+    """Translate the public key in a string, for a tool that reads only the first PEM block."""
     first, *others = public_keys(run, node, text)
     if others:
         run.note(node, "only the first key counts, as in the original", "add the other keys if you trust them")

@@ -1,11 +1,11 @@
 """Builds trusted roots (sigstore_trustroot.proto) from the separate keys and certificates that imported policies have.
 
-An imported policy (the *original*) may name a private Sigstore instance by PEM texts: a key for Rekor (the transparency
+An imported policy (the *original*) may name a private Sigstore instance by PEM strings: a key for Rekor (the transparency
 log), the certificates of Fulcio (the CA), and so on. Sigward takes these only as a TrustRoot resource. `Instance` collects
 them, adds the TrustRoot to the import, and returns an authority (a trusted signer) that names it.
 
 `run` is the import, which collects resources and notes for the user. `node` is the field of the original that a note is
-about. A `draft` is a future policy. If the original makes a check that Sigward lacks, `run.block_missing_check` makes the
+about. A `draft` is a future policy. If the original makes a check that Sigward does not have, `run.block_missing_check` makes the
 draft refuse every image, unless the user has waived that check with `--without`.
 """
 

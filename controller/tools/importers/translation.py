@@ -107,7 +107,7 @@ class Draft:
         repositories: Additional repositories of signatures.
         message: The text that users see when the policy refuses an image.
         blockers: The untranslated checks. If there are any, the policy refuses every image that it matches.
-        origin: Additional texts that identify the original, such as its kind: `("ClusterImagePolicy",)`. Two originals may
+        origin: Additional strings that identify the original, such as its kind: `("ClusterImagePolicy",)`. Two originals may
             have the same `name`.
         joined_names: The names that `name` joins with a hyphen, such as those of a policy and its rule; otherwise empty.
         is_addition: Whether `name` ends in a word that the import has added (`addition`).
@@ -235,7 +235,7 @@ class Translation:
             draft.blockers.append(note)
 
     def block_missing_check(self, drafts: Iterable[Draft], node: Node, check: str) -> None:
-        """Block the drafts because Sigward lacks `check`, a key of `CHECKS`. If the user gave it up, only note that."""
+        """Block the drafts because Sigward does not have `check`, a key of `CHECKS`. If the user gave it up, only note that."""
         if check in self.without:
             self._note_waived(node, check)
         else:

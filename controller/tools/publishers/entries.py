@@ -53,7 +53,7 @@ class DocumentedIdentity(Struct, frozen=True, forbid_unknown_fields=True):
     def matches(self, issuer: str, subject: str, claims: Mapping[str, str]) -> bool:
         """Whether a certificate with this issuer, subject and claims belongs to the identity.
 
-        Without a claim about the ref that was built, the ref in the subject counts.
+        Without a claim about the ref that was built, the ref in the subject applies.
         """
         if issuer != self.issuer or not IdentityPattern("glob", self.subject).matches(subject):
             return False

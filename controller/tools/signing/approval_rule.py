@@ -1,4 +1,4 @@
-"""Decides which signatures approve a request, and records why a signature does not count.
+"""Decides which signatures approve a request, and records why a signature is not accepted.
 
 A user (the requester) creates a SigningRequest for an image. Approvers sign the image with the annotation
 `sigward.dev/request=UID`. A keyless signature needs no annotation if it was provably made after the request. An approval
@@ -106,7 +106,7 @@ class ApprovalRule:
 
     Attributes:
         approvals: The verified signatures that approve the request.
-        ignored: Why the remaining verified signatures do not count, by the names of authority and signer.
+        ignored: Why the remaining verified signatures are not accepted, by the names of authority and signer.
     """
 
     def __init__(self, request: ParsedRequest, signer: ValidSigner, clock: Callable[[], float]) -> None:

@@ -40,7 +40,7 @@ _MAX_REASON_LENGTH: Final = 300
 
 
 class IgnoredSignature(NamedTuple):
-    """A signature that does not count. `authority` and `signer` are empty if no authority verifies it."""
+    """A signature that is not accepted. `authority` and `signer` are empty if no authority verifies it."""
 
     authority: str
     signer: str
@@ -55,7 +55,7 @@ class RequestEvaluator(Struct, frozen=True):
     clock: Callable[[], float]
 
     async def report(self, request: ParsedRequest, snapshot: Snapshot) -> Report:
-        """Return the report of a new gate. Its caches are empty, so no earlier response of a registry can count."""
+        """Return the report of a new gate. Its caches are empty, so no earlier response of a registry can be used."""
         gate = Gate(self.settings, self.clock)
         # The image belongs to no Pod, so only the namespace is known.
         subject = Subject(request.image, "", Workload(namespace=request.namespace))
@@ -72,8 +72,8 @@ class ApprovalProgress(Struct, frozen=True):
     Attributes:
         passed: Whether the image may be signed.
         approvals: The proven time of signing, or None, by the names of authority and signer.
-        ignored: The signatures that do not count.
-        missing: Texts about the requirements that do not pass, followed by the first few entries of `ignored`.
+        ignored: The signatures that are not accepted.
+        missing: Messages about the requirements that do not pass, followed by the first few entries of `ignored`.
         report: The whole result.
     """
 
@@ -118,7 +118,7 @@ async def evaluate(request: ParsedRequest, signer: ValidSigner, evaluator: Reque
         and not report.stale  # a stale report uses earlier evidence, because the registry is unavailable
     )
 
-    # 4. Collect the texts for the status.
+    # 4. Collect the messages for the status.
     signing_times = {(fact.authority, fact.signer.name): fact.signed_at for fact in approvals.facts}
     # Approvals that may be by one person are listed only to explain why a request does not pass.
     ignored = [] if passed else sorted(set(approvals.possible_duplicates()))

@@ -32,7 +32,7 @@ def unreachable_requirement(spec: SignerSpec, without: Container[str] = ()) -> s
 def check_and_limit_expiry(request: ParsedRequest, signer: ValidSigner) -> ParsedRequest:
     """Check that enough people may approve. Return the request, with an earlier `expires` if its approvals expire first.
 
-    An approval counts for `approvalLifetime`. For a keyless approval this starts at its proven time of signing, so a fresh
+    An approval is valid for `approvalLifetime`. For a keyless approval this starts at its proven time of signing, so a fresh
     approval is always possible. For an approval by a key it starts at the creation of the request. So a request that needs
     an approval by a key expires with this lifetime.
 
@@ -50,7 +50,7 @@ def check_and_limit_expiry(request: ParsedRequest, signer: ValidSigner) -> Parse
         raise Invalid(Code.THRESHOLD_NOT_MET, f"{message}; let another user create a new request")
     key_approvals_end = request.created + signer.approval_lifetime
     not_keyless = {authority.name for authority in spec.authorities if not authority.keyless}
-    # After `key_approvals_end`, only keyless approvals count.
+    # After `key_approvals_end`, only keyless approvals are accepted.
     if key_approvals_end < request.expires and unreachable_requirement(spec, without=requester_authorities | not_keyless):
         return replace(request, expires=key_approvals_end, expires_with_approvals=True)
     return request

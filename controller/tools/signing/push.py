@@ -42,7 +42,7 @@ def _descriptor(media_type: str, content: bytes) -> dict[str, Any]:
 
 
 async def registry_secrets(spec: SignerSpec, read_secret: Callable[[str, str], Awaitable[bytes]]) -> list[PullSecret]:
-    """Return the registry login of a `Signer` resource: its Secret `registrySecretName`, or an empty list without one.
+    """Return the registry credentials of a `Signer` resource: its Secret `registrySecretName`, or an empty list without one.
 
     `read_secret(name, key)` returns a value of a Secret.
 
@@ -118,7 +118,7 @@ class Pusher:
             await self._send("PUT", self._repository_url / "manifests" / tag, OCI_INDEX, encode(index))
 
     async def _read_descriptors(self, tag: str, member: str) -> list[dict[str, Any]]:
-        """Return the `layers` or `manifests` that a tag has at present; empty if the tag does not exist."""
+        """Return the `layers` or `manifests` that a tag currently has; empty if the tag does not exist."""
         manifest = await self.source.manifest(self._repository, tag)
         if not manifest:
             return []
@@ -135,11 +135,11 @@ class Pusher:
         return descriptor
 
     async def _send(self, method: str, url: URL, media_type: str, body: bytes) -> Response:
-        """Send a request, answer the registry's challenges (HTTP 401), and return the successful answer."""
+        """Send a request, respond to the registry's challenges (HTTP 401), and return the successful response."""
         transport, endpoint, repository = self._transport, self._endpoint, self._repository
         secret_logins = await logins_of(self._credentials, repository)
         logins, _note_for_errors = transport.with_cloud_login(endpoint, secret_logins, "")  # adds a cloud identity, if any
-        login = logins.candidates[0]  # pushing tries only the first login; None means anonymous
+        login = logins.candidates[0]  # pushing tries only the first credentials; None means anonymous
         limit = transport.limits.manifest_bytes
         upload = Upload(method, media_type, body)
         call = Call(endpoint, url, f"push to {repository}", limit, "limits.manifestBytes", upload=upload)

@@ -86,7 +86,7 @@ class SignerStatuses:
                 await self._update_all()
             except SigwardError as error:
                 _LOG.warning("the status of Signers is not written: %s", error)
-                await asyncio.sleep(self._interval)  # an extra pause after a failure
+                await asyncio.sleep(self._interval)  # an extra delay after a failure
             await asyncio.sleep(min(self._interval, _LISTING_INTERVAL))
 
     async def _update_all(self) -> None:

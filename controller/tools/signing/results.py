@@ -54,13 +54,13 @@ class PublishedParts(Struct):
 async def find_published(
     request: ParsedRequest, key: ServiceKey, revoked: frozenset[str], evaluator: RequestEvaluator, compile_documents: Compile
 ) -> PublishedParts:
-    """Look for the result of this request. A part counts only if it verifies with the signing key.
+    """Look for the result of this request. A part is accepted only if it verifies with the signing key.
 
     The search is an ordinary evaluation of a temporary policy that trusts only this key. Its verdict is not used.
     Instead, `record_facts` sees every verified fact, and removes its part from `missing`.
 
     Raises:
-        Refused: The signing key is among the IDs `revoked`. Its signatures prove nothing, and new ones would not count.
+        Refused: The signing key is among the IDs `revoked`. Its signatures prove nothing, and new ones would not be accepted.
         Undecided: The registry did not respond.
     """
     published = PublishedParts({_SUMMARY_BUNDLE, _SUMMARY_LAYER, _SIGNATURE_BUNDLE, _SIGNATURE_LAYER})

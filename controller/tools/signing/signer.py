@@ -48,7 +48,7 @@ class ValidSigner(Struct, frozen=True):
 
     @property
     def approval_lifetime(self) -> float:
-        """Seconds for which an approval counts."""
+        """Seconds for which an approval is valid."""
         return self.spec.approval_lifetime or _DEFAULT_APPROVAL_LIFETIME
 
     def revoked_for(self, repository: Repository) -> frozenset[str]:

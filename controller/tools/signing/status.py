@@ -8,9 +8,9 @@ A request stays in the phase Waiting, over many attempts, until it gets a final 
 fields of the status change on the way:
 
     command      The cosign command that approvers run. The first attempt sets it, and a final phase removes it.
-    approvals    The signatures that count. An evaluation replaces `approvals`, `ignored` and `missing`.
-    ignored      The signatures that do not count, with the reasons.
-    missing      Texts about the requirements that do not pass yet.
+    approvals    The signatures that are accepted. An evaluation replaces `approvals`, `ignored` and `missing`.
+    ignored      The signatures that are not accepted, with the reasons.
+    missing      Messages about the requirements that do not pass yet.
     message      While waiting: the error of the latest attempt, if any. In a final phase: the outcome.
     remindedAt   Set once, when the request is about to expire.
     claimedAt    Set just before the key is used. From then on, the registry may hold parts of the signature.
@@ -35,7 +35,7 @@ _LIFETIME_ENDED: Final = "approvals by keys are valid only for approvalLifetime 
 _FAILURE_REASONS: Final = {Phase.REFUSED: "SigningRefused", Phase.EXPIRED: "SigningExpired"}
 
 Announce = Callable[[Object, str, str], None]
-"""Receives a request after a change of its status, a reason (one word) and a text for people."""
+"""Receives a request after a change of its status, a reason (one word) and a message for people."""
 
 
 class SigningObjects(Protocol):
@@ -110,7 +110,7 @@ class StatusChanges:
         now = self._clock()
         reminder_time = request.created + (request.expires - request.created) * _REMINDER_FRACTION
         if now >= request.expires:
-            # `expires_with_approvals` means that approvalLifetime ended the request before its own time was over.
+            # `expires_with_approvals` means that approvalLifetime made the request expire before its own time was over.
             cause = _LIFETIME_ENDED if request.expires_with_approvals else self._describe_obstacles()
             self.finish(Phase.EXPIRED, f"the request expired: {cause}")
         elif now >= reminder_time and not self.get("remindedAt"):

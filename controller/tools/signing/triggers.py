@@ -1,7 +1,7 @@
 """Decides when `Workflow.advance` runs for a SigningRequest.
 
 A SigningRequest asks the service to sign an image. It is *waiting* until it has a final phase or is being deleted.
-`Workflow.advance` takes it as far towards the signature as is possible at present. One such call is an *attempt*.
+`Workflow.advance` takes it as far towards the signature as is currently possible. One such call is an *attempt*.
 
 An attempt starts when kopf (the operator framework) reports a new or changed request. Attempts also start at intervals,
 because approvals are pushed to a registry, and registries report no changes. kopf has a thread and an event loop of its own,

@@ -29,7 +29,7 @@ from controller.tools.signing.request_limiter import RequestLimiter
 from controller.tools.signing.workflow import Workflow
 
 _TIMEOUT_SECONDS: Final = 20.0
-"""The time for one answer. It is below the webhook's `timeoutSeconds` in the chart, so that users see our message."""
+"""The time for one response. It is below the webhook's `timeoutSeconds` in the chart, so that users see our message."""
 _MAX_WARNINGS: Final = 8
 
 
@@ -77,7 +77,7 @@ def _warnings(spec: SignerSpec) -> list[str]:
 
 
 async def _answer(handler: Callable[[Object], Awaitable[Object]], request: web.Request) -> web.Response:
-    """Answer an AdmissionReview. After an unexpected error (HTTP 500), `failurePolicy: Fail` denies the request."""
+    """Respond to an AdmissionReview. After an unexpected error (HTTP 500), `failurePolicy: Fail` denies the request."""
     try:
         review = (await request.json())["request"]
         uid = review["uid"]

@@ -86,7 +86,7 @@ class Workflow:
         return {"requester": user, "digest": str(manifest.digest), "policyVersion": signer.version}
 
     async def advance(self, namespace: str, name: str) -> None:
-        """Steps 2 to 6, as far as possible at present. The status tells the result.
+        """Steps 2 to 6, as far as currently possible. The status tells the result.
 
         Raises:
             Undecided: The request cannot be read or written.
@@ -111,7 +111,7 @@ class Workflow:
         now = self._clock()
         if "message" not in status:  # a waiting request has a message only after an error
             return False
-        # `claimedAt` is when signing last began. The times are RFC 3339 texts in UTC, which sort like the times themselves.
+        # `claimedAt` is when signing last began. The times are RFC 3339 strings in UTC, which sort like the times themselves.
         began_recently: bool = status.get("claimedAt", "") > format_time(now - _RETRY_DELAY, "milliseconds")
         if not began_recently:
             return False

@@ -41,7 +41,7 @@ def policies(instance: RealSigstore, tmp_path: Path) -> Path:
 def test_a_build_of_main_passes_once_its_index_is_signed(
     builder: BuildKit, instance: RealSigstore, policies: Path, version: str, mode: str, artifact: str
 ) -> None:
-    """The build stage has the denied package, and its SBOM does not count."""
+    """The build stage has the denied package, and its SBOM is not accepted."""
     image = builder.build(f"shop/{mode}", provenance=f",version={version},mode={mode}", output=f",oci-artifact={artifact}")
     assert reason_codes(builder.shell, image, "--policy", policies) == ["NoEvidence", "NoEvidence"]
     instance.sign(image, CI)

@@ -1,4 +1,4 @@
-"""The responses in the shared cache never lift a block that a replica has seen."""
+"""The responses in the shared cache never override a block that a replica has seen."""
 
 import pytest
 

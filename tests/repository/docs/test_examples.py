@@ -1,6 +1,6 @@
 """policies/: every example admits and denies images offline, for the reasons that its tests name.
 
-`refusals.md` has the reviewed texts of the refusals. `SIGWARD_SNAPSHOTS=write` writes the file
+`refusals.md` has the reviewed messages of the refusals. `SIGWARD_SNAPSHOTS=write` writes the file
 again: review the difference before you commit it.
 """
 

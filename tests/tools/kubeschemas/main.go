@@ -2,7 +2,7 @@
 // kubectl does before it sends them: types, required and unknown fields.
 //
 // Arguments are such files. On standard input it reads a JSON list of objects; on standard output it writes
-// {FILE: [{"known": BOOL, "errors": […]}]}, one entry for each object; known is false for kinds that are no part of Kubernetes.
+// {FILE: [{"known": BOOL, "errors": […]}]}, one entry for each object; known is false for kinds that are not part of Kubernetes.
 package main
 
 import (

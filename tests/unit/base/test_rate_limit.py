@@ -1,4 +1,4 @@
-"""Rate limits and growing pauses."""
+"""Rate limits and backoff."""
 
 from controller.base.concurrency.rate_limit import Backoff, FairRateLimit, SteadyRate, TokenBucket
 

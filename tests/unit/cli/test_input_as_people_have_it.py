@@ -1,4 +1,4 @@
-"""Manifests, settings, keys and logins in the forms that people and other programs write."""
+"""Manifests, settings, keys and credentials in the forms that people and other programs write."""
 
 import base64
 import json

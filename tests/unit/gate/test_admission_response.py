@@ -1,4 +1,4 @@
-"""Answers keep the length limits of Kubernetes, and a patch changes the images alone."""
+"""Responses keep the length limits of Kubernetes, and a patch changes the images alone."""
 
 import base64
 import json

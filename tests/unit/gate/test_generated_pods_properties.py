@@ -21,7 +21,7 @@ JUNK = st.recursive(
     ),
     max_leaves=4,
 )
-"""Members with the names of image fields in places where they name no image."""
+"""Keys with the names of image fields in places where they name no image."""
 
 
 def container(number: int, junk: Any) -> dict[str, Any]:

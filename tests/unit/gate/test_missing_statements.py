@@ -1,4 +1,4 @@
-"""The reason for a missing SBOM, beside statements that do not count."""
+"""The reason for a missing SBOM, beside statements that are not accepted."""
 
 from controller.base.errors import Clue, Code, Reason
 from controller.base.model.evidence import Evidence

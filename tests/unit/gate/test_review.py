@@ -1,4 +1,4 @@
-"""Parsing of AdmissionReviews: the members that are read, and the refusals."""
+"""Parsing of AdmissionReviews: the fields that are read, and the refusals."""
 
 import contextlib
 import json

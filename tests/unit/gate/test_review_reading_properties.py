@@ -15,7 +15,7 @@ from tests.support.builders.reviews import body, pod, review
 
 LIMITS = Limits()
 
-# Names and texts that make counting quotation marks hard: quotes, backslashes, the escape spelled out, escapes of others.
+# Names and strings that make counting quotation marks hard: quotes, backslashes, the escape spelled out, escapes of others.
 TEXT = st.text(st.sampled_from('"\\u02a<é\U0001f600/'), max_size=6)
 PAIRS = st.recursive(
     st.one_of(

@@ -1,6 +1,6 @@
 """Each field is disabled in turn, and then the test case of this field must fail (rule 3).
 
-The switch stands between validation and evaluation: the document has the field, and its shape and its rules are
+The switch is between validation and evaluation: the document has the field, and its shape and its rules are
 checked. Only then is the policy compiled with the same value of the field in every policy: its default, or
 `SAME`. This finds a case that passes only because of a refusal by `policy.rules`, or because of another field.
 """

@@ -1,4 +1,4 @@
-"""`lint` names every resource for which a revoked key still counts."""
+"""`lint` names every resource for which a revoked key is still accepted."""
 
 import hashlib
 from typing import Any

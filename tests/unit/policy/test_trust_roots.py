@@ -121,7 +121,7 @@ def _by_key() -> Evidence:
 
 
 class TestMissing:
-    """Rule 12: an authority without a loaded root is undecided; the remaining authorities still count."""
+    """Rule 12: an authority without a loaded root is undecided; the remaining authorities are still accepted."""
 
     def report_for(self, *evidence: Evidence, **fields: Any) -> Report:
         return verdict(policy_document(spec(authority_for("release"), keyless(), **ANYWAY, **fields)), *evidence)

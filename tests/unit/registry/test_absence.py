@@ -1,4 +1,4 @@
-"""A registry responds with 403 for an image's evidence: a proof that the login works shows that the evidence is absent."""
+"""A registry responds with 403 for an image's evidence: a proof that the credentials work shows that the evidence is absent."""
 
 import asyncio
 from dataclasses import dataclass, field
@@ -25,7 +25,7 @@ def answer(status: int, body: bytes = b"", host: str = HOST) -> Response:
 
 @dataclass
 class Registry:
-    """Answers a request for the image with the next of `answers`, and keeps the paths."""
+    """Responds to a request for the image with the next of `answers`, and keeps the paths."""
 
     answers: list[Response | Undecided]
     asked: list[str] = field(default_factory=list)

@@ -1,4 +1,4 @@
-"""Image manifests, indexes and referrer listings: parsed members and refusals."""
+"""Image manifests, indexes and referrer listings: parsed fields and refusals."""
 
 import json
 from typing import Any

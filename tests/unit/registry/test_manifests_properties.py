@@ -19,7 +19,7 @@ Pairs = list[tuple[str, Any]]
 
 
 class Members:
-    """A JSON object as a list of members, which can contain duplicate names."""
+    """A JSON object as a list of fields, which can contain duplicate names."""
 
     def __init__(self, pairs: Pairs) -> None:
         self.pairs = pairs
@@ -94,7 +94,7 @@ def test_an_unambiguous_document_is_read_as_written(document: Members, content_t
 
 
 def _objects(document: Members) -> list[Members]:
-    """Every object in which a manifest parser interprets the member names."""
+    """Every object in which a manifest parser interprets the field names."""
     found = [document]
     for _, value in document.pairs:
         values = value if isinstance(value, list) else [value]
@@ -110,7 +110,7 @@ def _duplicate_member(document: Members, draw: Callable[[st.SearchStrategy[Any]]
 
 
 def _add_member_in_other_case(document: Members, draw: Callable[[st.SearchStrategy[Any]], Any]) -> None:
-    """Add a name in a different letter case, which Go reads as the member. A known member may also be replaced."""
+    """Add a name in a different letter case, which Go reads as the field. A known field may also be replaced."""
     target = draw(st.sampled_from([found for found in _objects(document) if found.pairs]))
     places = [number for number, (name, _) in enumerate(target.pairs) if name]
     assume(places)
@@ -122,7 +122,7 @@ def _add_member_in_other_case(document: Members, draw: Callable[[st.SearchStrate
 
 
 def _rename_member_in_other_case(document: Members, draw: Callable[[st.SearchStrategy[Any]], Any]) -> None:
-    """Change the case of a member that determines the kind. Sigward sees no such member; Go does."""
+    """Change the case of a field that determines the kind. Sigward sees no such field; Go does."""
     place = draw(st.integers(0, len(document.pairs) - 1))
     name, value = document.pairs[place]
     document.pairs[place] = (draw(st.sampled_from([name.upper(), name.replace("s", "\u017f").capitalize()])), value)
@@ -130,7 +130,7 @@ def _rename_member_in_other_case(document: Members, draw: Callable[[st.SearchStr
 
 
 def _mix_image_and_index(document: Members, draw: Callable[[st.SearchStrategy[Any]], Any]) -> None:
-    """Add both layers and manifests, or members of an unsupported kind."""
+    """Add both layers and manifests, or fields of an unsupported kind."""
     others = ["fsLayers", "history", "signatures", "blobs"]
     others += ["config", "layers"] if document.value("manifests") is not None else ["manifests", "MANIFESTS"]
     name = draw(st.sampled_from(others))
@@ -138,7 +138,7 @@ def _mix_image_and_index(document: Members, draw: Callable[[st.SearchStrategy[An
 
 
 def _contradict_media_type(document: Members, draw: Callable[[st.SearchStrategy[Any]], Any]) -> None:
-    """Give the document a media type that contradicts its members."""
+    """Give the document a media type that contradicts its fields."""
     kinds = media_types.IMAGES if document.value("manifests") is not None else media_types.INDEXES
     document.pairs = [pair for pair in document.pairs if pair[0] != "mediaType"]
     document.pairs.append(("mediaType", draw(st.sampled_from(sorted(kinds)))))

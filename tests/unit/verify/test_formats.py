@@ -60,7 +60,7 @@ def b64(raw: bytes) -> str:
 
 
 def document(**changes: Any) -> dict[str, Any]:
-    """Return a bundle in the format of cosign 3 with members replaced; None removes a member."""
+    """Return a bundle in the format of cosign 3 with fields replaced; None removes a field."""
     content = payloads.bundle_envelope(payloads.envelope(statement(COSIGN_SIGN), KEY))
     full = {**json.loads(payloads.bundle(content, KEY.hint)), **changes}
     return {name: value for name, value in full.items() if value is not None}

@@ -102,7 +102,7 @@ def test_two_signers_of_one_envelope_are_two_facts() -> None:
 
 
 def test_the_result_expires_when_another_signers_key_becomes_valid() -> None:
-    """Otherwise a cached result would lack the second signer after its key has become valid."""
+    """Otherwise a cached result would be missing the second signer after its key has become valid."""
     both = attestation(statement(COSIGN_SIGN, {}), signing_key("a"), signing_key("b"))
     later = replace(named_key(signing_key("b")), window=Window(START + 600, None))
     keyed = KeyedAuthority("release", [named_key(signing_key("a")), later])

@@ -176,7 +176,7 @@ def test_an_invalid_entry_of_a_known_log_is_refused_beside_a_valid_entry() -> No
 
 
 def test_every_signing_time_must_be_within_every_validity() -> None:
-    """The two signing times are a minute apart, and each validity in turn ends between them."""
+    """The two signing times are a minute apart, and each validity in turn expires between them."""
     bundle = SIGSTORE.sign_statement(["dsse"], stamps=1)
     stamped = SIGSTORE.tsa.stamp(raw_signature(bundle["dsseEnvelope"]), T0 + 61)
     bundle["verificationMaterial"]["timestampVerificationData"]["rfc3161Timestamps"] = [{"signedTimestamp": b64(stamped)}]

@@ -1,6 +1,6 @@
 """Mutations of keyless evidence: a change of signed content never verifies and raises no unexpected exception.
 
-Each run mutates every JSON member and every DER element inside it at least once. `SIGWARD_LONG` adds more mutations.
+Each run mutates every JSON field and every DER element inside it at least once. `SIGWARD_LONG` adds more mutations.
 """
 
 import base64
@@ -50,7 +50,7 @@ UNSIGNED: Final = {
     ("verificationMaterial", "tlogEntries", 0, "inclusionProof", "checkpoint", "envelope"),
     ("mediaType",),
 }
-"""Members that may change without a refusal: hints, a timestamp where the log also proves a time, signatures of witnesses
+"""Fields that may change without a refusal: hints, a timestamp where the log also proves a time, signatures of witnesses
 whose keys the trusted root does not contain, and the bundle version where both versions have the same requirements.
 """
 JSON_VALUES: Final[tuple[Any, ...]] = (None, True, 0, -1, 2**70, 1.5, "", "x", [], {}, [[]], {"x": 1}, "\ud800", "A" * 100)

@@ -109,7 +109,7 @@ class Environment(Struct, frozen=True):
         return response
 
     def instructions(self, outcomes: Sequence[ScenarioOutcome]) -> str:
-        """Write the files for the commands to try, and return a text with the running servers and these commands."""
+        """Write the files for the commands to try, and return a message with the running servers and these commands."""
         admitted_image = _first_image(outcomes, allowed=True)
         denied_image = _first_image(outcomes, allowed=False)
         self._write_example_files(denied_image or admitted_image or self.stage.full_name("shop/release:1.4"))

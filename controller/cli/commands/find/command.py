@@ -153,7 +153,7 @@ def run(arguments: argparse.Namespace) -> int:
     needs_policies = not (arguments.image or arguments.unverified)
     sources = replace(read_sources(arguments), images=arguments.images)
     inventory = read_inventory(sources, Purpose.FIND, needs_policies=needs_policies)
-    if arguments.image:  # no policy can change the answer
+    if arguments.image:  # no policy can change the result
         inventory = replace(inventory, left_out=tuple(item for item in inventory.left_out if item.what != "Policies"))
     if records and records.unread:
         inventory = replace(inventory, left_out=(*inventory.left_out, records.unread))

@@ -1,7 +1,7 @@
-"""Combine the answers for all images into the result of `find`, and write it as text or CSV.
+"""Combine the results for all images into the result of `find`, and write it as text or CSV.
 
 A hit is something in a document that matches the query. An image is unknown if it could not be searched completely: it
-lacks a usable document, or a part could not be read.
+does not have a usable document, or a part could not be read.
 """
 
 from collections import Counter, defaultdict
@@ -110,7 +110,7 @@ def with_hits_of_same_digest(answers: Sequence[TargetAnswer]) -> list[TargetAnsw
 
 
 def _without_repeated_templates(answers: Sequence[TargetAnswer]) -> list[TargetAnswer]:
-    """Remove a workload from the answer for its template, if its Pods run the same digest under the same policies."""
+    """Remove a workload from the result for its template, if its Pods run the same digest under the same policies."""
 
     def key(answer: TargetAnswer, workload: OwnedWorkload) -> Hashable:
         name = answer.target.image.partition("@")[0]
@@ -160,7 +160,7 @@ def _count_images(answers: Iterable[TargetAnswer]) -> int:
 
 
 def _has_read_error(image: SearchedImage) -> bool:
-    # `NO_EVIDENCE` means that an image lacks a document. Every other code means that something could not be read.
+    # `NO_EVIDENCE` means that an image does not have a document. Every other code means that something could not be read.
     return any(part.reason.code is not Code.NO_EVIDENCE for part in image.unknown)
 
 

@@ -1,4 +1,4 @@
-"""Findings of `sigward status` that are no problems: warnings, and the reasons why the state is unknown."""
+"""Findings of `sigward status` that are not problems: warnings, and the reasons why the state is unknown."""
 
 from typing import TYPE_CHECKING, Final
 

@@ -2,7 +2,7 @@
 
 `'%s has %.1f'.format(['app', 9.75])` gives `app has 9.8`. A *clause* is `%`, an optional precision, and a letter, the
 *verb*. The result is built from *pieces*. The `StepBudget` limits the work of an expression, counted in *steps*, and the
-length of its texts. It is checked after every piece, so that a huge result is refused before it exists.
+length of its strings. It is checked after every piece, so that a huge result is refused before it exists.
 """
 
 import math
@@ -58,7 +58,7 @@ def _format_number(budget: StepBudget, verb: str, precision: int, value: Any) ->
     """Format a value for any verb but `s`. `x` and `X` also write a string or bytes in hex."""
     if verb == "d" and is_number(value):
         return _format_scalar(budget, value)
-    # `%e` and `%f` also accept the texts in `_NOT_FINITE`, because JSON has no numbers for them.
+    # `%e` and `%f` also accept the strings in `_NOT_FINITE`, because JSON has no numbers for them.
     if verb in {"e", "f"} and (is_number(value) or value in _NOT_FINITE):
         number = to_double(budget, value)
         return f"{number:.{precision}{verb}}" if math.isfinite(number) else _format_scalar(budget, number)

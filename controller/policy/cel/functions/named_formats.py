@@ -34,7 +34,7 @@ class _Format(Opaque):
 
 
 def _pattern_test(pattern: str, max_length: float = math.inf) -> _Test:
-    """Return a test for texts that match `pattern` as a whole, and have at most `max_length` characters."""
+    """Return a test for strings that match `pattern` as a whole, and have at most `max_length` characters."""
     compiled = re.compile(pattern)
     return lambda _, text: len(text) <= max_length and compiled.fullmatch(text) is not None
 

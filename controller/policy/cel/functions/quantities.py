@@ -5,7 +5,7 @@ in CEL with its implementation, which takes the step budget and then the argumen
 
 Kubernetes keeps a quantity in a *short form* if it can: an integer of 64 bits times a power of ten, the *scale*. `1.5k` is
 15 with scale 2. `isInteger` looks at this form and not at the amount, so this module tracks the scale to give the same
-responses.
+results.
 """
 
 import re
@@ -51,7 +51,7 @@ class _Quantity(Opaque):
 
 
 def _parse_quantity(budget: StepBudget, text: str) -> _Quantity:
-    """Parse a text such as `1.5Gi` or `12e3`. The amount is rounded away from zero to whole billionths."""
+    """Parse a string such as `1.5Gi` or `12e3`. The amount is rounded away from zero to whole billionths."""
     budget.spend(_PARSE_STEPS)
     match = _QUANTITY.fullmatch(text) if text else None
     if match is None:
@@ -66,7 +66,7 @@ def _parse_quantity(budget: StepBudget, text: str) -> _Quantity:
     scale = decimal_power - len(fraction)
     binary_power = _BINARY_SUFFIXES.get(suffix, 0)
     is_short = _has_short_form(digits, scale, binary_power)
-    # Kubernetes reads a text without digits, such as `k`, as zero. It does so only in the short form, so `Ei` is invalid.
+    # Kubernetes reads a string without digits, such as `k`, as zero. It does so only in the short form, so `Ei` is invalid.
     has_digits = bool(whole or fraction)
     if not has_digits and not is_short:
         raise EvaluationError("text that is not a quantity")

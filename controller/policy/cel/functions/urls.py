@@ -1,7 +1,7 @@
 """The CEL functions for URLs (https://pkg.go.dev/k8s.io/apiserver/pkg/cel/library#URLs).
 
 The grammar is that of `net/url` in Go. `urlsplit` in Python removes line breaks and accepts backslashes, so it would find a
-trusted host in texts that Kubernetes refuses.
+trusted host in strings that Kubernetes refuses.
 
 An example is `url('https://example.com/a').getHost()`. `OVERLOADS` at the end pairs a signature in CEL with its
 implementation, which takes the step budget and then the arguments. A *step* is the unit of work in which the cost of an
@@ -24,7 +24,7 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
 _USER: Final = re.compile(r"[\w.~!$&'()*+,;=:%@-]*", re.ASCII)
 _HOST: Final = re.compile(r"""(?:[\w.~!$&'()*+,;=:\]<>"-]|[^\x00-\x7f]|%25|%[89A-Fa-f][0-9A-Fa-f])*+""", re.ASCII)
-"""A host with its port. Percent escapes may stand only for `%` itself and for bytes outside of ASCII."""
+"""A host with its port. Percent escapes may be used only for `%` itself and for bytes outside of ASCII."""
 _PORT: Final = re.compile(r":([0-9]*+)\Z")
 _ESCAPED: Final = re.compile(r"[\w.~!$&'()*+,;=:@\[\]%/?-]*", re.ASCII)
 """A path or fragment that needs no additional escapes."""

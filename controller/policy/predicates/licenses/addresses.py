@@ -1,7 +1,7 @@
 """Well-known addresses of licenses. Many Java archives state their license only by its address.
 
 `names.py` looks up the addresses in SPDX's list. This module has their normal form, and the addresses that the list
-lacks.
+does not have.
 """
 
 import re

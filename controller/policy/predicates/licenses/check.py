@@ -181,9 +181,9 @@ class LicenseLists(Struct, frozen=True):
         return license if self._denies_unrecognized and self._is_unrecognized(license) else ""
 
     def _accepts_words(self, text: str, references: Mapping[str, StatedLicense]) -> bool:
-        """Whether a text that is not an expression is accepted.
+        """Whether a string that is not an expression is accepted.
 
-        Such a text is a name in words, several names, or the whole text of a license.
+        Such a string is a name in words, several names, or the whole string of a license.
         """
         text_licenses = licenses_in_text(text) if len(text) > _MAX_NAME_LENGTH else ()
         if text_licenses:
@@ -230,7 +230,7 @@ class LicenseLists(Struct, frozen=True):
         return not is_recognized
 
     def _allows_words(self, text: str) -> bool:
-        """Whether a text that is not an expression is allowed, by an entry in words or by the licenses that the text names.
+        """Whether a string that is not an expression is allowed, by an entry in words or by the licenses that the string names.
 
         An entry such as `BSD-*` is meant for identifiers, and is not compared with the whole text. Otherwise it would allow
         `BSD-3-Clause AND Commercial License`. Of several licenses, as in `MIT/Apache-2.0`, all must be allowed, because the

@@ -1,4 +1,4 @@
-"""Several licenses in a text that is not an expression, as in the header `Bundle-License` of Java archives.
+"""Several licenses in a string that is not an expression, as in the header `Bundle-License` of Java archives.
 
 A comma may separate two licenses, or belong to a name: `Apache License, Version 2.0,
 https://www.eclipse.org/legal/epl-v10.html` lists two licenses.
@@ -17,7 +17,7 @@ _SEPARATOR: Final = re.compile(r"[,;|]|\s[&/]\s|(?<![^\s,;])(?:and|or)(?!\S|\s+(
 _MAX_PARTS_PER_NAME: Final = 3
 """The maximum number of neighboring parts that are tried as one name. `Apache License, Version 2.0` has two."""
 _MAX_PARTS_TO_COMBINE: Final = 64
-"""In a text with more parts, each part is read by itself."""
+"""In a string with more parts, each part is read by itself."""
 
 
 def identifiers_in_parts(text: str) -> Iterator[str]:
@@ -33,7 +33,7 @@ def identifiers_in_parts(text: str) -> Iterator[str]:
 
 
 def split_into_names(text: str) -> tuple[str, ...]:
-    """Divide a text into names and addresses. Neighboring parts stay together if they are the name of one license.
+    """Divide a string into names and addresses. Neighboring parts stay together if they are the name of one license.
 
     This is for `allow` lists, which must account for every part. So unknown parts are returned, too.
     """
@@ -63,7 +63,7 @@ def _candidate_names(parts: Sequence[str], start: int) -> Iterator[Sequence[str]
 
 
 def _split(text: str) -> list[str]:
-    """Split a text at its separators, but not within addresses."""
+    """Split a string at its separators, but not within addresses."""
     parts: list[str] = []
     for position, piece in enumerate(_ADDRESS.split(text)):
         is_address = position % 2 == 1  # `split` returns the addresses between the other pieces

@@ -106,7 +106,7 @@ def parse_list_entry(text: str, field: str) -> tuple[str, ...]:
 
 
 def is_known(words: str) -> bool:
-    """Whether a text is a license on SPDX's list, perhaps with an exception, or a `LicenseRef-…`."""
+    """Whether a string is a license on SPDX's list, perhaps with an exception, or a `LicenseRef-…`."""
     if "(" in words:  # the library would read an expression with brackets, and fails with a MemoryError on deep ones
         return False
     try:

@@ -74,7 +74,7 @@ def denies(entries: tuple[str, ...], license: str) -> bool:
 
 
 def denies_group(entries: tuple[str, ...], group: LicenseGroup) -> bool:
-    """Whether the entries deny a text that may be any license in `group`: they must deny all of these licenses."""
+    """Whether the entries deny a string that may be any license in `group`: they must deny all of these licenses."""
     return all(denies(entries, license) for license in group)
 
 

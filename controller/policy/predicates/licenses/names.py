@@ -19,7 +19,7 @@ from controller.policy.predicates.licenses.spdx_list import IDENTIFIERS, LICENSE
 
 _WORD: Final = re.compile(r"[a-z0-9]+(?:\.[0-9]+)*\+?")
 _IGNORED_WORDS: Final = frozenset(
-    {"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"}  # codespell:ignore license
+    {"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"}  # codespell:ignore
 )
 _VERSION: Final = re.compile(r"v?([0-9]+(?:\.[0-9]+)*)(\+?)")
 _BRACKETS: Final = re.compile(r"\(([^()]*)\)")
@@ -135,7 +135,7 @@ def _by_address(address: str, *, has_fragment: bool) -> str:
 
 
 def _license_with_exception(text: str) -> str:
-    """Return the expression for a text of the form "LICENSE with EXCEPTION"; empty unless both names are known."""
+    """Return the expression for a string of the form "LICENSE with EXCEPTION"; empty unless both names are known."""
     if not _WITH.search(text):
         return ""
     license_name, exception_name = _WITH.split(text, maxsplit=1)

@@ -31,7 +31,7 @@ def parse_bundle_header(license: License) -> License:
     looks_like_header = text.startswith('"') or ";" in text
     if not looks_like_header or len(text) > _MAX_LENGTH:
         return license
-    # Read one license after the other. Anything unexpected shows that the text is no such header: it is returned unchanged.
+    # Read one license after the other. Anything unexpected shows that the text is not such a header: it is returned unchanged.
     clauses, position = [], 0
     while position < len(text):
         clause = _CLAUSE.match(text, position)
@@ -50,7 +50,7 @@ def parse_bundle_header(license: License) -> License:
     (only_license,) = clauses
     if isinstance(license, str):
         return only_license
-    # The SBOM's entry has fields for an address and a text, too. They fill in attributes that the header lacks.
+    # The SBOM's entry has fields for an address and a text, too. They fill in attributes that the header does not have.
     return only_license._replace(address=only_license.address or license.address, text=only_license.text or license.text)
 
 

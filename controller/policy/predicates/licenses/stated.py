@@ -95,7 +95,7 @@ def is_exact(name: str) -> bool:
     """
     if _is_expression_of_listed_licenses(name):
         return True
-    # The name may be in words. `GPL` is not exact although `identifier_of` returns `GPL-1.0-or-later`: the name lacks the
+    # The name may be in words. `GPL` is not exact although `identifier_of` returns `GPL-1.0-or-later`: the name does not have the
     # version.
     identifier = identifier_of(name)
     lacks_version = _DIGIT.search(identifier) and not _DIGIT.search(name)
@@ -103,7 +103,7 @@ def is_exact(name: str) -> bool:
 
 
 def _is_expression_of_listed_licenses(text: str) -> bool:
-    """Whether a text is an expression, and all its licenses are on SPDX's list."""
+    """Whether a string is an expression, and all its licenses are on SPDX's list."""
     try:
         licenses = licenses_in_expression(text)
     except NoExpressionError:

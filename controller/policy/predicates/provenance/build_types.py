@@ -1,6 +1,6 @@
 """The source repository in the provenance of all known build types.
 
-SLSA does not define the member that names the source. In v1 the build type defines `externalParameters`, in v0.2 it defines
+SLSA does not define the field that names the source. In v1 the build type defines `externalParameters`, in v0.2 it defines
 `invocation` and `materials`. `invocation.configSource` is the origin of the build's *definition*
 (https://slsa.dev/spec/v0.2/provenance#invocation.configSource). Provenance of a build type that is not in `BUILD_TYPES`
 names no source, because its builder may use the same definition for any repository.
@@ -9,7 +9,7 @@ GitHub, GitLab and Jenkins build the repository that contains the definition (th
 source. To build something else, a person would have to change the definition in that repository.
 
 Answer this question before you add a reader: can a person make it return a repository that was not built, with different
-build parameters or with another kind of document? The response must be no.
+build parameters or with another kind of document? The answer must be no.
 """
 
 from collections.abc import Callable
@@ -27,11 +27,11 @@ from controller.policy.predicates.provenance.builds import (
 )
 
 Reader = Callable[[Build], BuildSource | str]
-"""Returns the source. If the document names none, it returns a text for the refusal: what the document has instead."""
+"""Returns the source. If the document names none, it returns a string for the refusal: what the document has instead."""
 
 
 def source_of(build: Build) -> BuildSource | str:
-    """Return the source that was built, or else a text for the refusal (see `Reader`)."""
+    """Return the source that was built, or else a string for the refusal (see `Reader`)."""
     for build_type in BUILD_TYPES:
         if build_type.pattern.matches(build.build_type):
             return build_type.reader(build)

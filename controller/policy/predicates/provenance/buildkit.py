@@ -60,7 +60,7 @@ _REF_NOT_PROVEN: Final = (
 def source(build: Build) -> BuildSource | str:
     """Return the repository in the build command if the Dockerfile and all copied files come from it.
 
-    Otherwise return a text for the refusal, which says what the provenance shows instead.
+    Otherwise return a string for the refusal, which says what the provenance shows instead.
     """
     request = member(build.parameters, "request") if build.is_v1 else build.parameters
     config_source = member(build.parameters, "configSource") if build.is_v1 else build.config
@@ -119,7 +119,7 @@ def _replacement_in_inputs(
 def _is_context(artifact: Input, context: BuildSource, context_digest: Mapping[str, Any]) -> bool:
     """Whether a dependency is the requested context.
 
-    A dependency lacks the directory of `#ref:folder`. Older versions of BuildKit then give the context no digest.
+    A dependency does not have the directory of `#ref:folder`. Older versions of BuildKit then give the context no digest.
     """
     return parse_docker_context(artifact.uri) == context and (not context_digest or artifact.digest == context_digest)
 

@@ -1,7 +1,7 @@
 """A build in SLSA provenance v0.2 or v1, and the addresses of its source.
 
-https://slsa.dev/spec/v0.2/provenance and https://slsa.dev/spec/v1.1/provenance. A document with members of v1 is read as
-v1, and its members of v0.2 are ignored.
+https://slsa.dev/spec/v0.2/provenance and https://slsa.dev/spec/v1.1/provenance. A document with fields of v1 is read as
+v1, and its fields of v0.2 are ignored.
 """
 
 import re
@@ -22,7 +22,7 @@ _GIT: Final = "git+"
 _COMMIT_DIGESTS: Final = frozenset({"sha1", "gitCommit"})
 """Digest algorithms of Git commits. Images and archives have `sha256`."""
 _LOGIN: Final = re.compile(r"^[^/?#\\]*@")
-"""The user and password in front of a host. They are no part of the host or the path (RFC 3986, 3.2)."""
+"""The user and password in front of a host. They are not part of the host or the path (RFC 3986, 3.2)."""
 _EMPTY: Final[Mapping[str, Any]] = MappingProxyType({})
 
 
@@ -53,7 +53,7 @@ class Input(Struct, frozen=True):
 
 
 class Build(Struct, frozen=True):
-    """The members of a predicate that policies and build types use. Absent members are empty.
+    """The fields of a predicate that policies and build types use. Absent fields are empty.
 
     Args:
         is_v1: SLSA v1, not v0.2.
@@ -125,7 +125,7 @@ class Build(Struct, frozen=True):
 
 
 def normalize_repository(repository: str) -> str:
-    """Normalize a repository's address: remove `git+`, a login and a final `/` or `.git`; lower scheme and host."""
+    """Normalize a repository's address: remove `git+`, credentials and a final `/` or `.git`; lower scheme and host."""
     address = repository.removeprefix(_GIT).rstrip("/").removesuffix(".git")
     scheme, separator, rest = address.partition("://")
     host, slash, path = _LOGIN.sub("", rest).partition("/")

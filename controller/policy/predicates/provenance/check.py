@@ -98,7 +98,7 @@ class ProvenanceRule(Fingerprinted, frozen=True):
         if not self.repository:
             return None
         source = source_of(build)
-        if isinstance(source, str):  # a text in place of the source says why none was found
+        if isinstance(source, str):  # a string in place of the source says why none was found
             reason = Reason(
                 Code.WRONG_SOURCE,
                 f"{DOCUMENT_NAME} names no source",

@@ -1,7 +1,7 @@
 """Evaluate the rules of a policy for SBOMs: complete, without denied packages and licenses.
 
 `ContentAuthority` calls `SbomRule.read` with the predicate of a verified attestation. The SBOM is decoded JSON, in CycloneDX
-(which has the member `bomFormat`) or SPDX. Its entries are read as `Component`s: packages, files, and the image itself. For
+(which has the field `bomFormat`) or SPDX. Its entries are read as `Component`s: packages, files, and the image itself. For
 speed, a `ComponentFilter` skips the components that certainly meet all rules.
 """
 
@@ -418,7 +418,7 @@ def _check_format(sbom: Mapping[str, Any], predicate_type: str) -> None:
 def _incompleteness(
     sbom: Mapping[str, Any], packages: Sequence[Component], *, has_skipped_package: bool, allow_empty: bool
 ) -> Reason | None:
-    """Return why a document is incomplete, or None. `packages` lacks the packages that the filter has skipped."""
+    """Return why a document is incomplete, or None. `packages` does not have the packages that the filter has skipped."""
     missing_members = [] if "bomFormat" in sbom else spdx.missing_members(sbom)
     if missing_members:
         expected = f"all of {', '.join(missing_members)}"
@@ -426,7 +426,7 @@ def _incompleteness(
 
     lists_software = has_skipped_package or any(package.is_software for package in packages)
     if not lists_software:
-        # CycloneDX can also describe other things, such as devices or services. An SPDX document has no such members.
+        # CycloneDX can also describe other things, such as devices or services. An SPDX document has no such fields.
         if other_content := cyclonedx.other_content(sbom):
             expected, found = "components that are software", f"only {other_content}"
             return Reason(Code.WRONG_PREDICATE_TYPE, "it does not list the software in the image", expected, found)

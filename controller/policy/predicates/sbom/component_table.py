@@ -27,12 +27,12 @@ from controller.policy.predicates.sbom.packages import DeniedPackages
 _MAX_ROWS: Final = 4096
 """Components in a table. For a long document, larger columns would need much memory."""
 _MAX_AVERAGE_MEMBERS: Final = 64
-"""A list whose objects have more members than this on average is not made into a table."""
+"""A list whose objects have more fields than this on average is not made into a table."""
 _JSON_ENCODER: Final = msgspec.json.Encoder()
 
 
 class ComponentRows:
-    """A list of JSON objects as the rows of a table. `column_names` are the member names that occur in any row."""
+    """A list of JSON objects as the rows of a table. `column_names` are the field names that occur in any row."""
 
     __slots__ = ("column_names", "rows")
 
@@ -55,16 +55,16 @@ class ComponentRows:
         return table
 
     def column(self, name: str) -> list[Any]:
-        """Return the member `name` of every row, with None for a missing member."""
+        """Return the field `name` of every row, with None for a missing field."""
         if name not in self.column_names:
             return [None] * len(self.rows)
         try:
             return list(map(itemgetter(name), self.rows))
-        except KeyError:  # a row lacks the member: take the slower way
+        except KeyError:  # a row does not have the field: take the slower way
             return [row.get(name) for row in self.rows]
 
     def texts(self, name: str) -> list[str]:
-        """Return the member `name` of every row without spaces around it; "" for a value that is not a string."""
+        """Return the field `name` of every row without spaces around it; "" for a value that is not a string."""
         if name not in self.column_names:
             return [""] * len(self.rows)
         values = self.column(name)
@@ -75,7 +75,7 @@ class ComponentRows:
 
 
 class Columns(Struct, frozen=True):
-    """The columns that policies check, in the same form for every format. Texts have no spaces around them.
+    """The columns that policies check, in the same form for every format. Strings have no spaces around them.
 
     Attributes:
         names: The names.
@@ -84,7 +84,7 @@ class Columns(Struct, frozen=True):
         licenses: The licenses as JSON values, in the form of the document's format.
         read_licenses: Turns a value of `licenses` into the licenses that apply together, or raises `Refused`.
         read_suppliers: Returns the column of suppliers. Few policies need it, so it is built on demand.
-        read_source_packages: Returns a column of texts that contain the name of the source package, also on demand. It
+        read_source_packages: Returns a column of strings that contain the name of the source package, also on demand. It
             raises `LookupError` or `TypeError` if a component states its source package in an unexpected form.
         non_packages: The positions of the components that are not packages, such as files.
         must_read: The positions of the components that the columns do not show completely.
@@ -150,7 +150,7 @@ class ComponentFilter:
     Args:
         denied: Denied packages, or None.
         accepts_licenses: Whether the policy accepts licenses that apply together.
-        is_supplier: Whether a text names a supplier, or None if the policy does not require a supplier.
+        is_supplier: Whether a string names a supplier, or None if the policy does not require a supplier.
         max_components: The limit for the document. From this number on, nothing is skipped, so that the caller can count
             the remaining components and refuse a document that has too many.
         rows: Gets the columns of every table, so that the skipped components are listed, too.

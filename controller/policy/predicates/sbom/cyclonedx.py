@@ -28,7 +28,7 @@ _NON_PACKAGE_TYPES: Final = frozenset({"file", "cryptographic-asset", "device"})
 _NON_SOFTWARE_TYPES: Final = frozenset({"cryptographic-asset", "device", "machine-learning-model", "data"})
 """Types of components that are not software (cyclonedx.org/docs/1.7/json, `components[].type`)."""
 _OTHER_CONTENT: Final = ("vulnerabilities", "services", "formulation", "declarations", "definitions")
-"""Members with other content than components."""
+"""Fields with other content than components."""
 
 
 def check(document: Mapping[str, Any], label: str) -> None:
@@ -127,7 +127,7 @@ def _component_licenses(entry: Mapping[str, Any]) -> tuple[License, ...]:
 def _build_columns(table: ComponentRows) -> Columns:
     """Return the columns in which `choose` (see `components`) searches for components that may violate the policy.
 
-    A row of `table` is a component, and a column is one member of all components, such as all names. `must_read` has the
+    A row of `table` is a component, and a column is one field of all components, such as all names. `must_read` has the
     positions of the components that the columns do not show completely. `choose` never leaves these out.
     """
     licenses = table.column("licenses")
@@ -202,7 +202,7 @@ def subject_digests(document: Mapping[str, Any]) -> frozenset[str]:
 def tools(document: Mapping[str, Any]) -> frozenset[str]:
     """Return the names of the tools that created the document, in lower case."""
     entries = member(document, "metadata").get("tools")
-    if isinstance(entries, dict):  # since CycloneDX 1.5, the list may be the member `components` of an object
+    if isinstance(entries, dict):  # since CycloneDX 1.5, the list may be the field `components` of an object
         entries = as_object(entries, label="tools").get("components")
     return frozenset(text(tool.get("name")).lower() for tool in _list_or_empty(entries) if isinstance(tool, Mapping))
 

@@ -33,7 +33,7 @@ _MAX_COMPARED_LICENSES: Final = 64
 
 
 def read_licenses(value: Any) -> tuple[License, ...]:
-    """Return the licenses in the value of a member `licenses`. All of them apply.
+    """Return the licenses in the value of a field `licenses`. All of them apply.
 
     Raises:
         Refused: `Malformed`, `Ambiguous`.
@@ -44,7 +44,7 @@ def read_licenses(value: Any) -> tuple[License, ...]:
     for entry in as_list(value, "licenses"):
         if isinstance(entry, dict):
             entries.append(entry)
-        elif isinstance(entry, str):  # a text in place of an object is invalid, but it still states a license
+        elif isinstance(entry, str):  # a string in place of an object is invalid, but it still states a license
             entries.append({"expression": entry})
     if len(entries) == 1 and entries[0].keys() <= {"expression"}:  # most components have only an expression
         expression = text(entries[0].get("expression"))

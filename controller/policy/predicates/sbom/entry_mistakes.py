@@ -80,7 +80,7 @@ def _written_name(entry: DeniedPackage) -> str:
 
 
 def lacks_namespace(entry: DeniedPackage) -> bool:
-    """Whether the name lacks the group, vendor or host that the published packages of its type have."""
+    """Whether the name does not have the group, vendor or host that the published packages of its type have."""
     first_part, slash, _ = entry.name.partition("/")
     if first_part.startswith("*"):
         return False

@@ -1,6 +1,6 @@
 """Recognize an SBOM in a statement of another predicate type, to name the mistake. The SBOM is never read from there.
 
-`cosign attest` without `--type` writes the type `custom`, and puts the file into the predicate as a text. The requirement
+`cosign attest` without `--type` writes the type `custom`, and puts the file into the predicate as a string. The requirement
 `sbom` then finds no SBOM. Only a message depends on this module, so a text is searched and not parsed.
 """
 

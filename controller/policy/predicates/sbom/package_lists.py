@@ -51,7 +51,7 @@ _USUAL_PURL: Final = re.compile(
     r")(?:\?[^#\n]{0,4096}+)?$|.*)",
     re.ASCII | re.MULTILINE,
 )
-"""Matches every line of a text. Group 1 is set if the package URL is a line as it stands, which spares `parse_purl`."""
+"""Matches every line of a text. Group 1 is set if the package URL is a line as it is, which spares `parse_purl`."""
 
 
 class PackageList(Struct, frozen=True, gc=False):

@@ -1,9 +1,9 @@
 """The file in which a generator has found a package, and the name that it has read there.
 
-Neither CycloneDX nor SPDX has one member for these, so each generator has its own way. Almost no package ever matches an
-advisory. So `pack` only copies texts out of the document, and `unpack` interprets those of the matching packages later.
+Neither CycloneDX nor SPDX has one field for these, so each generator has its own way. Almost no package ever matches an
+advisory. So `pack` only copies strings out of the document, and `unpack` interprets those of the matching packages later.
 
-If the texts are too long or have an unexpected form, all origins are unknown. That never makes a result milder.
+If the strings are too long or have an unexpected form, all origins are unknown. That never makes a result milder.
 """
 
 import zlib
@@ -29,7 +29,7 @@ _MAX_PATH_LENGTH: Final = 120
 
 _PATH, _PATH_LIST, _NAME, _NAME_AND_VERSION = range(4)
 _Note = tuple[int, int, str]
-"""The position of a package, the meaning of a text, and the text."""
+"""The position of a package, the meaning of a string, and the string."""
 _PROPERTIES: Final = {
     **{f"syft:location:{number}:path": _PATH for number in range(_MAX_PATHS + 1)},
     "aquasecurity:trivy:FilePath": _PATH,

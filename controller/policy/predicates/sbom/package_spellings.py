@@ -19,7 +19,7 @@ TYPE_ALIASES: Final[Mapping[str, str]] = {
 """Unregistered types, with the registered type of the same ecosystem."""
 _DISTRIBUTION_TYPES: Final = frozenset({"alpm", "apk", "deb", "rpm"})
 _TYPES_WITH_GROUPS: Final = frozenset({"composer", "maven", "npm"})
-"""Types whose names have no colon, unless it stands between group and name."""
+"""Types whose names have no colon, unless it is between group and name."""
 _UNKNOWN_VENDOR: Final = "unknown"
 """The vendor that apko and melange write if none is configured."""
 _CERTAIN_VENDORS: Final = frozenset({"alpine", "debian", "ubuntu"})

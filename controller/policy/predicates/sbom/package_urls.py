@@ -129,7 +129,7 @@ class PackageUrl:
 
 
 def parse_purl(text: str) -> PackageUrl | None:
-    """Return a package URL in canonical form; None for a text that is not a package URL."""
+    """Return a package URL in canonical form; None for a string that is not a package URL."""
     text = text.strip()
     if len(text) > _MAX_LENGTH or not text.lower().startswith("pkg:"):
         return None
@@ -182,12 +182,12 @@ def _short_name(purl: str) -> str:
 
 
 def is_web_address(text: str) -> bool:
-    """Whether a text is a web address, which Microsoft's sbom-tool writes as the package URL of the build machine."""
+    """Whether a string is a web address, which Microsoft's sbom-tool writes as the package URL of the build machine."""
     return _WEB_ADDRESS.fullmatch(text) is not None
 
 
 def is_local_go_module(text: str) -> bool:
-    """Whether a text is the URL that Syft writes for a Go module in a local directory: `pkg:golang/./api@(devel)`.
+    """Whether a string is the URL that Syft writes for a Go module in a local directory: `pkg:golang/./api@(devel)`.
 
     `replace example.com/api => ./api` in `go.mod` names a directory and no version (go.dev/ref/mod#go-mod-file-replace).
     Such a module is not a published package.

@@ -4,7 +4,7 @@ A `DeniedPackage` is one entry of the policy, such as `pkg:npm/lodash@<4.17.21`.
 with all entries: by its package URL, by the source package that it is built from, and by its plain name. In doubt, a
 component is denied. The methods `candidates_by_…` search many components at once, to find the few that need `hits`.
 
-The *short name* of a package lacks the namespace: `log4j-core` for `org.apache.logging.log4j/log4j-core`. The namespace of a
+The *short name* of a package does not have the namespace: `log4j-core` for `org.apache.logging.log4j/log4j-core`. The namespace of a
 Java archive is its *group*. A *generator* is the tool that wrote the bill, such as Syft. It may have to guess a group.
 The *plain name* of a component is its field `name`. `kind` is the type of a package URL, such as `npm`.
 """
@@ -335,7 +335,7 @@ class DeniedPackages:
     def candidates_by_name(self, names: Sequence[str], purls: Sequence[str]) -> set[int]:
         """Return the positions of the components that may match by name or package URL, or have an invalid package URL.
 
-        `names` and `purls` have a text for every component, "" for none. Only short names are compared: if the whole name
+        `names` and `purls` have a string for every component, "" for none. Only short names are compared: if the whole name
         of a component matches, its short name does, too.
         """
         all_names = "".join(names)
@@ -407,7 +407,7 @@ def _complete_name(package: PackageUrl, component_name: str) -> PackageUrl:
     # The subpath in `pkg:golang/acme/repo#api` is a module or only a directory. The name `acme/repo/api` shows a module.
     if package.kind == "golang" and package.subpath and name == _name_with_go_subpath(package):
         return replace(package, name=name, original_name=original_name)
-    # The name of a Java archive may have the group that its URL lacks: `org.acme:web`.
+    # The name of a Java archive may have the group that its URL does not have: `org.acme:web`.
     if (
         package.kind == "maven"
         and "/" in name

@@ -60,7 +60,7 @@ def source_in_properties(properties: Any) -> str:
 
 
 def source_in_source_info(info: str) -> str:
-    """Return the source package in the member `sourceInfo` of an SPDX package, as `NAME@VERSION`; empty if there is none."""
+    """Return the source package in the field `sourceInfo` of an SPDX package, as `NAME@VERSION`; empty if there is none."""
     match = _BUILT_FROM.fullmatch(info)
     if match is None:
         return ""
@@ -128,7 +128,7 @@ def find_candidates(denied: Collection[tuple[str, str]], purls: Sequence[str], c
     Args:
         denied: Pairs of a type and a name without vendor, such as `("deb", "xz-*")`. `*` stands for any part of a name.
         purls: The package URLs, "" for none.
-        component_sources: For every package, a text with the source package that is stated outside of the package URL.
+        component_sources: For every package, a string with the source package that is stated outside of the package URL.
     """
     purl_lines = _JSON_ENCODER.encode_lines(purls).lower()
     if _HIDING_ESCAPE.search(purl_lines):

@@ -24,7 +24,7 @@ from controller.policy.predicates.sbom.spdx_licenses import LicensesByReference,
 
 _VERSIONS: Final = frozenset({"SPDX-2.2", "SPDX-2.3"})
 _REQUIRED_MEMBERS: Final = ("SPDXID", "name", "documentNamespace", "creationInfo")
-"""The required members of a document (SPDX 2.3, chapter 6), apart from its version."""
+"""The required fields of a document (SPDX 2.3, chapter 6), apart from its version."""
 EMPTY_VALUES: Final = frozenset({"", "NOASSERTION", "NONE"})
 _SYSTEM_PURPOSES: Final = frozenset({"OPERATING-SYSTEM", "OPERATING_SYSTEM"})
 """The purpose of an operating system. Apko writes it with an underscore."""
@@ -68,7 +68,7 @@ def check(document: Mapping[str, Any], label: str) -> None:
 
 
 def missing_members(document: Mapping[str, Any]) -> list[str]:
-    """Return the required members that the document does not have."""
+    """Return the required fields that the document does not have."""
     return [name for name in _REQUIRED_MEMBERS if not document.get(name)]
 
 

@@ -1,4 +1,4 @@
-"""Translate SPDX 3.0 into the members of SPDX 2.3 that policies read, so that both versions have the same rules.
+"""Translate SPDX 3.0 into the fields of SPDX 2.3 that policies read, so that both versions have the same rules.
 
 SPDX 3 is a graph (https://github.com/spdx/spdx-3-model). Packages, licenses and suppliers are separate objects, which
 relationships and references connect.
@@ -45,7 +45,7 @@ def as_spdx2(document: Node, label: str) -> dict[str, Any]:
     files = [node for node in graph.of_kind(_FILE) if not reader.is_package(node)]
     return {
         "spdxVersion": "SPDX-2.3",
-        # SPDX 2.3 requires these members, and SPDX 3 does not. A placeholder keeps the document from counting as incomplete.
+        # SPDX 2.3 requires these fields, and SPDX 3 does not. A placeholder keeps the document from counting as incomplete.
         **dict.fromkeys(("SPDXID", "name", "documentNamespace"), "SPDXRef-DOCUMENT"),
         "creationInfo": {"creators": [f"Tool: {name}" for name in reader.tools()]},
         "documentDescribes": reader.described_ids(),
@@ -151,7 +151,7 @@ class _Reader:
         return self._targets_by_origin_and_type.get((self._graph.identifier(origin), relationship_type), ())
 
     def _purls(self, node: Node) -> Iterator[str]:
-        """Yield the package URLs of an object: its own member, and its external identifiers of that type."""
+        """Yield the package URLs of an object: its own field, and its external identifiers of that type."""
         if purl := self._strict_text(node, "software_packageUrl"):
             yield purl
         # Any object may have external identifiers. They must not turn a tool or an organization into a package.
@@ -161,9 +161,9 @@ class _Reader:
                     yield self._strict_text(external, "identifier")
 
     def _strict_text(self, node: Node, name: str) -> str:
-        """Return a member that identifies a package, and refuse a value that is not a plain text.
+        """Return a field that identifies a package, and refuse a value that is not a plain text.
 
-        JSON-LD can also write a text as `{"@value": …}`. If that were read as empty, a denied package would go unnoticed.
+        JSON-LD can also write a string as `{"@value": …}`. If that were read as empty, a denied package would go unnoticed.
         """
         value = node.get(name)
         if value is not None and not isinstance(value, str):

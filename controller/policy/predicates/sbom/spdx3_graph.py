@@ -94,7 +94,7 @@ def kind(node: Node) -> str:
 
 
 def values(node: Node, name: str) -> list[Any]:
-    """Return the values of a member. In JSON-LD, a single value is the same as a list with this value."""
+    """Return the values of a field. In JSON-LD, a single value is the same as a list with this value."""
     value = node.get(name)
     if value is None:
         return []
@@ -109,7 +109,7 @@ def vocabulary_term(value: Any) -> str:
 def _walk_objects(document: Node, top_nodes: list[Node], label: str) -> Iterator[Node]:
     """Yield the objects `top_nodes` of a document, and all objects inside them.
 
-    JSON-LD can also write a name as a full address, or redefine it in an inner `@context`. A JSON-LD CPU would then
+    JSON-LD can also write a name as a full address, or redefine it in an inner `@context`. A JSON-LD processor would then
     see packages that this reader misses, so both forms are refused.
     """
     stack: list[Any] = top_nodes[::-1]  # lists are reversed, so that `pop` takes their entries in order
@@ -118,7 +118,7 @@ def _walk_objects(document: Node, top_nodes: list[Node], label: str) -> Iterator
         if isinstance(value, list):
             stack += value[::-1]
         elif isinstance(value, dict):
-            for name in (*value, kind(value)):  # the names of the members, and the type
+            for name in (*value, kind(value)):  # the names of the fields, and the type
                 if ":" in name and _SPDX_NAMESPACE in name:
                     raise _unsupported_form(name, label)
             # A file without `@graph` may be a single `SpdxDocument`. Its `@context` is then the outer context, which

@@ -1,6 +1,6 @@
 """Write the licenses of an SPDX 3.0 document as expressions, which `spdx3.py` needs for the form of SPDX 2.3.
 
-A license is an object of its own: an expression as a text (profile SimpleLicensing), or a tree of objects
+A license is an object of its own: an expression as a string (profile SimpleLicensing), or a tree of objects
 (ExpandedLicensing). For example, a `DisjunctiveLicenseSet` with two listed licenses becomes `MIT OR Apache-2.0`.
 See https://github.com/spdx/spdx-3-model/blob/main/model/Licensing/Licensing.md.
 """
@@ -62,7 +62,7 @@ class Licenses:
         return expression
 
     def _write_node(self, node: Node, identifier: str, levels_left: int) -> str:
-        """Return the expression for a set, an operator, an expression as a text, or a single license."""
+        """Return the expression for a set, an operator, an expression as a string, or a single license."""
         if operator := _OPERATORS_BY_SET_KIND.get(kind(node)):
             members = [self._write(member, levels_left) for member in values(node, "expandedlicensing_member")]
             return self._join(operator, members)

@@ -356,7 +356,7 @@ def _as_alternatives(kind: str, terms: Sequence[Bound]) -> str:
 
 
 def _guess(text: str) -> str:
-    """Return a range of the versions in a text that cannot be read, as an example for its author."""
+    """Return a range of the versions in a string that cannot be read, as an example for its author."""
     found = _VERSION_IN_TEXT.findall(text.replace("..", " "))
     if len(found) > 1:
         return f">={found[0]},<={found[-1]}"

@@ -4,7 +4,7 @@ A version is read into a key. Keys are tuples that compare as the versions do: s
 Policy 5.6.12, rpm's rpmvercmp, apk-tools' version.c, Maven's "Version Order Specification", RubyGems' Gem::Version,
 Bitnami's go-version, R's `package_version`.
 
-Python cannot compare a number with a text. So a part of a version often becomes a `_VersionPart`, whose rank decides between
+Python cannot compare a number with a string. So a part of a version often becomes a `_VersionPart`, whose rank decides between
 parts of different kinds. Python also sorts a tuple before its longer continuations, but `1.0` is newer than `1.0~rc1`. So
 some keys end with an end marker, which ranks above a pre-release part and below an additional number.
 """
@@ -32,7 +32,7 @@ class _VersionPart(NamedTuple):
 def order(kind: str, first_version: str, second_version: str) -> int | None:
     """Return -1, 0 or 1 for the order of two versions (-1: the first is older); None if they cannot be compared.
 
-    `kind` is the type of a package URL (purl), such as `npm` or `deb`. Versions cannot be compared if a text is not a
+    `kind` is the type of a package URL (purl), such as `npm` or `deb`. Versions cannot be compared if a string is not a
     version of that ecosystem, or if the ecosystem has no rule for these versions.
     """
     first, second = _key(kind, first_version), _key(kind, second_version)
@@ -50,7 +50,7 @@ def order(kind: str, first_version: str, second_version: str) -> int | None:
 
 
 def is_version(kind: str, version: str) -> bool:
-    """Whether a text is a version of the ecosystem of a purl type."""
+    """Whether a string is a version of the ecosystem of a purl type."""
     return _key(kind, version) is not None
 
 

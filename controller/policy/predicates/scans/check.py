@@ -207,5 +207,5 @@ def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], exp
     found = [str(finding) for finding in blocking]
     message = "it has vulnerabilities that the policy denies"
     reason = Reason(Code.VULNERABLE, message, expected, first_few(found), trait=Trait.VIOLATION)
-    # Unlike their texts, the findings are in memory anyway.
+    # Unlike their messages, the findings are in memory anyway.
     return reason.listing(dict(zip(found, blocking, strict=True)).values())

@@ -85,5 +85,5 @@ def _properties(component: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
     for entry in entries:
         if isinstance(name := entry.get("name"), str):
             entries_by_name.setdefault(name, []).append(entry)
-    # `texts_under(objects, key)` returns the distinct texts, except empty ones, that the objects have under `key`.
+    # `texts_under(objects, key)` returns the distinct strings, except empty ones, that the objects have under `key`.
     return {name: texts_under(entries_by_name.get(name), "value") for name in texts_under(entries, "name")}

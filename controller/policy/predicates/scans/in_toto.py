@@ -46,7 +46,7 @@ def findings(result: Sequence[Any]) -> Iterator[ScanFinding]:
     """
     for entry in result:
         vulnerability = as_object(entry, f"{DOCUMENT_NAME}: a vulnerability")
-        # The specification of version 0.1 shows two forms: with the fields in the entry, and in its member `vulnerability`.
+        # The specification of version 0.1 shows two forms: with the fields in the entry, and in its object `vulnerability`.
         if "id" not in vulnerability and "vulnerability" in vulnerability:
             vulnerability = as_object(vulnerability["vulnerability"], f"{DOCUMENT_NAME}: a vulnerability")
         yield ScanFinding(

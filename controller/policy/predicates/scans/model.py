@@ -171,12 +171,12 @@ def earliest(times: Sequence[Any]) -> float | None:
 
 
 def optional_value(holder: Mapping[str, Any], name: str) -> list[Any]:
-    """Return the member `name` as a list with a single value, or an empty list if the member is absent or null."""
+    """Return the field `name` as a list with a single value, or an empty list if the field is absent or null."""
     return [holder[name]] if holder.get(name) is not None else []
 
 
 def texts_under(entries: Any, name: str) -> tuple[str, ...]:
-    """Return the distinct texts under `name` in the objects of a list, and nothing for any other value."""
+    """Return the distinct strings under `name` in the objects of a list, and nothing for any other value."""
     if not isinstance(entries, list):
         return ()
     values = (text(entry.get(name)) for entry in entries if isinstance(entry, Mapping))

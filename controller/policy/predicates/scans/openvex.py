@@ -151,7 +151,7 @@ def _statements(entries: Iterable[Mapping[str, Any]], document: Mapping[str, Any
 
 
 def _version(value: Any) -> int:
-    """Return a document's version: a number, or a text in older documents; 0 for any other value."""
+    """Return a document's version: a number, or a string in older documents; 0 for any other value."""
     if isinstance(value, bool):
         return 0
     if isinstance(value, str) and value.isascii() and value.isdigit() and len(value) < 10:  # noqa: PLR2004 - digits of a count
@@ -162,7 +162,7 @@ def _version(value: Any) -> int:
 def _identifiers(vulnerability: Any, *, suppresses: bool) -> tuple[str, frozenset[str]]:
     """Return the main identifier (empty if there is none) and all identifiers of a vulnerability.
 
-    Version 0.0.1 has a text, later versions have an object with a name and aliases. A statement that does not suppress is
+    Version 0.0.1 has a string, later versions have an object with a name and aliases. A statement that does not suppress is
     also about the vulnerability in `@id`, such as `https://nvd.nist.gov/vuln/detail/CVE-2019-17571`.
     """
     if isinstance(vulnerability, str):
@@ -171,7 +171,7 @@ def _identifiers(vulnerability: Any, *, suppresses: bool) -> tuple[str, frozense
     name = text(details.get("name")).lower()
     names = {name, *(alias.lower() for alias in texts(details.get("aliases")))}
     if not suppresses:
-        single_alias = text(details.get("aliases")).lower()  # a text instead of a list is invalid, but its meaning is clear
+        single_alias = text(details.get("aliases")).lower()  # a string instead of a list is invalid, but its meaning is clear
         end_of_address = text(details.get("@id")).lower().rpartition("/")[2]
         names |= {single_alias, end_of_address}
     return name, frozenset(names - {""})
@@ -295,7 +295,7 @@ def _digests(component: Mapping[str, Any]) -> set[str]:
 
 
 def _repository_names(component: Mapping[str, Any]) -> frozenset[str]:
-    """Return the names of a product that is a whole repository; none if any member may narrow it, such as a hash or CPE."""
+    """Return the names of a product that is a whole repository; none if any field may narrow it, such as a hash or CPE."""
     identifiers = member(component, "identifiers")
     members = {name for name, value in component.items() if value}
     if not members <= {"@id", "identifiers", "subcomponents", "supplier"} or not identifiers.keys() <= {"purl"}:

@@ -1,7 +1,7 @@
 """Vulnerability scans in attestations: cosign's type `vuln`, in-toto's `vulns`, or a CycloneDX document.
 
 `check.py` chooses `read_cosign`, `read_in_toto` or `read_cyclonedx` by the predicate type. The predicates
-of cosign and in-toto wrap the scanner's own *report*, whose format is recognized by its members.
+of cosign and in-toto wrap the scanner's own *report*, whose format is recognized by its fields.
 """
 
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ from controller.policy.predicates.scans.model import (
 
 _SUPPORTED_FORMATS: Final = "a report of Trivy (schema 2) or Grype as JSON, or CycloneDX 1.4 to 1.7 with vulnerabilities"
 _REPORT_MEMBERS: Final = ("SchemaVersion", "matches", "bomFormat")
-"""Members by which the known reports are recognized."""
+"""Fields by which the known reports are recognized."""
 _NO_TIME: Final = (None, "0001-01-01T00:00:00Z")
 """Values for an absent time. cosign rewrites the predicate, and writes Go's zero time."""
 
@@ -41,7 +41,7 @@ def read_cosign(predicate: Any) -> Scan:
     """
     document = read_document(predicate, DOCUMENT_NAME, members=("scanner",))
     result = member(document, "scanner").get("result")
-    # This happens if a user attests the scanner's report directly: `cosign attest` drops all members that it does not know.
+    # This happens if a user attests the scanner's report directly: `cosign attest` drops all fields that it does not know.
     if result is None:
         error = Refused(
             Code.MALFORMED, f"{DOCUMENT_NAME} is empty", expected="the scanner's report in scanner.result", found="none"
@@ -149,7 +149,7 @@ def _require_vulnerability_scan(scan: Scan, predicate: Mapping[str, Any], report
 
 
 def _holds_scan(wrapper: Mapping[str, Any]) -> bool:
-    """Whether a member of `wrapper` is a document with vulnerabilities."""
+    """Whether a field of `wrapper` is a document with vulnerabilities."""
     return any(isinstance(value, dict) and value.get("vulnerabilities") for value in wrapper.values())
 
 

@@ -4,7 +4,7 @@ A vulnerability has several names: a CVE identifier, a GHSA identifier, advisori
 for a single vulnerability, an advisory may cover several. Therefore two statements with different CVE identifiers are about
 different vulnerabilities, even if they share an advisory among their aliases.
 
-`gate/decision/vex.py` asks `TrustedVex.suppresses` for each finding. The response takes three steps:
+`gate/decision/vex.py` asks `TrustedVex.suppresses` for each finding. The decision takes three steps:
 
 1. `_statements_about` finds the statements about the finding's vulnerability, by its names.
 2. `match` compares their products with the `Occurrence`: the vulnerable package within a program that contains it.
@@ -14,7 +14,7 @@ The rules are strict for a statement that suppresses, and loose for one that doe
 
 Of a `VexStatement`, `name` is the main name of its vulnerability, and `names` adds the aliases. `source` and `version`
 identify its document, and `since` is its time. `images` are the digests by which it names its product, if any. `flaw` is
-a text that says why it cannot suppress, or empty. A statement is *in force* unless it suppresses and has a flaw or an
+a string that says why it cannot suppress, or empty. A statement is *in force* unless it suppresses and has a flaw or an
 outdated document.
 """
 
@@ -181,7 +181,7 @@ class TrustedVex:
         cves = frozenset(filter(is_cve, identifiers))
         if not cves:  # the scanner reported another name, such as a GHSA identifier; the statements may know its CVE
             cves = frozenset(cve for statement in direct for cve in statement.cves)
-        # Follow the aliases to further statements. A statement that does not suppress always applies. A statement that
+        # Follow the aliases to other statements. A statement that does not suppress always applies. A statement that
         # suppresses applies in two cases:
         # - it names this very vulnerability, by its main name or by an alias that means no other (`certain_aliases`);
         # - all its names are among `identifiers` and `advisories`, so it is not about another CVE of the advisory.
@@ -286,7 +286,7 @@ def _match_packages_loosely(statement: VexStatement, occurrence: Occurrence) -> 
     if statement.packages is None:  # it covers the whole image
         return ProductMatch.YES
     # With a program, the statement's packages are libraries in that program. `match_package` is not used for these: it
-    # answers `PERHAPS` if a package may contain the vulnerable package, and a library contains no other package.
+    # returns `PERHAPS` if a package may contain the vulnerable package, and a library contains no other package.
     if statement.program and occurrence.package:
         is_listed = any(may_be_same_package(library, occurrence.package) for library in statement.packages)
         return ProductMatch.YES if is_listed else ProductMatch.NO

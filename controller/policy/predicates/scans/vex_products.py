@@ -84,7 +84,7 @@ def may_be_same_package(stated: PackageUrl, scanned: PackageUrl) -> bool:
 def match_package(stated: PackageUrl, occurrence: Occurrence) -> ProductMatch:
     """Whether a statement that does not suppress, about the package `stated`, applies to this occurrence of a finding.
 
-    The response is `PERHAPS` if `stated` has another name, but may contain the vulnerable package: a Debian package may
+    The result is `PERHAPS` if `stated` has another name, but may contain the vulnerable package: a Debian package may
     contain a Go program with the vulnerable library.
     """
     package, program = occurrence.package, occurrence.program

@@ -2,7 +2,7 @@
 
 The action (`Enforce` or `Audit`) can be set in `spec.validationFailureAction`, in a rule's `validate`, and in the items of
 its `verifyImages`. Kyverno applies a single action to all items of a rule, and its versions choose it differently. In
-present versions, a rule's action applies, or else that of `spec`. In earlier versions, the first rule with an action decides
+current versions, a rule's action applies, or else that of `spec`. In earlier versions, the first rule with an action decides
 for the whole policy, even if it verifies no images. The version is unknown here, so the strictest reading wins.
 
 The meaning is from https://github.com/kyverno/kyverno/blob/main/pkg/engine/api/engineresponse.go.

@@ -124,7 +124,7 @@ def _authorities(
 ) -> list[tuple[str, Json]]:
     """Translate an entry with `keys`, `keyless` or `certificates`. Return a name and an authority per signer.
 
-    The entry's signature repository is added to the draft. With `one_key`, only the first of several keys counts.
+    The entry's signature repository is added to the draft. With `one_key`, only the first of several keys is used.
     """
     draft.repositories.append(entry["repository"].text())
     node = (entry["keys"] or entry["keyless"] or entry["certificates"]).required()

@@ -124,14 +124,14 @@ class _ValueReader:
                 raise error
 
     def _text(self, term: Term) -> str:
-        """Return the value of a text constant, or of the workload's namespace in a namespaced policy; otherwise empty."""
+        """Return the value of a string constant, or of the workload's namespace in a namespaced policy; otherwise empty."""
         if term in kyverno_values.NAMESPACES:
             return self._draft.namespace
         return term.value if term.kind == "literal" and isinstance(term.value, str) else ""
 
 
 def _lookup_arguments(term: Term) -> list[Term]:
-    """Return the arguments of `resource.Get(...)`; an empty list if the term is no such call."""
+    """Return the arguments of `resource.Get(...)`; an empty list if the term is not such a call."""
     match term:
         case Term("call", "Get" | "get", (Term("name", "resource"), *arguments)):
             return arguments

@@ -100,7 +100,7 @@ def to_cel(condition: Node, variables: Collection[str], limits: Limits) -> str:
 
 
 def precondition(condition: Node, *, only_pods: bool) -> str:
-    """Translate a comparison of the namespace, the operation or a Pod's label with words (texts that may have wildcards).
+    """Translate a comparison of the namespace, the operation or a Pod's label with words (strings that may have wildcards).
 
     Return CEL, or the empty text if there is no translation. Sigward checks only CREATE and UPDATE, so a comparison of the
     operation becomes `true` if it holds for both. `only_pods` says that the Kyverno rule matches no other kind than Pod.
@@ -115,7 +115,7 @@ def precondition(condition: Node, *, only_pods: bool) -> str:
         return ""
     words = value if isinstance(value, list) else [value]
     # Kyverno compares text that starts with a digit as a quantity or duration, so that "1h" equals "60m". CEL would
-    # compare the texts, so such a value is not translated.
+    # compare the strings, so such a value is not translated.
     are_words = all(isinstance(word, str) and re.fullmatch(r"(?![-+.0-9])[\w*?.-]*", word) for word in words)
     if not key or not are_words:
         return ""
@@ -147,7 +147,7 @@ def _names(path: str) -> list[str]:
 
 
 def _members(names: list[str], *, optional: bool = False) -> str:
-    """Return CEL that selects nested members: `["a"]["b"]`, or with `optional` `[?"a"][?"b"]`."""
+    """Return CEL that selects nested fields: `["a"]["b"]`, or with `optional` `[?"a"][?"b"]`."""
     mark = "?" if optional else ""
     return "".join(f'[{mark}"{name}"]' for name in names)
 
@@ -180,7 +180,7 @@ def _filtered_members_test(names: list[str], parts: dict[str, str | None], opera
             return ""
         items = f"predicate{_members(names, optional=True)}.orValue([])"
     result = _names(parts["result"] or "")
-    # JMESPath skips the items that lack the member `result`, so the filter does too.
+    # JMESPath skips the items that do not have the field `result`, so the filter does too.
     item_filter = f"{_filter_test(parts)} && e{_members(result, optional=True)}.hasValue()"
     item_test = _item_test("e" + _members(result), words, must_be_among=must_be_among)
     return f"{items}.filter(e, {item_filter}).{macro}(e, {item_test})"
@@ -193,7 +193,7 @@ def _comparison(field: str, operator: str, value: object) -> str:  # noqa: PLR09
             return scopes.cel_matches(field, scopes.across_segments(text))
         case "Equals" | "Equal", str() | int() | float():
             return f"{field} == {_constant(value)}"
-        # Kyverno compares text that starts like a number as a quantity or duration: "1h" equals "60m". Comparing the texts
+        # Kyverno compares string that starts like a number as a quantity or duration: "1h" equals "60m". Comparing the strings
         # makes `Equals` stricter, which is safe. It would make `NotEquals` laxer, so such a value is not translated.
         case "NotEquals" | "NotEqual", str(text) if not re.match(r"[-+.0-9]", text):
             return "!" + scopes.cel_matches(field, scopes.across_segments(text))

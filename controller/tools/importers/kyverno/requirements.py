@@ -40,9 +40,9 @@ _STATEMENT: Final = {
     "_type": "statement.type",
     "subject": "statement.subject",
 }
-"""Sigward's variable for each member of an in-toto statement."""
+"""Sigward's variable for each field of an in-toto statement."""
 _CONFIG: Final = {"User": "config.user", "Labels": "config.labels"}
-"""Sigward's variable for each member of an image's configuration."""
+"""Sigward's variable for each field of an image's configuration."""
 _MESSAGE_LENGTH: Final = 200
 
 
@@ -213,7 +213,7 @@ class Requirements:
 
         A quorum says "`count` of these authorities must sign". Here it has one authority and the count 1. The inner lists
         are the form that `combine_members` takes: it combines them into the quorums for "N of these attestors".
-        An attestor without a translation is left out, so its signature does not count.
+        An attestor without a translation is left out, so its signature is not accepted.
         """
         members = []
         for name in attestors:
@@ -233,7 +233,7 @@ class Requirements:
             raise CelError("a rule of Sigward reads one attestation of the image that is checked")
         name = _member_of("attestations", payload.parts[1])
         # A payload is trustworthy only after verification. An earlier check verifies it for all images of this rule if that
-        # check has no guard that this rule lacks.
+        # check has no guard that this rule does not have.
         is_verified = any(demand.count.attestation == name and set(demand.guards) <= set(guards) for demand in self._demands)
         if not is_verified:
             raise CelError(f"no earlier check verifies the attestation {name} for all of these images")
@@ -247,14 +247,14 @@ class Requirements:
         self._payload_rules.append(_PayloadRule(node, guards, attestation=name, validation=rule))
 
     def _statement_value(self, node: Node, term: Term, payload: Term) -> Term | None:
-        """Translate a term that reads a member of `payload`, an in-toto statement; otherwise return None."""
+        """Translate a term that reads a field of `payload`, an in-toto statement; otherwise return None."""
         if term == payload:
             raise CelError("a rule of Sigward reads only the fields of an in-toto statement")
         if term.parts != (payload,) or term.kind not in {"field", "optional", "has"}:
             return None
         if term.value in _STATEMENT:
             return values.member(term.kind, _STATEMENT[term.value])
-        # No statement has this member. The author probably meant a member of the predicate, so it is read from there.
+        # No statement has this field. The author probably meant a field of the predicate, so it is read from there.
         problem = f"Kyverno's payload is the whole statement, which has no `{term.value}`, and Sigward reads the predicate"
         self._run.laxer(node, problem, "check that the rule is meant for the predicate")
         return Term(term.kind, term.value, (sigward_cel("predicate"),))

@@ -46,7 +46,7 @@ _FUNCTIONS: Final = re.compile(
 _SIGWARD_NAMES: Final = frozenset(name.partition(".")[0] for name in (*variables.VALIDATION, *variables.CONFIG_VALIDATION))
 """Sigward's own CEL variables. A macro variable with such a name is printed with `_` appended, so as not to hide them."""
 _KEYWORDS: Final = frozenset({"true", "false", "null", "in", "namespace"})
-"""Reserved words of CEL. A member with such a name is printed as `a["in"]`, and not as `a.in`."""
+"""Reserved words of CEL. A field with such a name is printed as `a["in"]`, and not as `a.in`."""
 
 
 class CelError(Exception):

@@ -232,7 +232,7 @@ def _request_value(term: Term) -> Term | None:
     match term:
         case Term("call", part, (name,)) if part in _NAME_PARTS and _is_parsed_name(name):  # image(NAME).tag()
             return sigward_cel(_NAME_PARTS[part])
-        # Members of namespaceObject.metadata. `kind` tells `a.b`, `a.?b` and `has(a.b)` apart.
+        # Fields of namespaceObject.metadata. `kind` tells `a.b`, `a.?b` and `has(a.b)` apart.
         case Term(kind, "annotations", (metadata,)) if metadata == _NAMESPACE_METADATA:
             return omitted_if_empty(kind, "namespace.annotations")
         case Term(kind, "name" | "labels" as name, (metadata,)) if metadata == _NAMESPACE_METADATA:
@@ -254,12 +254,12 @@ def _pod_value(term: Term) -> Term | None:
 
 
 def member(kind: str, variable: str) -> Term:
-    """Translate `a.b`, `a.?b` or `has(a.b)`, by the `kind` of the term, for a member that always exists."""
+    """Translate `a.b`, `a.?b` or `has(a.b)`, by the `kind` of the term, for a field that always exists."""
     return sigward_cel({"field": variable, "optional": f"optional.of({variable})", "has": "true"}[kind])
 
 
 def omitted_if_empty(kind: str, variable: str) -> Term:
-    """Translate `a.b`, `a.?b` or `has(a.b)` for a member that is absent in Kyverno if it is empty.
+    """Translate `a.b`, `a.?b` or `has(a.b)` for a field that is absent in Kyverno if it is empty.
 
     Sigward's variable always exists. `optional.ofNonZeroValue` turns its empty value into an absent one.
     """

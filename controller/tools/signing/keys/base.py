@@ -92,7 +92,7 @@ class KeyAccess(Struct, frozen=True):
         return (self.tokens / audience).read_text(encoding="ascii").strip()
 
     async def call(self, url: URL, body: Object | None, headers: Mapping[str, str], ca_bundle: str | None = None) -> Any:
-        """POST a JSON body, or GET if `body` is None, and return the JSON answer. The caller limits the time."""
+        """POST a JSON body, or GET if `body` is None, and return the JSON response. The caller limits the time."""
         tls, proxy = client_context(cadata=ca_bundle), self.proxies.proxy_for(url)
         if proxy:
             self.proxies.add_proxy_ca(tls)

@@ -60,7 +60,7 @@ async def _logged_in(spec: VaultKey, access: KeyAccess) -> AsyncIterator[Mapping
         yield headers
     finally:
         # A failure to revoke is ignored: tokens of the type `batch` cannot be revoked, and a role without Vault's default
-        # policy lacks the permission.
+        # policy does not have the permission.
         with suppress(Undecided, ClientError, OSError):
             async with asyncio.timeout(_REVOKE_TIMEOUT):
                 await access.call(auth / "token/revoke-self", {}, headers, spec.ca_bundle)

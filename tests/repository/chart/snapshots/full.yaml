@@ -47,7 +47,7 @@ metadata:
     team.example/owner: platform
 spec:
   maxUnavailable: 1
-  # A replica that is not ready answers no requests, so it must not block draining a node.
+  # A replica that is not ready serves no requests, so it must not block draining a node.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -1,4 +1,4 @@
-"""A feed answers as the OSV schema's algorithm does, and its shortcuts change no response."""
+"""A feed gives the same results as the OSV schema's algorithm, and its shortcuts change no result."""
 
 import random
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""SPDX 3.0 and scans with any value in any member are read or refused, and raise no other error."""
+"""SPDX 3.0 and scans with any value in any field are read or refused, and raise no other error."""
 
 import contextlib
 import copy

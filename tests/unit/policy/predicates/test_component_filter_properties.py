@@ -69,14 +69,14 @@ LICENSES = ("MIT", "GPL-3.0-only", "MIT OR GPL-3.0-only", "NOASSERTION", "The li
 
 
 class Writer:
-    """Generates components with mostly valid members and some arbitrary values."""
+    """Generates components with mostly valid fields and some arbitrary values."""
 
     def __init__(self, random: Random) -> None:
         self._random = random
         self._oddity = random.choice((0.0, 0.02, 0.2))  # a higher rate leaves hardly any valid document
 
     def record(self, **members: Any) -> Any:
-        """A record with some of `members`. A member is a choice of texts or a function that makes a value."""
+        """A record with some of `members`. A field is a choice of strings or a function that makes a value."""
         if self._random.random() < self._oddity:
             return self._random.choice(ODD)
         kept = [(name, usual) for name, usual in members.items() if name in NEEDED or self._random.random() < 0.6]

@@ -1,4 +1,4 @@
-"""Licenses in the spellings of SBOM generators: names, URLs, texts and references."""
+"""Licenses in the spellings of SBOM generators: names, URLs, strings and references."""
 
 import base64
 from typing import Any

@@ -1,4 +1,4 @@
-"""OpenVEX: trusted signers, matching products, and which of several statements counts."""
+"""OpenVEX: trusted signers, matching products, and which of several statements applies."""
 
 from datetime import datetime
 from typing import Any

@@ -48,7 +48,7 @@ PROVENANCE_RULE = ProvenanceRule((UriPattern("https://**"),), SHOP, (UriPattern(
 
 
 def json_values(leaves: st.SearchStrategy[Any], names: str, *, members: int = 5, size: int = 12) -> st.SearchStrategy[Any]:
-    """JSON values in which objects have some of `names` as members."""
+    """JSON values in which objects have some of `names` as fields."""
     return st.recursive(
         leaves,
         lambda inner: st.one_of(

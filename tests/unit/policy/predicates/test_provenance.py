@@ -1,4 +1,4 @@
-"""Provenance: the source per build type, taken only from members that the starter of a build cannot change."""
+"""Provenance: the source per build type, taken only from fields that the starter of a build cannot change."""
 
 from typing import Any
 
@@ -124,7 +124,7 @@ def test_a_document_without_builder_or_source_is_refused(predicate: Any, expecte
 
 
 def test_a_document_is_read_as_a_single_slsa_version() -> None:
-    """Members of v0.2 do not replace missing members of v1."""
+    """Fields of v0.2 do not replace missing fields of v1."""
     old = v02(f"{GENERATOR}/container@v1", f"git+{SHOP}@{MAIN}")
     assert code(FROM_SHOP, old) is None
     assert code(FROM_SHOP, {**old, **v1("", {})}) is Code.WRONG_SOURCE

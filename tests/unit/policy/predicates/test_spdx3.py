@@ -19,7 +19,7 @@ def result(rule: dict[str, Any], *nodes: dict[str, Any], **changes: Any) -> str:
 
 
 def test_the_only_object_of_a_graph_may_not_have_its_own_context() -> None:
-    """The context could rename the members of the packages inside it, and so hide them."""
+    """The context could rename the fields of the packages inside it, and so hide them."""
     only_object = node("SpdxDocument", "DOCUMENT", name="shop/web", element=[package()])
     assert result({}, **{"@graph": [only_object]}) == ""
     only_object["@context"] = {"url": "software_packageUrl"}

@@ -1,4 +1,4 @@
-"""Vulnerability scans: the formats of the scanners, the findings that count, and the expiry of the verdict."""
+"""Vulnerability scans: the formats of the scanners, the findings that apply, and the expiry of the verdict."""
 
 import time
 from collections.abc import Callable
