@@ -106,7 +106,7 @@ async def replica_rows(data: bytes) -> AsyncIterator[Row]:
         pauses, added = [], []
         for days_old in range(1 + _REFRESHES, 0, -1):
             push_feed(cluster.registry, with_build_time(data, time.time() - days_old * _DAY))
-            pauses.append(await _slowest_answer_until_loaded(client, known, max_age=(days_old + 0.5) * _DAY))
+            pauses.append(await _slowest_response_until_loaded(client, known, max_age=(days_old + 0.5) * _DAY))
             added.append(resident(client.server.pid) - before)
         value = f"{added[0]:.0f} / {max(added[1:]):.0f} MiB"
         yield Row(f"added memory of a replica, at first / in {_REFRESHES} refreshes", value, "<= 40 MiB", max(added) <= 40)
@@ -128,7 +128,7 @@ def _require_sbom(cluster: Cluster, folder: str, fields: dict[str, Any]) -> None
     put(cluster.api, policy(folder, match=match, authorities=[authority("release", cluster.key)], require=require))
 
 
-async def _slowest_answer_until_loaded(client: Client, image: str, max_age: float) -> float:
+async def _slowest_response_until_loaded(client: Client, image: str, max_age: float) -> float:
     """Admit a known image again and again, until the replica has a feed of this age.
 
     A response counts with the CPU time that the replica used meanwhile, because other programs lengthen the wait.
@@ -155,8 +155,8 @@ async def _new_image(cluster: Cluster, client: Client, folder: str, *, is_affect
     signer.sign(image, cluster.key)
     signer.attest(image, cluster.key, predicate_type=CYCLONEDX, predicate=document)
     before = _cpu_time(client)
-    answer = await client.ask("/validate", [f"{image.reference}@{image.digest}"])
-    assert answer.allowed is not is_affected, answer
+    response = await client.ask("/validate", [f"{image.reference}@{image.digest}"])
+    assert response.allowed is not is_affected, response
     return _cpu_time(client) - before
 
 

@@ -88,14 +88,14 @@ class Client:
             )
             try:
                 raw = await self._exchange(f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode())
-                answer = msgspec.json.decode(raw, type=_Review).response
+                response = msgspec.json.decode(raw, type=_Review).response
             except (OSError, EOFError, msgspec.DecodeError) as error:
                 raise NoResponseError(repr(error)) from error
         if time.monotonic() > until:
             raise TimeoutError
-        if answer.uid != uid:
-            raise NoResponseError(f"expected the response to request {uid}, found {answer.uid}")
-        return answer
+        if response.uid != uid:
+            raise NoResponseError(f"expected the response to request {uid}, found {response.uid}")
+        return response
 
     async def _exchange(self, request: bytes) -> bytes:
         connection, keep = self._idle.popleft(), False

@@ -86,8 +86,11 @@ def percentile(values: Sequence[float], part: float) -> float:
 
 async def metric(server: Server, name: str) -> float:
     """Return the sum of all samples of a metric. `name` may end with all labels of a sample."""
-    async with aiohttp.ClientSession() as session, session.get(f"http://127.0.0.1:{server.metrics_port}/metrics") as answer:
-        return sum(map(float, re.findall(rf"^{re.escape(name)}(?:{{.*}})? (\S+)$", await answer.text(), re.MULTILINE)))
+    async with (
+        aiohttp.ClientSession() as session,
+        session.get(f"http://127.0.0.1:{server.metrics_port}/metrics") as response,
+    ):
+        return sum(map(float, re.findall(rf"^{re.escape(name)}(?:{{.*}})? (\S+)$", await response.text(), re.MULTILINE)))
 
 
 async def until_metric(server: Server, name: str, least: float) -> None:

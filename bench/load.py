@@ -99,10 +99,10 @@ async def _worker(
         else:
             begun = now
         writer.write(request)
-        answer, keep = await _read_answer(reader)
+        response, keep = await _read_response(reader)
         tally.latencies.append(time.perf_counter() - begun)
         tally.answers += 1
-        tally.wrong += expect not in answer
+        tally.wrong += expect not in response
         if not keep:
             writer.close()
             connection = None
@@ -110,7 +110,7 @@ async def _worker(
         connection[1].close()
 
 
-async def _read_answer(reader: asyncio.StreamReader) -> tuple[bytes, bool]:
+async def _read_response(reader: asyncio.StreamReader) -> tuple[bytes, bool]:
     head = await reader.readuntil(b"\r\n\r\n")
     lowered = head.lower()
     length = int(lowered.split(b"content-length:", 1)[1].split(b"\r\n", 1)[0])

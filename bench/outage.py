@@ -19,8 +19,8 @@ async def _start(client: Client, image: str) -> float:
     """Call the webhooks as the API server does, and return the seconds."""
     started = time.monotonic()
     pinned = (await client.ask("/mutate", [image], until=started + _TIMEOUT)).pinned or [image]
-    answer = await client.ask("/validate", pinned, until=time.monotonic() + _TIMEOUT)
-    assert answer.allowed, answer.status.message
+    response = await client.ask("/validate", pinned, until=time.monotonic() + _TIMEOUT)
+    assert response.allowed, response.status.message
     return time.monotonic() - started
 
 

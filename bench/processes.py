@@ -150,8 +150,8 @@ async def until_ready(url: str, process: subprocess.Popen[bytes], log: Path) -> 
     async with aiohttp.ClientSession() as session:
         while time.perf_counter() < ends and process.poll() is None:
             try:
-                async with session.get(url) as answer:
-                    if answer.status == 200:
+                async with session.get(url) as response:
+                    if response.status == 200:
                         return
             except aiohttp.ClientError:
                 pass

@@ -86,8 +86,8 @@ async def admits(server: Server, images: Sequence[Image]) -> bool:
     async with aiohttp.ClientSession(f"https://127.0.0.1:{server.port}", connector=connector) as session:
         for image in images:
             for path, name in (("/mutate", image.reference), ("/validate", image.pinned)):
-                async with session.post(f"{path}?timeout=30s", json=review(pod(str(name)))) as answer:
-                    allowed.append((await answer.json())["response"]["allowed"])
+                async with session.post(f"{path}?timeout=30s", json=review(pod(str(name)))) as response:
+                    allowed.append((await response.json())["response"]["allowed"])
     return all(allowed)
 
 

@@ -48,10 +48,10 @@ class _Replica:
     async def ask(self, image: str, namespace: str = "shop") -> bool | None:
         """Return whether a Pod is admitted; None without a response in time."""
         try:
-            answer = await self.client.ask("/validate", [image], namespace, until=time.monotonic() + _TIMEOUT)
+            response = await self.client.ask("/validate", [image], namespace, until=time.monotonic() + _TIMEOUT)
         except TimeoutError:
             return None
-        return answer.allowed
+        return response.allowed
 
     async def cost(self, images: Sequence[str]) -> float:
         """Admit images one after the other, and return the CPU time for each."""
@@ -135,12 +135,12 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
 
             before, first_attempt = replica.running.cpu(), send(range(count))
             bystander = asyncio.create_task(_bystander(replica, [known] * _BURST, first_attempt, pause=0.25))
-            answers = await first_attempt
+            responses = await first_attempt
             latencies = await bystander
             # Every request needs a response, which costs at least as much as for a known image.
             seconds = options.millicores / 1000 * (_TIMEOUT - 0.5) - (count + len(latencies)) * answer_cost
             possible = min(max(seconds, 0) / (cost - answer_cost), count)
-            verdicts, late = answers.count(True), answers.count(None) + latencies.count(math.inf)
+            verdicts, late = responses.count(True), responses.count(None) + latencies.count(math.inf)
             # `Busy` costs about 1.5 times as much as a known image. So in a large burst, the responses alone fill the share.
             is_enough = verdicts >= 0.6 * possible if known_seconds < 0.2 * _TIMEOUT else None
             has_time = known_seconds < 0.5 * _TIMEOUT
@@ -151,7 +151,7 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
                 f"{what}: a known image, median / slowest", f"{median(latencies):.2f} / {max(latencies):.2f} s", "", None
             )
             if count <= _BURST:
-                left = [number for number, is_admitted in enumerate(answers) if not is_admitted]
+                left = [number for number, is_admitted in enumerate(responses) if not is_admitted]
                 for _ in range(_ATTEMPTS - 1):
                     if not left:
                         break

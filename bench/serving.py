@@ -129,8 +129,8 @@ async def _fill(server: Server, registry: EmbeddedRegistry, key: SigningKey) -> 
                 image = build.image(f"many/image{number}", "1", content=number.to_bytes(4, "big"))
                 sign.sign(image, key)
                 url = f"https://localhost:{server.port}/validate?timeout=10s"
-                async with session.post(url, json=review(pod(str(image.reference)))) as answer:
-                    assert _ALLOWED in (await answer.text()).replace(" ", "")
+                async with session.post(url, json=review(pod(str(image.reference)))) as response:
+                    assert _ALLOWED in (await response.text()).replace(" ", "")
 
         await asyncio.gather(*(admit(number) for number in range(_IMAGES)))
     return resident(server.pid)

@@ -70,9 +70,9 @@ async def _first_pod(folder: Path, document: object, image: str, api: ApiServer 
         ready, url = time.perf_counter(), f"https://127.0.0.1:{server.port}/validate"
         async with (
             aiohttp.ClientSession() as session,
-            session.post(url, json=review(pod(image)), ssl=trusting(server)) as answer,
+            session.post(url, json=review(pod(image)), ssl=trusting(server)) as response,
         ):
-            assert (await answer.json())["response"]["allowed"]
+            assert (await response.json())["response"]["allowed"]
         return server.started + time.perf_counter() - ready
 
 

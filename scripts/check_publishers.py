@@ -76,15 +76,15 @@ async def _list_tags(requests: RepositoryRequests) -> list[str]:
     what, query = f"tags of {requests.repository}", "?n=1000"
     tags: list[str] = []
     for _ in range(_PAGES):
-        answer = await requests.request(f"tags/list{query}", what, limit=_PAGE_BYTES, limit_name="the size of a page")
-        if answer.absent:
+        response = await requests.request(f"tags/list{query}", what, limit=_PAGE_BYTES, limit_name="the size of a page")
+        if response.absent:
             return tags
-        requests.check_status(answer, what)
+        requests.check_status(response, what)
         try:
-            tags += map(str, json.loads(answer.body)["tags"] or ())
+            tags += map(str, json.loads(response.body)["tags"] or ())
         except (ValueError, KeyError, TypeError):
             raise Refused(Code.MALFORMED, f"{what} are no listing", expected="JSON with `tags`") from None
-        link = _NEXT_QUERY.search(", ".join(answer.headers.getall("Link", [])))
+        link = _NEXT_QUERY.search(", ".join(response.headers.getall("Link", [])))
         if link is None:
             return tags
         query = link[1]

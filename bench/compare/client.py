@@ -90,17 +90,17 @@ class Connection:
     async def expect(self, workload: Pod) -> None:
         """Send a Pod through both routes. Raise `ComparisonError` unless it has its `outcome`."""
         name, allowed = self._endpoint.name, workload.outcome is not Outcome.REFUSED
-        answer = await self._ask(self._endpoint.mutate, workload.review)
-        pinned = workload.patched(answer.get("patch") or "")
-        if answer["allowed"]:
-            answer = await self._ask(self._endpoint.validate, pinned or workload.review)
-        if answer["allowed"] and not allowed:
+        response = await self._ask(self._endpoint.mutate, workload.review)
+        pinned = workload.patched(response.get("patch") or "")
+        if response["allowed"]:
+            response = await self._ask(self._endpoint.validate, pinned or workload.review)
+        if response["allowed"] and not allowed:
             raise ComparisonError(f"{name} admitted {workload.image.reference}, which it must deny")
-        if allowed and not answer["allowed"]:
-            raise ComparisonError(f"{name} denied {workload.image.reference}: {answer.get('status')}")
+        if allowed and not response["allowed"]:
+            raise ComparisonError(f"{name} denied {workload.image.reference}: {response.get('status')}")
         if allowed and not pinned:
             raise ComparisonError(f"{name} did not pin {workload.image.reference} to its digest")
-        if workload.outcome is Outcome.WARNED and not answer.get("warnings"):
+        if workload.outcome is Outcome.WARNED and not response.get("warnings"):
             raise ComparisonError(f"{name} admitted {workload.image.reference} without a warning")
 
     async def _ask(self, path: str, content: bytes) -> dict[str, Any]:
@@ -108,13 +108,13 @@ class Connection:
         head = f"POST {path}?timeout=30s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
         request = f"{head}Content-Length: {len(content)}\r\n\r\n".encode() + content.replace(UID.encode(), uid.encode())
         try:
-            answer: dict[str, Any] = json.loads(await self._exchange(request))["response"]
-            valid = answer["uid"] == uid and isinstance(answer["allowed"], bool)
+            response: dict[str, Any] = json.loads(await self._exchange(request))["response"]
+            valid = response["uid"] == uid and isinstance(response["allowed"], bool)
         except (OSError, EOFError, ValueError, KeyError, TypeError) as error:
             raise ComparisonError(f"{self._endpoint.name} sent no AdmissionReview at {path}: {error!r}") from None
         if not valid:
-            raise ComparisonError(f"{self._endpoint.name} sent no verdict for request {uid}: {answer}")
-        return answer
+            raise ComparisonError(f"{self._endpoint.name} sent no verdict for request {uid}: {response}")
+        return response
 
     async def _exchange(self, request: bytes) -> bytes:
         reader, writer = self._streams or await self.open()

@@ -108,18 +108,18 @@ class _Connection:
         self._received = b""
         self._responder.requests += 1
         method, target, _ = head.decode("latin-1").split(" ", 2)
-        answer = self._responder.answer(method, target)
+        response = self._responder.answer(method, target)
         if method == "HEAD":
-            answer = answer[: answer.index(b"\r\n\r\n") + 4]
+            response = response[: response.index(b"\r\n\r\n") + 4]
         round_trip = self._responder.round_trips + 1
         if self._responder.delay:
-            self._loop.call_later(self._responder.delay, self._send, answer, round_trip)
+            self._loop.call_later(self._responder.delay, self._send, response, round_trip)
         else:
-            self._send(answer, round_trip)
+            self._send(response, round_trip)
 
-    def _send(self, answer: bytes, round_trip: int = 0) -> None:
+    def _send(self, response: bytes, round_trip: int = 0) -> None:
         self._responder.round_trips = max(self._responder.round_trips, round_trip)
-        self._unsent = memoryview(answer)
+        self._unsent = memoryview(response)
         if self in self._responder.connections and not self._write():
             self._loop.add_writer(self._socket.fileno(), self._continue_writing)
 

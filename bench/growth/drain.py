@@ -42,6 +42,6 @@ async def _create(client: Client, image: str, due: float) -> float:
     await asyncio.sleep(due - time.monotonic())
     pinned = (await client.ask("/mutate", [without_digest(image)])).pinned
     assert pinned == [image], f"{image} was pinned as {pinned}"
-    answer = await client.ask("/validate", pinned)
-    assert answer.allowed, answer.status.message
+    response = await client.ask("/validate", pinned)
+    assert response.allowed, response.status.message
     return time.monotonic() - due

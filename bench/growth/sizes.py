@@ -142,8 +142,8 @@ async def _admit(client: Client, pods: Iterable[_Pod]) -> _Cost:
     async def send() -> None:
         for pod in waiting:
             sent = time.monotonic()
-            answer = await client.ask("/validate", *pod)
-            assert answer.allowed, answer.status.message
+            response = await client.ask("/validate", *pod)
+            assert response.allowed, response.status.message
             latencies.append(time.monotonic() - sent)
 
     before = cpu_time(client.server)

@@ -296,25 +296,25 @@ class Installation:
         async def create_pod(namespace: str, names: list[str]) -> Answer:
             timeout = self._options.webhook_timeout
             try:
-                answer = await client.ask("/mutate", names, namespace, time.monotonic() + timeout)
-                if answer.allowed:
-                    answer = await client.ask("/validate", answer.pinned or names, namespace, time.monotonic() + timeout)
+                response = await client.ask("/mutate", names, namespace, time.monotonic() + timeout)
+                if response.allowed:
+                    response = await client.ask("/validate", response.pinned or names, namespace, time.monotonic() + timeout)
             except TimeoutError:
                 return Answer("", allowed=False, status=Status(_LATE))
-            return answer
+            return response
 
         async def work() -> None:
             nonlocal retries
             for namespace, image in waiting:
-                answer = await create_pod(namespace, [str(image.reference)])
+                response = await create_pod(namespace, [str(image.reference)])
                 for _ in range(_ATTEMPTS - 1):
-                    if answer.allowed or not (answer.status.message == _LATE or _BUSY.search(answer.status.message)):
+                    if response.allowed or not (response.status.message == _LATE or _BUSY.search(response.status.message)):
                         break
                     retries += 1
                     await asyncio.sleep(1)
-                    answer = await create_pod(namespace, [str(image.reference)])
-                if not answer.allowed:
-                    refused[namespace, image] = answer.status.message
+                    response = await create_pod(namespace, [str(image.reference)])
+                if not response.allowed:
+                    refused[namespace, image] = response.status.message
 
         all_documented = {image for _, image in pairs}.issubset(self.cluster.documented)
         await asyncio.gather(*(work() for _ in range(_DOCUMENTED_AT_ONCE if all_documented else _AT_ONCE)))

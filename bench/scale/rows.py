@@ -151,15 +151,15 @@ async def _outage(what: str, sigward: Installation, operator: Server, *, must_al
     states = ("covered", "no_room", "incomplete", "refused")
     counts = [await metric(operator, f'sigward_outage_images{{state="{state}"}}') for state in states]
     prediction = await sigward.prediction(int(counts[0]))
-    answers, total = await sigward.outage(), len(sigward.cluster.images)
-    yield _admissions(f"{what}: new replica in an outage", answers)
-    budget, is_met = ("all", not answers.refused) if must_all_start else ("as many as fit", None)
-    yield Row(f"{what}: images that start", f"{answers.images:,} of {total:,}", budget, is_met)
-    if must_all_start and answers.refused:
-        yield Row(f"{what}: first refusal", " ".join(next(iter(answers.refused.values())).split()), "", None)
+    responses, total = await sigward.outage(), len(sigward.cluster.images)
+    yield _admissions(f"{what}: new replica in an outage", responses)
+    budget, is_met = ("all", not responses.refused) if must_all_start else ("as many as fit", None)
+    yield Row(f"{what}: images that start", f"{responses.images:,} of {total:,}", budget, is_met)
+    if must_all_start and responses.refused:
+        yield Row(f"{what}: first refusal", " ".join(next(iter(responses.refused.values())).split()), "", None)
     yield Row(f"{what}: the metric's {' / '.join(states)}", " / ".join(f"{count:,.0f}" for count in counts), "", None)
     covered, running = prediction or (0, 0)
-    is_close = running == total and abs(covered - answers.images) <= 0.02 * answers.images
+    is_close = running == total and abs(covered - responses.images) <= 0.02 * responses.images
     yield Row(
         f"{what}: `status` predicts", f"{covered:,} of {running:,}" if prediction else "nothing", "within 2 %", is_close
     )
@@ -173,9 +173,11 @@ async def _round(what: str, operator: Server, cost: Cost) -> Row:
     return Row(what, value, "no image fails", passed > 0 and not failed)
 
 
-def _admissions(what: str, answers: Admissions) -> Row:
-    pods = f"{len(answers.asked) - len(answers.refused):,} of {len(answers.asked):,} Pods, {answers.retries:,} retries"
-    return Row(what, f"{pods}; {_shown(answers.cost)}", "", None)
+def _admissions(what: str, responses: Admissions) -> Row:
+    pods = (
+        f"{len(responses.asked) - len(responses.refused):,} of {len(responses.asked):,} Pods, {responses.retries:,} retries"
+    )
+    return Row(what, f"{pods}; {_shown(responses.cost)}", "", None)
 
 
 def _ratio(what: str, ratio: float, budget: float) -> Row:

@@ -85,9 +85,9 @@ class Traffic:
         image, sent = self._push(self._random.choice(_SIGNERS), NEW_FOLDER), time.monotonic()
         self.results.events["new images"] += 1
         if asked := await self._ask("/mutate", [without_digest(image.name)], due):
-            replica, answer = asked
-            if not answer.allowed or not self.oracle.may_pin(image, answer.pinned, sent, time.monotonic()):
-                self.results.miss(Miss.DIGEST, f"{replica.name}: {image}: {answer.pinned}")
+            replica, response = asked
+            if not response.allowed or not self.oracle.may_pin(image, response.pinned, sent, time.monotonic()):
+                self.results.miss(Miss.DIGEST, f"{replica.name}: {image}: {response.pinned}")
             await self.validate((image, *self._sidecars), max(due, time.monotonic()))  # each webhook has its own deadline
 
     async def validate(self, images: Sequence[Image], due: float) -> None:
@@ -95,22 +95,24 @@ class Traffic:
         asked = await self._ask("/validate", [image.name for image in images], due)
         if asked is None:
             return
-        (replica, answer), now = asked, time.monotonic()
+        (replica, response), now = asked, time.monotonic()
         admitted = [image for image in images if replica.admitted.get(image, math.inf) < sent]
         correct = self.oracle.verdicts(images, sent, now, admitted)
-        self.results.verdicts[answer.allowed] += 1
+        self.results.verdicts[response.allowed] += 1
         self.results.certain += len(correct) == 1
-        if answer.allowed not in correct:
-            kind = Miss.ADMISSION if answer.allowed else Miss.DENIAL
-            self.results.miss(kind, f"{replica.name} after {now - replica.since:.1f} s: {images[0]} {answer.status.message}")
-        for image in images if answer.allowed else ():
+        if response.allowed not in correct:
+            kind = Miss.ADMISSION if response.allowed else Miss.DENIAL
+            self.results.miss(
+                kind, f"{replica.name} after {now - replica.since:.1f} s: {images[0]} {response.status.message}"
+            )
+        for image in images if response.allowed else ():
             replica.admitted.setdefault(image, now)
 
     async def _ask(self, path: str, images: Sequence[str], due: float) -> tuple[Replica, Answer] | None:
         """Return None after a miss. If a replica is killed, its requests go to another one, with the same deadline."""
         replica = self._random.choice(self.replicas)
         try:
-            answer = await replica.client.ask(path, images, until=due + _DEADLINE)
+            response = await replica.client.ask(path, images, until=due + _DEADLINE)
         except TimeoutError:
             self.results.miss(Miss.DEADLINE, f"{replica.name} after {due - replica.since:.1f} s: {path} {images[0]}")
             return None
@@ -122,4 +124,4 @@ class Traffic:
             return None
         if due > self._measured_from:
             self.results.latencies.append(time.monotonic() - due)
-        return replica, answer
+        return replica, response

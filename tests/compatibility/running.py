@@ -63,9 +63,9 @@ def installation(release: Path = RELEASED) -> Items:
 
 async def _installation(folder: Path, release: Path) -> Items:
     async with ApiServer() as api, processes(folder, api, release) as (webhook, metrics, operator):
-        answers = await _admission(webhook, api)
+        responses = await _admission(webhook, api)
         health = await _health("webhook", metrics) | await _health("operator", operator)
-        return answers | health | await _objects(api)
+        return responses | health | await _objects(api)
 
 
 @contextlib.asynccontextmanager
@@ -140,8 +140,8 @@ async def _ready(log: Path) -> dict[str, Any]:
     ports = _ports(log)
     async with asyncio.timeout(_PATIENCE), ClientSession(_metrics_url(ports)) as session:
         while True:
-            async with session.get("/readyz") as answer:
-                if answer.status == 200:
+            async with session.get("/readyz") as response:
+                if response.status == 200:
                     return ports
             await asyncio.sleep(0.05)
 
@@ -175,10 +175,10 @@ async def _admission(url: str, api: ApiServer) -> Items:
             method, path = name.partition(",")[0].split()
             sent = None if document is None else body(document)
             asked = session.request(method, url + path, data=sent, ssl=context, server_hostname=f"sigward.{NAMESPACE}.svc")
-            async with asked as answer:
-                found[name] = {"status": answer.status, "contentType": answer.content_type}
-                if answer.content_type == "application/json":
-                    answered = await answer.json()
+            async with asked as response:
+                found[name] = {"status": response.status, "contentType": response.content_type}
+                if response.content_type == "application/json":
+                    answered = await response.json()
                     found[name] |= {"allowed": answered["response"]["allowed"], "keys": _paths(answered)}
     return found
 
@@ -187,10 +187,10 @@ async def _health(process: str, url: str) -> Items:
     found: Items = {}
     async with ClientSession(url) as session:
         for request in ("GET /healthz", "GET /readyz", "GET /metrics", "HEAD /healthz", "GET /"):
-            async with session.request(*request.split()) as answer:
-                item: Item = {"status": answer.status, "contentType": answer.content_type}
+            async with session.request(*request.split()) as response:
+                item: Item = {"status": response.status, "contentType": response.content_type}
                 if request == "GET /metrics":
-                    item["metrics"] = _metrics(await answer.text())
+                    item["metrics"] = _metrics(await response.text())
                 found[f"{request}, metrics port of the {process}"] = item
     return found
 

@@ -36,8 +36,8 @@ async def test_stored_evidence_admits_in_an_outage(
     put(api, named("shop"), data["policy"], *(data["evidence"] if with_secrets else ()))
     async with webhook_in_cluster(api, tmp_path, stored.settings(), clock=lambda: data["time"] + 3600) as replica:
         for image in data["images"]:
-            answer = await replica.validate(review(pod(image), namespace="shop"))
-            assert answer.allowed is with_secrets, answer.message
+            response = await replica.validate(review(pod(image), namespace="shop"))
+            assert response.allowed is with_secrets, response.message
 
 
 async def test_a_signer_history_is_read(data: dict[str, Any], api: ApiServer, tmp_path: Path) -> None:

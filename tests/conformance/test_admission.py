@@ -85,10 +85,13 @@ async def webhook(tmp_path: Path, registry: EmbeddedRegistry) -> AsyncIterator[W
 async def test_unsigned_images_are_refused_by_name(path: Path, webhook: Webhook, images: ImageBuilder) -> None:
     document = json.loads(content(path))
     places = rewrite_images(document, lambda name: str(images.image(name, "1").reference))
-    answer = await webhook.validate(document)
-    assert (answer.document["apiVersion"], answer.response["uid"]) == (document["apiVersion"], document["request"]["uid"])
-    assert not answer.allowed
-    assert all(image in answer.message for image, _ in places)
+    response = await webhook.validate(document)
+    assert (response.document["apiVersion"], response.response["uid"]) == (
+        document["apiVersion"],
+        document["request"]["uid"],
+    )
+    assert not response.allowed
+    assert all(image in response.message for image, _ in places)
     assert {image["pointer"] for image in webhook.audit_lines[-1]["images"]} == {pointer for _, pointer in places}
     assert [image["policies"][0]["reasons"][0]["code"] for image in webhook.audit_lines[-1]["images"]] == [
         "NoEvidence"
@@ -101,13 +104,13 @@ async def test_images_of_unreachable_registries_are_refused_by_name(path: Path, 
     """An unknown result never admits an image."""
     raw = content(path)
     subjects = ImageTable((), Limits()).added_images(read_review(raw, read_header(raw), Limits()))
-    answer = await webhook.validate(raw)
-    assert answer.response["uid"] == json.loads(raw)["request"]["uid"]
-    assert not answer.allowed
+    response = await webhook.validate(raw)
+    assert response.response["uid"] == json.loads(raw)["request"]["uid"]
+    assert not response.allowed
     for subject in subjects:
         name = subject.pointer.removesuffix("image") + "name"
-        assert f"container {resolve(json.loads(raw)['request']['object'], name)}" in answer.message
-        assert subject.image.partition("@")[0] in answer.message
+        assert f"container {resolve(json.loads(raw)['request']['object'], name)}" in response.message
+        assert subject.image.partition("@")[0] in response.message
     codes = {image["policies"][0]["reasons"][0]["code"] for image in webhook.audit_lines[-1]["images"]}
     assert codes <= {"Unreachable", "Deadline"}
 
@@ -122,9 +125,12 @@ async def test_signed_images_are_admitted(path: Path, webhook: Webhook, images: 
         return str(image.reference.pinned(image.digest))
 
     rewrite_images(document, sign)
-    answer = await webhook.validate(document)
-    assert (answer.document["apiVersion"], answer.response["uid"]) == (document["apiVersion"], document["request"]["uid"])
-    assert answer.allowed, answer.message
+    response = await webhook.validate(document)
+    assert (response.document["apiVersion"], response.response["uid"]) == (
+        document["apiVersion"],
+        document["request"]["uid"],
+    )
+    assert response.allowed, response.message
 
 
 def rewrite_images(document: Any, to: Callable[[str], str]) -> list[tuple[str, str]]:

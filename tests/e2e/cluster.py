@@ -238,8 +238,8 @@ def _is_ready(server: str, certificate: Path) -> bool:
     request = urllib.request.Request(f"{server}/readyz", headers={"Authorization": f"Bearer {_ADMIN}"})  # noqa: S310 - https
     try:
         context = ssl.create_default_context(cafile=str(certificate))
-        with urllib.request.urlopen(request, timeout=5, context=context) as answer:  # noqa: S310 - the same
-            return bool(answer.status == 200)
+        with urllib.request.urlopen(request, timeout=5, context=context) as response:  # noqa: S310 - the same
+            return bool(response.status == 200)
     except (urllib.error.URLError, OSError):
         return False
 

@@ -48,12 +48,12 @@ class Load:
         while True:
             await asyncio.sleep(self.pause)
             try:
-                async with self.turn or nullcontext(), session.post(url, json=document) as answer:
-                    status = await answer.json()
+                async with self.turn or nullcontext(), session.post(url, json=document) as response:
+                    status = await response.json()
             except (ClientError, TimeoutError) as error:
                 self.failed.append(f"{type(error).__name__}: {error}")
                 continue
-            if answer.status == 201:
+            if response.status == 201:
                 self.admitted += 1
             else:
                 self.failed.append(str(status.get("message")))

@@ -77,8 +77,8 @@ def fetch(
 ) -> tuple[int, str]:
     """Return status and text of a page. Without a response the status is 0."""
     try:
-        with urllib.request.urlopen(asked, timeout=seconds, context=context) as answer:  # noqa: S310 - our own process
-            return answer.status, answer.read().decode()
+        with urllib.request.urlopen(asked, timeout=seconds, context=context) as response:  # noqa: S310 - our own process
+            return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
     except OSError as error:

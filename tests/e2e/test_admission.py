@@ -162,8 +162,8 @@ def test_a_rotated_secret_changes_the_trusted_key(shop: Shop) -> None:
 async def _metadata(shop: Shop, name: str) -> dict[str, Any]:
     """The metadata of a Secret, as replicas read it to detect changes."""
     async with await ClusterClient.connect(Limits(), shop.cluster.kubeconfig) as client:
-        answer = await client.get(resources.SECRETS.path(shop.namespace, name), accept=METADATA_MEDIA_TYPE.format(""))
-    return answer.json()
+        response = await client.get(resources.SECRETS.path(shop.namespace, name), accept=METADATA_MEDIA_TYPE.format(""))
+    return response.json()
 
 
 def _pem(shop: Shop) -> str:

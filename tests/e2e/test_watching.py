@@ -238,8 +238,8 @@ class Etcd:
 
     def _post(self, path: str, document: Document) -> None:
         data = json.dumps(document).encode()
-        with urllib.request.urlopen(f"{self._address}/v3/kv/{path}", data=data, timeout=30) as answer:  # noqa: S310 - ours
-            answer.read()
+        with urllib.request.urlopen(f"{self._address}/v3/kv/{path}", data=data, timeout=30) as response:  # noqa: S310 - ours
+            response.read()
 
     def fill(self, count: int) -> None:
         for start in range(0, count, 100):

@@ -114,8 +114,8 @@ async def test_extra_valkey_stores_a_lookup(container: Container, registry: Embe
             await until(lambda: "metricsPort" in container.output(), PATIENCE)
             async with ClientSession() as session:
                 request = review(pod(str(signed.pinned)))
-                async with session.post(f"https://127.0.0.1:{port}/validate", json=request, ssl=False) as answer:
-                    assert (await answer.json())["response"]["allowed"], container.output()
+                async with session.post(f"https://127.0.0.1:{port}/validate", json=request, ssl=False) as response:
+                    assert (await response.json())["response"]["allowed"], container.output()
             await until(cache.entries, PATIENCE)
 
 
@@ -131,8 +131,8 @@ async def test_the_worker_for_long_statements_runs(container: Container, registr
                 image = ImageBuilder(registry).image(f"shop/web{number}", "1")
                 Signer(registry).attest(image, RELEASE, predicate_type=CYCLONEDX, predicate=sbom)
                 request = review(pod(str(image.pinned)))
-                async with session.post(f"https://127.0.0.1:{port}/validate", json=request, ssl=False) as answer:
-                    assert (await answer.json())["response"]["allowed"], container.output()
+                async with session.post(f"https://127.0.0.1:{port}/validate", json=request, ssl=False) as response:
+                    assert (await response.json())["response"]["allowed"], container.output()
                 await asyncio.sleep(0.1)  # the worker starts meanwhile
         assert runs_worker() is (len(os.sched_getaffinity(0)) > 1), container.output()
     assert "worker process" not in container.output()

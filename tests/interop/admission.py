@@ -90,7 +90,7 @@ async def validate(
     document = policy(authorities=list(authorities), require=list(require or (SIGNED,)))
     settings = local(image.repository.host, limits=Limits(lame_duck=0, drain=5))
     async with Webhook(folder / f"webhook{next(_COUNTER)}", {"policy": document}, settings) as webhook:
-        answer = await webhook.validate(review(pod(image.by_tag)))
+        response = await webhook.validate(review(pod(image.by_tag)))
         [line] = webhook.audit_lines
     [image_line] = line["images"]
     assert "reason" not in image_line, image_line
@@ -98,5 +98,5 @@ async def validate(
     reason_of = {reason["requirement"]: reason for reason in policy_result.get("reasons", ())}
     codes, reasons = ({name: reason[part] for name, reason in reason_of.items()} for part in ("code", "reason"))
     assert image_line["digest"] == image.digest
-    assert bool(answer.message) is not answer.allowed
-    return Verdict(answer.allowed, codes, reasons, answer.message)
+    assert bool(response.message) is not response.allowed
+    return Verdict(response.allowed, codes, reasons, response.message)

@@ -128,8 +128,8 @@ def pieces(image: PushedImage) -> Iterator[Piece]:
     repository = image.repository
     manifests = [repository.manifest(_tag(image, suffix)) for suffix in _TAGS]
     manifests += [repository.manifest(entry["digest"]) for entry in repository.referrers(image.digest)]
-    for answer in manifests:
-        for layer in json.loads(answer.content)["layers"] if answer.status == HTTPStatus.OK else ():
+    for response in manifests:
+        for layer in json.loads(response.content)["layers"] if response.status == HTTPStatus.OK else ():
             yield Piece(layer["mediaType"], repository.blob(layer["digest"]), layer.get("annotations", {}))
 
 
@@ -153,10 +153,10 @@ def attach(image: PushedImage, artifact_type: str, layer_type: str, content: byt
 
 
 def _copy_tag(source: PushedImage, target: PushedImage, suffix: str, edit: Edit) -> None:
-    answer = source.repository.manifest(_tag(source, suffix))
-    if answer.status == HTTPStatus.NOT_FOUND:
+    response = source.repository.manifest(_tag(source, suffix))
+    if response.status == HTTPStatus.NOT_FOUND:
         return
-    manifest = json.loads(answer.content)
+    manifest = json.loads(response.content)
     found = (Piece(i["mediaType"], source.repository.blob(i["digest"]), i["annotations"]) for i in manifest["layers"])
     kept = [piece for piece in map(edit, found) if piece]
     if kept:

@@ -137,9 +137,9 @@ class Monitoring:
         await until(have_arrived)
 
     async def _get(self, path: str, query: Mapping[str, Any] | None = None) -> Any:
-        async with self.session.get(f"/api/v1/{path}", params=query) as answer:
-            assert answer.ok, await answer.text()
-            return (await answer.json())["data"]
+        async with self.session.get(f"/api/v1/{path}", params=query) as response:
+            assert response.ok, await response.text()
+            return (await response.json())["data"]
 
 
 @asynccontextmanager

@@ -69,8 +69,8 @@ class Repository:
     def put_manifest(self, content: bytes, reference: str = "") -> str:
         """Push a manifest under a tag, or by its digest; returns the digest."""
         kind = json.loads(content)["mediaType"]
-        answer = self.call("PUT", f"manifests/{reference or sha256(content)}", content, Content_Type=kind)
-        _expect(answer, HTTPStatus.CREATED)
+        response = self.call("PUT", f"manifests/{reference or sha256(content)}", content, Content_Type=kind)
+        _expect(response, HTTPStatus.CREATED)
         return sha256(content)
 
     def tags(self) -> list[str]:
@@ -80,12 +80,12 @@ class Repository:
 
     def referrers(self, digest: str) -> list[dict[str, Any]]:
         """The descriptors of a digest's referrers, from the referrers API or the fallback tag."""
-        answer = self.call("GET", f"referrers/{digest}")
-        if answer.status == HTTPStatus.NOT_FOUND:
-            answer = self.manifest(digest.replace(":", "-"))
-        if answer.status == HTTPStatus.NOT_FOUND:
+        response = self.call("GET", f"referrers/{digest}")
+        if response.status == HTTPStatus.NOT_FOUND:
+            response = self.manifest(digest.replace(":", "-"))
+        if response.status == HTTPStatus.NOT_FOUND:
             return []
-        listed: list[dict[str, Any]] = json.loads(_expect(answer, HTTPStatus.OK).content)["manifests"]
+        listed: list[dict[str, Any]] = json.loads(_expect(response, HTTPStatus.OK).content)["manifests"]
         return listed
 
 
@@ -159,6 +159,6 @@ def _blob(repository: Repository, media_type: str, content: bytes) -> dict[str, 
     return {"mediaType": media_type, "size": len(content), "digest": repository.put_blob(content)}
 
 
-def _expect(answer: Answer, status: HTTPStatus) -> Answer:
-    assert answer.status == status, f"{answer.status} instead of {status}: {answer.content[:500]!r}"
-    return answer
+def _expect(response: Answer, status: HTTPStatus) -> Answer:
+    assert response.status == status, f"{response.status} instead of {status}: {response.content[:500]!r}"
+    return response

@@ -46,9 +46,9 @@ def pushed(registry: RunningRegistry, cosign: Cosign, request: pytest.FixtureReq
 
 
 def cosign_layers(image: PushedImage, suffix: str) -> list[dict[str, Any]]:
-    answer = image.repository.manifest(f"{image.digest.replace(':', '-')}.{suffix}")
-    assert answer.status == HTTPStatus.OK
-    layers: list[dict[str, Any]] = json.loads(answer.content)["layers"]
+    response = image.repository.manifest(f"{image.digest.replace(':', '-')}.{suffix}")
+    assert response.status == HTTPStatus.OK
+    layers: list[dict[str, Any]] = json.loads(response.content)["layers"]
     return layers
 
 
@@ -70,8 +70,8 @@ def bundles(image: PushedImage) -> list[tuple[dict[str, Any], dict[str, Any], di
 
 def test_the_products_have_the_expected_referrers_api(peer: RunningRegistry) -> None:
     image = push_image(Repository(peer.host, "facts/referrers"))
-    answer = image.repository.call("GET", f"referrers/{image.digest}")
-    assert answer.status == (HTTPStatus.OK if peer.referrers_api else HTTPStatus.NOT_FOUND)
+    response = image.repository.call("GET", f"referrers/{image.digest}")
+    assert response.status == (HTTPStatus.OK if peer.referrers_api else HTTPStatus.NOT_FOUND)
 
 
 def test_signature_tag(cosign: Cosign, files: KeyFiles, peer: RunningRegistry, request: pytest.FixtureRequest) -> None:

@@ -28,8 +28,8 @@ def read_evidence(image: PushedImage, suffix: str) -> Iterator[Evidence]:
     """The evidence of an image in the registry, parsed by the product."""
     manifests = [image.repository.manifest(f"{image.digest.replace(':', '-')}.{suffix}")]
     manifests += [image.repository.manifest(entry["digest"]) for entry in image.repository.referrers(image.digest)]
-    for answer in manifests:
-        document = json.loads(answer.content) if answer.status == 200 else {"layers": []}
+    for response in manifests:
+        document = json.loads(response.content) if response.status == 200 else {"layers": []}
         for layer in document["layers"]:
             annotations = {**document.get("annotations", {}), **layer.get("annotations", {})}
             payload = image.repository.blob(layer["digest"])

@@ -41,18 +41,18 @@ async def validate(
     authority = {**trusting(**identity), "transparencyLog": log}
     documents = {"corp": policy(authorities=[authority]), "private": trust_root_of(root)}
     async with Webhook(folder, documents, local(host, limits=Limits(lame_duck=0))) as webhook:
-        answer = await webhook.validate(review(pod(image)))
-        return answer, reasons(webhook, answer)
+        response = await webhook.validate(review(pod(image)))
+        return response, reasons(webhook, response)
 
 
 @pytest.mark.parametrize("shape", EVERY)
 async def test_every_shape_is_verified_in_every_registry(peer: RunningRegistry, shape: str, tmp_path: Path) -> None:
     image = await push_signed(peer, shape)
-    answer, why = await validate(tmp_path / "good", peer.host, image, log="Required")
+    response, why = await validate(tmp_path / "good", peer.host, image, log="Required")
     if shape == UNLOGGED:
-        assert (answer.allowed, why) == (False, ["LogRequired"])
-        answer, _ = await validate(tmp_path / "unlogged", peer.host, image)
-    assert answer.allowed, answer.message
+        assert (response.allowed, why) == (False, ["LogRequired"])
+        response, _ = await validate(tmp_path / "unlogged", peer.host, image)
+    assert response.allowed, response.message
     _, why = await validate(tmp_path / "identity", peer.host, image, subject={"exact": "https://github.com/acme/other"})
     assert why == ["WrongSubject"]
     _, why = await validate(tmp_path / "root", peer.host, image, SPARE)
@@ -66,5 +66,5 @@ async def test_an_untrusted_identity_of_the_same_root_is_refused(peer: RunningRe
         SHAPES["bundle, Rekor 1"](registry, image, PRIVATE, other)
         target = Repository(peer.host, "keyless/evil")
         await asyncio.to_thread(mirror, Repository(registry.host, "keyless/evil"), target)
-    answer, why = await validate(tmp_path, peer.host, target.named(str(image.digest)))
-    assert (answer.allowed, why) == (False, ["WrongSubject"])
+    response, why = await validate(tmp_path, peer.host, target.named(str(image.digest)))
+    assert (response.allowed, why) == (False, ["WrongSubject"])

@@ -126,11 +126,11 @@ async def _is_rolling_out(installation: "OpenStart") -> bool:
     """Whether a rollout of the webhook's Deployment is unfinished."""
     from controller.kube.resources import DEPLOYMENTS  # noqa: PLC0415 - an extra
 
-    answer = await installation.client.get(DEPLOYMENTS.path(installation.namespace, installation.name))
-    if answer.status == HTTPStatus.NOT_FOUND:
+    response = await installation.client.get(DEPLOYMENTS.path(installation.namespace, installation.name))
+    if response.status == HTTPStatus.NOT_FOUND:
         expected = f"the Deployment {installation.name} (--webhooks) in namespace {installation.namespace}"
         raise Undecided(Code.NOT_FOUND, "Sigward was not found", source=API_SERVER, expected=expected)
-    deployment = answer.json()
+    deployment = response.json()
     status = deployment.get("status") or {}
     generation = deployment["metadata"].get("generation")
     if generation == 1:  # the Deployment was never changed, so it has no earlier replicas

@@ -72,13 +72,13 @@ async def _create_request(arguments: argparse.Namespace, spec: Object) -> int:
         metadata = {"name": arguments.name} if arguments.name else {"generateName": f"{arguments.signer}-"}
         resource = {"apiVersion": REQUESTS.api_version, "kind": REQUESTS.kind, "metadata": metadata, "spec": spec}
         path = REQUESTS.path(arguments.namespace or client.namespace)
-        answer = await client.request("POST", path, resource, seconds=_CREATE_SECONDS)
-        if answer.status == HTTPStatus.NOT_FOUND:
+        response = await client.request("POST", path, resource, seconds=_CREATE_SECONDS)
+        if response.status == HTTPStatus.NOT_FOUND:
             expected = "an existing namespace, and the chart value signing.enabled"
-            raise Invalid(Code.INVALID_USAGE, "the request was not created", expected=expected, found=answer.message())
-        if answer.status in {HTTPStatus.FORBIDDEN, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_ENTITY}:
-            raise Invalid(Code.INVALID_USAGE, f"the request was not created: {answer.message()}")
-        request = ParsedRequest.read(answer.json())
+            raise Invalid(Code.INVALID_USAGE, "the request was not created", expected=expected, found=response.message())
+        if response.status in {HTTPStatus.FORBIDDEN, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_ENTITY}:
+            raise Invalid(Code.INVALID_USAGE, f"the request was not created: {response.message()}")
+        request = ParsedRequest.read(response.json())
         note(f"created SigningRequest {request.namespace}/{request.name}")
         # Only the service can write the command: it depends on the Signer's trusted roots.
         query = f"kubectl get signingrequest -n {request.namespace} {request.name} -o jsonpath='{{.status.command}}'"
@@ -100,12 +100,12 @@ async def _wait_for_signature(client: "ClusterClient", path: str, request: Parse
     printed_lines: list[str] = []
     while loop.time() < deadline:
         try:
-            answer = await client.get(path)
+            response = await client.get(path)
             # Another UID means that the request was deleted, and a new one was created under the same name.
-            if answer.status == HTTPStatus.NOT_FOUND or answer.json()["metadata"]["uid"] != request.uid:
+            if response.status == HTTPStatus.NOT_FOUND or response.json()["metadata"]["uid"] != request.uid:
                 note("the request was deleted")
                 return False
-            status = answer.json().get("status") or {}
+            status = response.json().get("status") or {}
         except Undecided as error:
             if error.reason.code is Code.UNAUTHORIZED:
                 raise

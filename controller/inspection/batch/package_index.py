@@ -78,13 +78,13 @@ class PackageIndex:
         try:
             async with (
                 ClientSession(timeout=self._timeout, headers={"Accept": accept}) as client,
-                client.get(url, proxy=proxy, ssl=tls, allow_redirects=False) as answer,
+                client.get(url, proxy=proxy, ssl=tls, allow_redirects=False) as response,
             ):
-                if answer.status == HTTPStatus.NOT_FOUND:
+                if response.status == HTTPStatus.NOT_FOUND:
                     raise Refused(Code.NOT_FOUND, f"{self._name} does not have {url.path}")
-                if answer.status != HTTPStatus.OK:
-                    raise Undecided(Code.REGISTRY_ERROR, f"{self._name} answered {answer.status} for {url.path}")
-                while len(body) <= self._limit and (chunk := await answer.content.readany()):
+                if response.status != HTTPStatus.OK:
+                    raise Undecided(Code.REGISTRY_ERROR, f"{self._name} answered {response.status} for {url.path}")
+                while len(body) <= self._limit and (chunk := await response.content.readany()):
                     body += chunk
         except (ClientError, OSError) as error:
             raise Undecided(Code.UNREACHABLE, f"{self._name} did not respond", found=type(error).__name__) from None

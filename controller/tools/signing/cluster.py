@@ -173,5 +173,5 @@ class ApiCluster:
         return list_all(self._client, resource, self._limits)
 
     async def _get(self, resource: ApiResource, name: str, *, namespace: str = "") -> Object | None:
-        answer = await self._client.get(resource.path(namespace, name))
-        return None if answer.status == NOT_FOUND else answer.shallow_json()
+        response = await self._client.get(resource.path(namespace, name))
+        return None if response.status == NOT_FOUND else response.shallow_json()

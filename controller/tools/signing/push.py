@@ -105,12 +105,12 @@ class Pusher:
                 **artifact_fields,
             }
         )
-        answer = await self._send(
+        response = await self._send(
             "PUT", self._repository_url / "manifests" / str(Digest.of(manifest)), OCI_MANIFEST, manifest
         )
         # Without this header the registry has no referrers API, and the client must list the referrer in an index under a
         # tag.
-        if "OCI-Subject" not in answer.headers:
+        if "OCI-Subject" not in response.headers:
             tag = fallback_tag(digest)
             entries = await self._read_descriptors(tag, "manifests")
             entries.append({**_descriptor(OCI_MANIFEST, manifest), **artifact_fields})
@@ -127,8 +127,8 @@ class Pusher:
     async def _upload_blob(self, media_type: str, content: bytes) -> dict[str, Any]:
         """Upload a blob, and return its descriptor."""
         descriptor = _descriptor(media_type, content)
-        answer = await self._send("POST", self._repository_url / "blobs/uploads/", _BINARY_MEDIA_TYPE, b"")
-        target = read_url(answer.headers.get("Location", ""), answer.url)
+        response = await self._send("POST", self._repository_url / "blobs/uploads/", _BINARY_MEDIA_TYPE, b"")
+        target = read_url(response.headers.get("Location", ""), response.url)
         if target is None or target.scheme not in {"https", self._repository_url.scheme}:
             raise Undecided(Code.REGISTRY_ERROR, f"{self._endpoint.name} names no https address for an upload")
         await self._send("PUT", target.extend_query(digest=descriptor["digest"]), _BINARY_MEDIA_TYPE, content)
@@ -152,16 +152,16 @@ class Pusher:
             authorization = f"Bearer {login.registry_token}"
         else:
             authorization = self._last_push_authorization
-        answer = await transport.fetch(replace(call, authorization=authorization))
+        response = await transport.fetch(replace(call, authorization=authorization))
         for _attempt in range(_MAX_CHALLENGES):
-            if answer.status != HTTPStatus.UNAUTHORIZED or not is_registry:
+            if response.status != HTTPStatus.UNAUTHORIZED or not is_registry:
                 break
             authorization = await transport.authenticator.answer(
-                endpoint, repository, login, answer, authorization, pushes=True
+                endpoint, repository, login, response, authorization, pushes=True
             )
             self._last_push_authorization = authorization
-            answer = await transport.fetch(replace(call, authorization=authorization))
-        if not HTTPStatus.OK <= answer.status < HTTPStatus.MULTIPLE_CHOICES:
-            is_denied = is_registry and answer.status in _DENIALS
-            raise undecided(answer, call.what, hint=_PERMISSION_HINT if is_denied else "")
-        return answer
+            response = await transport.fetch(replace(call, authorization=authorization))
+        if not HTTPStatus.OK <= response.status < HTTPStatus.MULTIPLE_CHOICES:
+            is_denied = is_registry and response.status in _DENIALS
+            raise undecided(response, call.what, hint=_PERMISSION_HINT if is_denied else "")
+        return response

@@ -59,9 +59,9 @@ def application(workflow: Workflow, cluster: ApiCluster, service_account: str, l
         return {"warnings": _warnings(signer.spec)}
 
     app = web.Application(client_max_size=limits.review_bytes)
-    app.router.add_post("/record", partial(_answer, record_requester))
-    app.router.add_post("/status", partial(_answer, protect_status))
-    app.router.add_post("/signers", partial(_answer, validate_signer))
+    app.router.add_post("/record", partial(_respond, record_requester))
+    app.router.add_post("/status", partial(_respond, protect_status))
+    app.router.add_post("/signers", partial(_respond, validate_signer))
     return app
 
 
@@ -76,7 +76,7 @@ def _warnings(spec: SignerSpec) -> list[str]:
     return [f"spec.approvers: {text}" for text in texts[:_MAX_WARNINGS]]
 
 
-async def _answer(handler: Callable[[Object], Awaitable[Object]], request: web.Request) -> web.Response:
+async def _respond(handler: Callable[[Object], Awaitable[Object]], request: web.Request) -> web.Response:
     """Respond to an AdmissionReview. After an unexpected error (HTTP 500), `failurePolicy: Fail` denies the request."""
     try:
         review = (await request.json())["request"]

@@ -50,5 +50,5 @@ async def test_released_content_admits_in_an_outage(
         put(api, named("shop"), data["policy"], *content["evidence"])
         settings = stored.settings_with(fleet.server)
         async with webhook_in_cluster(api, tmp_path, settings, clock=lambda: data["time"] + 3600) as replica:
-            answer = await replica.validate(review(pod(content["image"]), namespace="shop"))
-    assert answer.allowed is has_content, answer.message
+            response = await replica.validate(review(pod(content["image"]), namespace="shop"))
+    assert response.allowed is has_content, response.message

@@ -113,8 +113,8 @@ def answered(ran: Run) -> Iterator[tuple[str, ReviewResponse]]:
 
 def test_every_refusal_equals_its_reviewed_text(ran: Run) -> None:
     parts = [HEAD]
-    for title, answer in answered(ran):
-        lines = answer.message.splitlines() + [f"Warning: {text}" for text in answer.warnings]
+    for title, response in answered(ran):
+        lines = response.message.splitlines() + [f"Warning: {text}" for text in response.warnings]
         parts.append("\n".join([title, "", *(f"    {line}" for line in lines), ""]))
     if WRITE:
         SNAPSHOT.write_text("\n".join(parts), encoding="utf-8")
@@ -122,7 +122,7 @@ def test_every_refusal_equals_its_reviewed_text(ran: Run) -> None:
 
 
 def test_every_refusal_has_the_usual_form_and_length(ran: Run) -> None:
-    messages = [answer.message for _, answer in answered(ran) if answer.message]
+    messages = [response.message for _, response in answered(ran) if response.message]
     assert len(messages) > 30
     for message in messages:
         assert SHAPE.fullmatch(f"{message}\n"), message

@@ -56,9 +56,9 @@ def test_sigward_is_compared_with_itself() -> None:
 @pytest.mark.linux
 async def test_a_peer_that_admits_everything_gets_no_figures(tmp_path: Path) -> None:
     async def admit(request: web.BaseRequest) -> web.Response:
-        answer = web.json_response({"response": {"uid": (await request.json())["request"]["uid"], "allowed": True}})
-        answer.enable_chunked_encoding()  # as Go sends long responses
-        return answer
+        response = web.json_response({"response": {"uid": (await request.json())["request"]["uid"], "allowed": True}})
+        response.enable_chunked_encoding()  # as Go sends long responses
+        return response
 
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*self_signed(["localhost"]).write(tmp_path))

@@ -88,7 +88,7 @@ class Specimen:
 
 
 def verify(
-    verifier: EvidenceVerifier, now: float, evidence: Callable[[bytes], Evidence], raw: bytes, answer: bytes = b""
+    verifier: EvidenceVerifier, now: float, evidence: Callable[[bytes], Evidence], raw: bytes, response: bytes = b""
 ) -> Outcome:
     """Return the verified fact or the reason code. Any other exception fails the test."""
     try:
@@ -97,7 +97,7 @@ def verify(
             try:
                 return ask()[0]
             except NeedsStatus as needs:
-                ask = partial(needs.resume, dict.fromkeys(needs.requests, answer))
+                ask = partial(needs.resume, dict.fromkeys(needs.requests, response))
     except (Refused, Invalid, Undecided) as error:
         return code_of(error)
     return Code.REVOCATION_UNKNOWN
@@ -287,7 +287,7 @@ def certificate_and_openpgp_specimens() -> dict[str, Specimen]:
     text, binary = (envelope(form, signer(), STAMPED) for form in (notation.JWS, notation.COSE))
     own, above = signer().chain[0].der, signer().chain[1].der
     octets, der_, json_ = mutations.of_octets, mutations.of_der, mutations.of_json
-    answers = {place: evidence_and_status(place) for place in ("ocsp", "list")}
+    responses = {place: evidence_and_status(place) for place in ("ocsp", "list")}
     return {
         "company certificate": Specimen(own, der_, partial(by_company, partial(company_layer, CERTIFICATE, own)), 40),
         "company chain": Specimen(above, der_, partial(by_company, partial(company_layer, CHAIN, above)), 40),
@@ -308,8 +308,8 @@ def certificate_and_openpgp_specimens() -> dict[str, Specimen]:
         ),
         "Notary certificate": Specimen(own, der_, partial(by_company, chained), 40),
         **{
-            f"answer about a certificate ({place})": Specimen(answer, der_, partial(outcome_of_status, pki, found), 25)
-            for place, (found, answer) in answers.items()
+            f"answer about a certificate ({place})": Specimen(response, der_, partial(outcome_of_status, pki, found), 25)
+            for place, (found, response) in responses.items()
         },
         "OpenPGP message": Specimen(openpgp.signed_message(openpgp.claim(), PGP), octets, by_openpgp, 300),
         "OpenPGP message, compressed": Specimen(

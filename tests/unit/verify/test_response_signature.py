@@ -87,18 +87,18 @@ def _inside(holder: der.Element) -> list[der.Element]:
 
 
 def test_algorithm_identifier_of_an_ocsp_response() -> None:
-    answer = ocsp_response(by_ocsp())
-    assert verified_with_status(by_ocsp(), {OCSP: renamed(answer, oid(ECDSA_SHA256), NULL)}).warnings == ()
+    response = ocsp_response(by_ocsp())
+    assert verified_with_status(by_ocsp(), {OCSP: renamed(response, oid(ECDSA_SHA256), NULL)}).warnings == ()
     for wrong in ((oid(MD5), NULL), (NULL,), (oid(PSS),)):
-        assert unknown(by_ocsp(), {OCSP: renamed(answer, *wrong)}).reason.code is Code.REVOCATION_UNKNOWN
+        assert unknown(by_ocsp(), {OCSP: renamed(response, *wrong)}).reason.code is Code.REVOCATION_UNKNOWN
 
 
 def test_a_revocation_with_an_unknown_reason_code_counts() -> None:
     """The revocation list does not name the certificate, and level soft admits an unknown status."""
-    answer = ocsp_response(by_both(), StatusSpec("revoked", STOLEN))
+    response = ocsp_response(by_both(), StatusSpec("revoked", STOLEN))
     reason = bytes.fromhex("a0030a0101")
-    assert answer.count(reason) == 1
-    status, holder = _inside(der.read(answer.replace(reason, bytes.fromhex("a0030a0107")), "answer"))
+    assert response.count(reason) == 1
+    status, holder = _inside(der.read(response.replace(reason, bytes.fromhex("a0030a0107")), "answer"))
     kind, content = _inside(_inside(holder)[0])
     signed, identifier, *_ = _inside(der.read(content.content, "answer"))
     by = by_both().issuer
@@ -107,8 +107,8 @@ def test_a_revocation_with_an_unknown_reason_code_counts() -> None:
     signature = der.encode(der.BIT_STRING, b"\0" + by.key.sign(signed.raw, ec.ECDSA(hashes.SHA256())))
     basic = der.encode(der.OCTET_STRING, der.encode(der.SEQUENCE, signed.raw, identifier.raw, signature))
     inner = der.encode(der.explicit(0), der.encode(der.SEQUENCE, kind.raw, basic))
-    answers = {OCSP: der.encode(der.SEQUENCE, status.raw, inner), LIST: revocation_list(by_both())}
-    assert status_refusal(by_both(), answers).reason.code is Code.CERTIFICATE_REVOKED
+    responses = {OCSP: der.encode(der.SEQUENCE, status.raw, inner), LIST: revocation_list(by_both())}
+    assert status_refusal(by_both(), responses).reason.code is Code.CERTIFICATE_REVOKED
 
 
 def rewritten(raw: bytes, algorithm: bytes, *, next_update: bool = True) -> bytes:

@@ -191,8 +191,8 @@ class TestOcsp:
             signer("responder", purposes=purposes, extensions=exempt, issuer=intermediate("Evil")),
         )
         for one in wrong:
-            answer = ocsp_response(by_ocsp(), StatusSpec(by=one, embedded=(one,)))
-            assert unknown(by_ocsp(), {OCSP: answer}).reason.code is Code.REVOCATION_UNKNOWN
+            response = ocsp_response(by_ocsp(), StatusSpec(by=one, embedded=(one,)))
+            assert unknown(by_ocsp(), {OCSP: response}).reason.code is Code.REVOCATION_UNKNOWN
 
     def test_the_first_valid_response_of_two_responders_counts(self) -> None:
         two = signer("two", ocsp=("http://one.example/", "http://two.example/"))

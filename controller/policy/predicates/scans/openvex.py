@@ -171,7 +171,9 @@ def _identifiers(vulnerability: Any, *, suppresses: bool) -> tuple[str, frozense
     name = text(details.get("name")).lower()
     names = {name, *(alias.lower() for alias in texts(details.get("aliases")))}
     if not suppresses:
-        single_alias = text(details.get("aliases")).lower()  # a string instead of a list is invalid, but its meaning is clear
+        single_alias = text(
+            details.get("aliases")
+        ).lower()  # a string instead of a list is invalid, but its meaning is clear
         end_of_address = text(details.get("@id")).lower().rpartition("/")[2]
         names |= {single_alias, end_of_address}
     return name, frozenset(names - {""})

@@ -98,14 +98,14 @@ class KeyAccess(Struct, frozen=True):
             self.proxies.add_proxy_ca(tls)
         async with (
             ClientSession(headers=headers, proxy=proxy) as session,
-            session.request("GET" if body is None else "POST", url, json=body, ssl=tls, allow_redirects=False) as answer,
+            session.request("GET" if body is None else "POST", url, json=body, ssl=tls, allow_redirects=False) as response,
         ):
-            content = await read_body(answer, MIB)
-        if answer.status == HTTPStatus.NO_CONTENT:
+            content = await read_body(response, MIB)
+        if response.status == HTTPStatus.NO_CONTENT:
             return None
-        if answer.status not in {HTTPStatus.OK, HTTPStatus.CREATED}:
+        if response.status not in {HTTPStatus.OK, HTTPStatus.CREATED}:
             found = content[:200].decode(errors="replace").strip()
-            raise Undecided(Code.KEY_UNAVAILABLE, f"{url} responded with HTTP {answer.status}", found=found)
+            raise Undecided(Code.KEY_UNAVAILABLE, f"{url} responded with HTTP {response.status}", found=found)
         return json.loads(content)
 
 

@@ -38,9 +38,9 @@ async def open_vault(spec: VaultKey, access: KeyAccess, *, check_rights: bool = 
     async def sign(message: bytes) -> bytes:
         body = {"input": to_base64(message), "key_version": version, "hash_algorithm": "sha2-256"}
         async with _logged_in(spec, access) as headers:
-            answer = await access.call(api / spec.mount / "sign" / spec.key, body, headers, spec.ca_bundle)
+            response = await access.call(api / spec.mount / "sign" / spec.key, body, headers, spec.ca_bundle)
         # Vault writes a signature as `vault:v1:BASE64`.
-        return b64decode(answer["data"]["signature"].rpartition(":")[2])
+        return b64decode(response["data"]["signature"].rpartition(":")[2])
 
     return KeyHandle(location, load_pem_public_key(key["keys"][str(version)]["public_key"].encode()), sign)
 
