@@ -1,4 +1,4 @@
-"""The load generator. It admits a Pod as an API server does (mutate, apply the patch, validate), and checks each response."""
+"""The load generator admits a Pod as an API server does (mutate, apply the patch, validate), and checks each response."""
 
 import asyncio
 import base64

@@ -217,7 +217,7 @@ class Installation:
         return numbers
 
     async def outage(self) -> Admissions:
-        """Ask a new replica for every running image while the registry responds with 503, and no stored response is fresh."""
+        """Ask a new replica for every running image while the registry returns 503, and no stored response is fresh."""
         self._registry.is_down = True
         self.let_pass(Settings().cache.evidence_ttl + 1)
         try:

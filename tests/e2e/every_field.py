@@ -1,6 +1,6 @@
 """Policies, trust roots and an exception that use every field of a release, and an image that passes them.
 
-`documents` has the fields of the newest release. For an older release, the fields that its definitions do not have are removed.
+`documents` has the fields of the newest release. For an older release, the fields missing from its definitions are removed.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Attacks on a replica in a cluster (rows 27, 30, 34, 39 and 40); additional attack tests are in the file of their feature."""
+"""Attacks on a replica in a cluster (rows 27, 30, 34, 39 and 40); other attack tests are in the file of their feature."""
 
 import json
 from collections.abc import Iterator

@@ -100,7 +100,7 @@ def apply_policy(cluster: Cluster, publisher: Publisher, unsigned: Image) -> Non
 
 
 def wait_for_answer(cluster: Cluster, image: Image, text: str) -> None:
-    """Wait until the API server's response to a Pod has this text, several times in a row: each replica has its own watch."""
+    """Wait until the API server's response to a Pod has `text`, several times in a row: each replica has its own watch."""
 
     def answered() -> bool:
         done = cluster.attempt("run", "probe", f"--namespace={SHOP}", f"--image={image.name}", "--dry-run=server")

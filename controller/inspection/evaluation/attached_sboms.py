@@ -1,6 +1,7 @@
 """Names the unsigned SBOM in the tag `sha256-….sbom`, where ko and `cosign attach sbom` store one, if an SBOM is missing.
 
-Such an SBOM is never accepted, so the gate does not spend a request on it. This module changes only messages, and never an outcome.
+Such an SBOM is never accepted, so the gate does not spend a request on it. This module changes only messages, and
+never an outcome.
 """
 
 import asyncio

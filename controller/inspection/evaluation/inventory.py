@@ -83,7 +83,7 @@ class Purpose(Enum):
     RUNNING = auto()
     """Which running workloads would be refused? Idle workloads are kept apart."""
     KEY_REMOVAL = auto()
-    """What would be refused or lose a check without a key? This includes idle workloads and all AdvisoryFeeds, which the caller fetches."""
+    """What would be refused or lose a check without a key? Includes idle workloads; the caller fetches all AdvisoryFeeds."""
     REPORT = auto()
     """What is the state of all workloads?"""
     FIND = auto()

@@ -109,7 +109,7 @@ class ImageQuery:
         raise Invalid(Code.INVALID_USAGE, problem, field="IMAGE", expected=expected)
 
     def read_names(self, target: SearchTarget) -> SearchedImage:
-        """Compare the name in the workload, and the digests that it and its node state. The registry may not have the image."""
+        """Compare the name in the workload, and the digests that it and its node state. The registry may lack the image."""
         try:
             written = Reference.parse(target.running.written if target.running else target.image)
             names = {str(name.repository) for name in (written, self._settings.origin(written))}

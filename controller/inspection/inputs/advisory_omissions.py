@@ -35,7 +35,7 @@ def ineffective_lines(builder: FeedBuilder) -> Iterator[str]:
 
 
 def partial_answers(sources: AdvisorySources) -> output_models.LeftOut | None:
-    """Describe responses of OSV's API that have an additional page. A page does not show whether the next one was given, too."""
+    """Describe responses of OSV's API that have another page. A page does not show whether the next one was given, too."""
     if not sources.partial_answers:
         return None
     message = f"a response of OSV's API has another page (next_page_token): {left_out.listed(sources.partial_answers)}"

@@ -91,7 +91,7 @@ class SeveralLoginFiles:
         return None
 
     async def logins(self, repository: Repository) -> credentials.Logins:
-        """Return the credentials of all files, without duplicates. The last entry is None: the attempt without credentials."""
+        """Return the credentials of all files, without duplicates. The last entry is None: the anonymous attempt."""
         all_logins: list[Credential] = []
         for file in self._files:
             file_logins = await file.logins(repository)

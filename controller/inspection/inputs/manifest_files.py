@@ -101,7 +101,7 @@ def _list_files(path: Path) -> list[Path]:
 
 
 def _walk(path: Path) -> tuple[list[Path], Counter[str]]:
-    """Return the manifests, and the number of other entries by reason. Links are followed, but each directory is read once."""
+    """Return the manifests, and the number of other entries by reason. Links are followed; each directory is read once."""
     files = []
     skipped: Counter[str] = Counter()
     folders, visited = deque([path]), set()

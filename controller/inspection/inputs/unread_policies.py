@@ -1,4 +1,4 @@
-"""Find policies in subdirectories of `--policy`. Like `kubectl apply -f`, Sigward skips subdirectories, so it warns about them."""
+"""Find policies in subdirectories of `--policy`. Like `kubectl apply -f`, Sigward skips them, so it warns."""
 
 import contextlib
 import os
@@ -40,7 +40,7 @@ def describe_unread(files: Sequence[Path]) -> str:
 
 
 def _walk_breadth_first(paths: Sequence[Path]) -> Iterator[Path]:
-    """Yield the files and directories that are not hidden. Links are followed: a mounted ConfigMap links its subdirectories."""
+    """Yield the non-hidden files and directories. Links are followed: a mounted ConfigMap links its subdirectories."""
     queue = deque(paths)
     seen: set[Path] = set()
     while queue:

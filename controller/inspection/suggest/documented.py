@@ -53,7 +53,7 @@ def unexpected_signers(images: Sequence[ObservedImage]) -> list[UnexpectedSigner
 def _describe_with_ref(fact: Fact) -> str:
     """Describe the signer of a fact by its whole subject, such as `release.yml@refs/heads/test`.
 
-    The signer's name does not have the Git ref, so the documented workflow on a wrong branch would look like the documented signer.
+    The signer's name has no Git ref, so the documented workflow on a wrong branch would look like the documented signer.
     """
     return str(replace(fact.signer, name=fact.subject or fact.signer.name))
 

@@ -68,8 +68,8 @@ class TrustExceptionSpec(Part):
     )
     expires_at: Time = Field(
         description=(
-            "Time at which the exception expires. At most `limits.exceptionLifetime` (a setting; by default a week) after the "
-            "creation of the object, or the exception has no effect."
+            "Time at which the exception expires. At most `limits.exceptionLifetime` (a setting; by default a week) after "
+            "the creation of the object, or the exception has no effect."
         )
     )
     reason: Text = Field(description="Reason for the exception, which each warning contains.")

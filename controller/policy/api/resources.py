@@ -188,8 +188,8 @@ class Spec(Part):
     on_unavailable: OnUnavailable = Field(
         default=OnUnavailable.DENY,
         description=(
-            "Effect if the result is unknown because a registry or another source does not respond: `Deny`, or `Warn` (admit "
-            "with a warning)."
+            "Effect if the result is unknown because a registry or another source does not respond: `Deny`, or `Warn` "
+            "(admit with a warning)."
         ),
     )
     platforms: Platforms = Field(

@@ -124,7 +124,8 @@ class CompiledRevocations(Struct, frozen=True):
     """Revoked images by digest, and revoked signers and certificates (`key:sha256:…`).
 
     An index that lists a revoked digest is revoked, too, so Sigward must read the image's manifest. A tenant can prevent
-    that by withholding the pull secret. With `requires_access`, an image is treated as revoked if the credentials are rejected.
+    that by withholding the pull secret. With `requires_access`, an image is treated as revoked if the credentials are
+    rejected.
     """
 
     digests: frozenset[Digest] = frozenset()

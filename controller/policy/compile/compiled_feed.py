@@ -83,7 +83,7 @@ class CompiledFeed(Struct, frozen=True):
         max_age: Seconds from the build time after which the file is stale.
         denies_if_stale: Whether `onStale` is `Deny`.
         ignored: The end of each entry of `ignore` (POSIX seconds), by its identifier in lower case.
-        max_lookups: The setting `limits.advisoryLookups`. Documents are evaluated on the event loop, so the work needs a bound.
+        max_lookups: The setting `limits.advisoryLookups`. Documents are evaluated on the event loop, so the work is limited.
         loaded: The file; None if none was fetched.
         fetch_failure: Why no file was fetched; None if one was, or if there was no attempt.
     """

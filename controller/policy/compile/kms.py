@@ -19,7 +19,7 @@ KMS_KEY: Final = "KmsKey"
 
 
 class _Fetched(Struct, frozen=True):
-    """Wraps the response of a KMS. YAML and JSON cannot produce this type, so no resource of a user can pose as a response."""
+    """Wraps the response of a KMS. YAML and JSON cannot produce this type, so no user's resource can pose as a response."""
 
     answer: KmsAnswer
 

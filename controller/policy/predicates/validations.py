@@ -52,7 +52,7 @@ _OBJECT_START: Final = re.compile(r"[\s\x00\ufeff\ufffd]*+\{")
 _NOT_JSON: Final[list[dict[str, str]]] = [{}]
 """Stands in the hash input for `Unknown`, a value in a request that JSON cannot encode.
 
-`Unknown` replaces a string that Sigward did not keep, such as a very long annotation. No string has the same JSON as this list.
+`Unknown` replaces a string that Sigward did not keep, such as a very long annotation. No string has this list's JSON.
 """
 
 
@@ -370,7 +370,7 @@ def _decode(predicate: Any, limits: Limits) -> Any:
 def _hash_input(values: Mapping[str, Any], path: Sequence[str]) -> list[Any] | str:
     """Return the input for the hash of a path: `[value]`, or a string that says why and where the path ends early.
 
-    The list keeps a real string apart from these strings. Every kind of absence has a different string, because rules can tell
+    The list keeps a real string apart from these. Every kind of absence has a different string, because rules can tell
     them apart: `has(a.b.c)` is false if `a.b` has no `c`, and an error if `a` has no `b`. `a.?b` is absent if `a` is null,
     and an error if `a` is a string.
     """

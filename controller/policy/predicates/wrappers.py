@@ -27,7 +27,7 @@ def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: 
     Args:
         predicate: The value that should be the document.
         label: The document's name in the message, such as `the scan`.
-        fields: The names by which the document is recognized.
+        members: The names by which the document is recognized.
         path: The position of `predicate` in the statement, for the message.
 
     Raises:

@@ -26,7 +26,7 @@ EXPECTED: Final = (None, None, None, Code.WRONG_DIGEST)
 
 
 def write(stage: Stage, manifest: Path) -> None:
-    """Push the image, and write the manifest and all files into a new directory. `stage` has the demo's registry and keys."""
+    """Push the image, and write the manifest and all files to a new directory. `stage` has the demo's registry and keys."""
     folder = manifest.parent
     folder.mkdir()
     stage.signer.sign(stage.push_image("shop/release:1.4"), stage.release_key)

@@ -126,7 +126,7 @@ class Uploads:
 
     @staticmethod
     def _range_header(session: _Session) -> dict[str, str]:
-        """Return the header with the positions of the first and last byte. Registries respond with `0-0` for an empty upload."""
+        """Return the header with the positions of the first and last byte. Registries send `0-0` for an empty upload."""
         return {"Range": f"0-{max(len(session.content) - 1, 0)}"}
 
 

@@ -5,8 +5,8 @@ log), the certificates of Fulcio (the CA), and so on. Sigward takes these only a
 them, adds the TrustRoot to the import, and returns an authority (a trusted signer) that names it.
 
 `run` is the import, which collects resources and notes for the user. `node` is the field of the original that a note is
-about. A `draft` is a future policy. If the original makes a check that Sigward does not have, `run.block_missing_check` makes the
-draft refuse every image, unless the user has waived that check with `--without`.
+about. A `draft` is a future policy. If the original makes a check that Sigward does not have, `run.block_missing_check`
+makes the draft refuse every image, unless the user has waived that check with `--without`.
 """
 
 import base64

@@ -235,7 +235,7 @@ class Translation:
             draft.blockers.append(note)
 
     def block_missing_check(self, drafts: Iterable[Draft], node: Node, check: str) -> None:
-        """Block the drafts because Sigward does not have `check`, a key of `CHECKS`. If the user gave it up, only note that."""
+        """Block the drafts because Sigward is missing `check`, a key of `CHECKS`. If the user waived it, only note that."""
         if check in self.without:
             self._note_waived(node, check)
         else:

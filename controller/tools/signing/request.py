@@ -62,8 +62,8 @@ class ParsedRequest(Struct, frozen=True):
     `signer` names the Signer: the resource with the signing key and the required approvals. `policy_version` is the hash of
     the Signer when the request was created.
 
-    Once the request is older than the Signer's `approvalLifetime`, only keyless approvals are accepted. If these cannot suffice,
-    the service shortens `expires` to that moment, and sets `expires_with_approvals`.
+    Once the request is older than the Signer's `approvalLifetime`, only keyless approvals are accepted. If these cannot
+    suffice, the service shortens `expires` to that moment, and sets `expires_with_approvals`.
     """
 
     namespace: str

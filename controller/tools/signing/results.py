@@ -60,7 +60,7 @@ async def find_published(
     Instead, `record_facts` sees every verified fact, and removes its part from `missing`.
 
     Raises:
-        Refused: The signing key is among the IDs `revoked`. Its signatures prove nothing, and new ones would not be accepted.
+        Refused: The signing key is among the IDs `revoked`. Its signatures prove nothing, and new ones would be refused.
         Undecided: The registry did not respond.
     """
     published = PublishedParts({_SUMMARY_BUNDLE, _SUMMARY_LAYER, _SIGNATURE_BUNDLE, _SIGNATURE_LAYER})

@@ -111,7 +111,7 @@ class Workflow:
         now = self._clock()
         if "message" not in status:  # a waiting request has a message only after an error
             return False
-        # `claimedAt` is when signing last began. The times are RFC 3339 strings in UTC, which sort like the times themselves.
+        # `claimedAt` is when signing last began. The times are RFC 3339 strings in UTC, which sort chronologically.
         began_recently: bool = status.get("claimedAt", "") > format_time(now - _RETRY_DELAY, "milliseconds")
         if not began_recently:
             return False

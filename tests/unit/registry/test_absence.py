@@ -1,4 +1,4 @@
-"""A registry responds with 403 for an image's evidence: a proof that the credentials work shows that the evidence is absent."""
+"""A registry returns 403 for an image's evidence: a proof that the credentials work shows that the evidence is absent."""
 
 import asyncio
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Which hosts get cloud credentials, and from which address. The clouds' real names are only compared: nothing is requested."""
+"""Which hosts get cloud credentials, and from which address. Real cloud names are only compared: nothing is requested."""
 
 import asyncio
 from datetime import UTC, datetime

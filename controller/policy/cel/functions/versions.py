@@ -26,7 +26,7 @@ _INVALID: Final = "text that is not a semantic version"
 
 
 class _PrereleasePart(NamedTuple):
-    """A string or a number in a pre-release such as `rc.2`. A number has an empty `text`, so it sorts before every string."""
+    """A string or a number in a pre-release such as `rc.2`. A number has an empty `text`, so it sorts before strings."""
 
     text: str = ""
     number: int = 0

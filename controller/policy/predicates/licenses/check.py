@@ -230,7 +230,7 @@ class LicenseLists(Struct, frozen=True):
         return not is_recognized
 
     def _allows_words(self, text: str) -> bool:
-        """Whether a string that is not an expression is allowed, by an entry in words or by the licenses that the string names.
+        """Whether a string that is not an expression is allowed, by an entry in words or by the licenses that it names.
 
         An entry such as `BSD-*` is meant for identifiers, and is not compared with the whole text. Otherwise it would allow
         `BSD-3-Clause AND Commercial License`. Of several licenses, as in `MIT/Apache-2.0`, all must be allowed, because the

@@ -31,7 +31,7 @@ def parse_bundle_header(license: License) -> License:
     looks_like_header = text.startswith('"') or ";" in text
     if not looks_like_header or len(text) > _MAX_LENGTH:
         return license
-    # Read one license after the other. Anything unexpected shows that the text is not such a header: it is returned unchanged.
+    # Read the licenses one by one. Anything unexpected shows that the text is not such a header: it is returned unchanged.
     clauses, position = [], 0
     while position < len(text):
         clause = _CLAUSE.match(text, position)

@@ -95,7 +95,7 @@ def is_exact(name: str) -> bool:
     """
     if _is_expression_of_listed_licenses(name):
         return True
-    # The name may be in words. `GPL` is not exact although `identifier_of` returns `GPL-1.0-or-later`: the name does not have the
+    # The name may be in words. `GPL` is not exact although `identifier_of` returns `GPL-1.0-or-later`: the name has no
     # version.
     identifier = identifier_of(name)
     lacks_version = _DIGIT.search(identifier) and not _DIGIT.search(name)

@@ -156,7 +156,7 @@ def parse_docker_context(uri: str) -> BuildSource:
 
 
 def member(document: Any, name: str) -> Mapping[str, Any]:
-    """Return the object under `name` in a JSON object; an empty object if there is none, or if `document` is not an object."""
+    """Return the object under `name` in a JSON object; an empty object if there is none, or `document` is not an object."""
     value = document.get(name) if isinstance(document, Mapping) else None
     return value if isinstance(value, Mapping) else _EMPTY
 

@@ -30,7 +30,7 @@ _MAX_VALUE_LENGTH: Final = 200
 
 
 def find_contradiction(build: Build, claims: Mapping[str, str]) -> Reason | None:
-    """Return the reason if the certificate's claims contradict the build. A value that either side does not have is skipped."""
+    """Return the reason if the certificate's claims contradict the build. A value missing on either side is skipped."""
     # `claims` are the extensions of the certificate, and name the repository of the run. Some build types build another
     # repository than that of the run. Their provenance may differ from the certificate, and is not compared.
     if not claims or not builds_own_repository(build):

@@ -35,5 +35,5 @@ def _is_image(component: Component) -> bool:
 
 
 def _is_repository(component: Component) -> bool:
-    """Whether it is a Git repository. apko lists the repository of the image's configuration, which is not software in it."""
+    """Whether it is a Git repository. apko lists the repository of the image's configuration, which is not a package."""
     return any(purl.lower().startswith("pkg:github/") for purl in component.purls)

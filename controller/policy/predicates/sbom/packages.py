@@ -4,7 +4,7 @@ A `DeniedPackage` is one entry of the policy, such as `pkg:npm/lodash@<4.17.21`.
 with all entries: by its package URL, by the source package that it is built from, and by its plain name. In doubt, a
 component is denied. The methods `candidates_by_…` search many components at once, to find the few that need `hits`.
 
-The *short name* of a package does not have the namespace: `log4j-core` for `org.apache.logging.log4j/log4j-core`. The namespace of a
+The *short name* of a package omits the namespace: `log4j-core` for `org.apache.logging.log4j/log4j-core`. The namespace of a
 Java archive is its *group*. A *generator* is the tool that wrote the bill, such as Syft. It may have to guess a group.
 The *plain name* of a component is its field `name`. `kind` is the type of a package URL, such as `npm`.
 """
@@ -217,7 +217,7 @@ class DeniedPackage(Struct, frozen=True):
         return _CERTAIN_MATCH if is_denied else None
 
     def matches_component_name(self, name: str) -> bool:
-        """Whether a component's plain name is not a file path, and matches the whole name or the short name of this entry."""
+        """Whether a component's plain name is not a file path, and matches the whole or the short name of this entry."""
         if _FILE_PATH.search(name):
             return False
         # A pattern of only `*` would match every component.

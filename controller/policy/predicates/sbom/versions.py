@@ -4,7 +4,7 @@ A version is read into a key. Keys are tuples that compare as the versions do: s
 Policy 5.6.12, rpm's rpmvercmp, apk-tools' version.c, Maven's "Version Order Specification", RubyGems' Gem::Version,
 Bitnami's go-version, R's `package_version`.
 
-Python cannot compare a number with a string. So a part of a version often becomes a `_VersionPart`, whose rank decides between
+Python cannot compare numbers with strings. So a part of a version often becomes a `_VersionPart`, whose rank decides between
 parts of different kinds. Python also sorts a tuple before its longer continuations, but `1.0` is newer than `1.0~rc1`. So
 some keys end with an end marker, which ranks above a pre-release part and below an additional number.
 """

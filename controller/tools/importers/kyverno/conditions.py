@@ -193,8 +193,8 @@ def _comparison(field: str, operator: str, value: object) -> str:  # noqa: PLR09
             return scopes.cel_matches(field, scopes.across_segments(text))
         case "Equals" | "Equal", str() | int() | float():
             return f"{field} == {_constant(value)}"
-        # Kyverno compares string that starts like a number as a quantity or duration: "1h" equals "60m". Comparing the strings
-        # makes `Equals` stricter, which is safe. It would make `NotEquals` laxer, so such a value is not translated.
+        # Kyverno compares a string that starts like a number as a quantity or duration: "1h" equals "60m". Comparing the
+        # strings makes `Equals` stricter, which is safe. It would make `NotEquals` laxer, so such a value is not translated.
         case "NotEquals" | "NotEqual", str(text) if not re.match(r"[-+.0-9]", text):
             return "!" + scopes.cel_matches(field, scopes.across_segments(text))
         # Only a size is certain to be a number. A field may hold the text "5", for which `!= 5` would be true in CEL.
