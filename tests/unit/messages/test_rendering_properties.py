@@ -62,7 +62,7 @@ def test_an_answer_is_bounded_printable_and_denies_exactly_when_an_image_is_deni
     for text in (*response.message.split("\n"), *response.warnings, *response.audit.values()):
         assert text.isprintable()
     own_words = ("Sigward refused ", "- ", "  ", "Next: ", "Then: ", "Or: ", "It also ", "Help: ", "For the ")
-    assert all(line.startswith((*own_words, "Additional steps ")) for line in response.message.splitlines())
+    assert all(line.startswith((*own_words, "More steps ")) for line in response.message.splitlines())
 
 
 @pytest.mark.slow
