@@ -106,6 +106,7 @@ LICENSES = [
     ("BSD-3-Clause, see LICENSE", ("BSD-3-Clause, see *",), (), ""),
     ("Apache License 2.0", ("*",), (), ""),
     ("Apache License, Version 2.0", ("Apache-2.0",), (), ""),
+    ("Apache Licence 2.0", (), ("Apache-2.0",), "Apache"),  # codespell:ignore
     ("https://www.apache.org/licenses/LICENSE-2.0.txt", ("Apache-2.0",), (), ""),
     ("The MIT License (MIT)", ("MIT",), (), ""),
     ("MIT/Apache-2.0", ("MIT", "Apache-2.0"), (), ""),
