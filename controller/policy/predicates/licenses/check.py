@@ -183,7 +183,7 @@ class LicenseLists(Struct, frozen=True):
     def _accepts_words(self, text: str, references: Mapping[str, StatedLicense]) -> bool:
         """Whether a string that is not an expression is accepted.
 
-        Such a string is a name in words, several names, or the whole string of a license.
+        Such a string is a name in words, several names, or the whole text of a license.
         """
         text_licenses = licenses_in_text(text) if len(text) > _MAX_NAME_LENGTH else ()
         if text_licenses:
