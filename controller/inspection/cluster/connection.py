@@ -255,7 +255,7 @@ def _for_this_machine(settings: Settings) -> Settings:
     registries = {}
     for host, registry in settings.registries.items():
         ca_file = registry.ca_file if registry.ca_file and os.path.isfile(registry.ca_file) else None  # noqa: PTH113 - no OSError
-        # Keep only the value "none", which turns the cloud login off. Any other value becomes None: not set.
+        # Keep only the value "none", which turns the cloud credentials off. Any other value becomes None: not set.
         cloud_identity = "none" if registry.cloud_identity == "none" else None
         registries[host] = registry.model_copy(update={"ca_file": ca_file, "cloud_identity": cloud_identity})
     proxy = None

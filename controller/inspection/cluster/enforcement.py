@@ -55,10 +55,10 @@ class Enforcement(Struct, frozen=True):
 
     def covers(self, subjects: Iterable[Subject]) -> bool | None:
         """Whether a webhook receives the Pods of all these images; None if that is unknown."""
-        answers = {self._receives(subject.workload) for subject in subjects}
-        if False in answers:
+        results = {self._receives(subject.workload) for subject in subjects}
+        if False in results:
             return False
-        return None if None in answers else True
+        return None if None in results else True
 
     def left_out(self, subjects: Iterable[Subject]) -> list[LeftOut]:
         """Describe where the policies of these images are not enforced, or may not be."""
@@ -92,15 +92,15 @@ class Enforcement(Struct, frozen=True):
             return None
         known_labels = self.namespace_labels.get(workload.namespace)
         labels = {**(known_labels or {}), NAME_LABEL: workload.namespace}
-        answer: bool | None = False
+        result: bool | None = False
         for webhook in self.webhooks:
             conditions = webhook.namespaces.expressions
             decidable = [condition for condition in conditions if known_labels is not None or condition.key == NAME_LABEL]
             if webhook.objects.matches(workload.labels) and all(condition.matches(labels) for condition in decidable):
                 if len(decidable) == len(conditions) and not webhook.doubt:
                     return True
-                answer = None
-        return answer
+                result = None
+        return result
 
 
 def _entry(message: str, advice: str = _ASK_STATUS) -> LeftOut:
@@ -110,7 +110,7 @@ def _entry(message: str, advice: str = _ASK_STATUS) -> LeftOut:
 async def read_enforcement(
     client: ClusterClient, namespace_labels: Mapping[str, Mapping[str, str]], limits: Limits
 ) -> Enforcement:
-    """Read the webhook configurations. An error, such as a missing right, makes the responses unknown."""
+    """Read the webhook configurations. An error, such as a missing right, makes the results unknown."""
     try:
         configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
     except SigwardError as error:

@@ -54,7 +54,7 @@ from controller.policy.api.status import READY, REFRESHED, REGISTRY_UNAVAILABLE,
 _POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
 _METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)
 _SHORTAGE_METRIC: Final = "sigward_processor_shortage_ratio"
-"""Replicas of earlier versions lack it."""
+"""Replicas of earlier versions do not have it."""
 _WEBHOOK_RESOURCES: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
 _NOT_FOUND: Final = 404
 _MAX_METRICS_BYTES: Final = 1024 * 1024
@@ -190,7 +190,7 @@ class Overview:
 
     @property
     def replicas(self) -> list[PodState]:
-        """The Pods that answer admission requests."""
+        """The Pods that respond to admission requests."""
         return [pod for pod in self.pods if pod.component == "webhook"]
 
     @property
@@ -274,8 +274,10 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         await _read_lease(client, installation, overview)
     with overview.part("workloads"):
         name = failing_workloads.config_map_name(f"{installation.name}-operator")
-        answer = await client.get(resources.CONFIG_MAPS.path(installation.namespace, name), limit=limits.cluster_list_bytes)
-        overview.workloads = None if answer.status == _NOT_FOUND else failing_workloads.decode(answer.json())
+        response = await client.get(
+            resources.CONFIG_MAPS.path(installation.namespace, name), limit=limits.cluster_list_bytes
+        )
+        overview.workloads = None if response.status == _NOT_FOUND else failing_workloads.decode(response.json())
     await _read_certificate(client, installation, overview)
     await _read_drift(client, installation, overview)
     overview.signing = await signing_overview.read_signing(
@@ -288,18 +290,18 @@ async def read_namespaces(client: ClusterClient, name: str, limits: Limits, over
     """Note in `overview` the namespace with this name if it exists, or all namespaces if the name is empty."""
     with overview.part("namespaces"):
         if name:
-            answer = await client.get(resources.NAMESPACES.path(name=name))
-            items = [] if answer.status == _NOT_FOUND else [answer.json()]
+            response = await client.get(resources.NAMESPACES.path(name=name))
+            items = [] if response.status == _NOT_FOUND else [response.json()]
         else:
             items = await read_all(client, resources.NAMESPACES.path(), {}, limits)
         overview.namespaces = {item["metadata"]["name"]: item["metadata"] for item in items}
 
 
 async def _read_lease(client: ClusterClient, installation: Installation, overview: Overview) -> None:
-    answer = await client.get(resources.LEASES.path(installation.namespace, f"{installation.name}-operator"))
+    response = await client.get(resources.LEASES.path(installation.namespace, f"{installation.name}-operator"))
     with suppress(ValueError):
-        overview.now = parsedate_to_datetime(answer.date).timestamp()
-    spec = answer.json().get("spec") or {}
+        overview.now = parsedate_to_datetime(response.date).timestamp()
+    spec = response.json().get("spec") or {}
     overview.leader = str(spec.get("holderIdentity") or "").partition("_")[0]  # "<pod>_<uuid>"
     with suppress(KeyError, TypeError, ValueError):  # an operator writes all these fields
         acquired, renewed = (dt.datetime.fromisoformat(spec[name]).timestamp() for name in ("acquireTime", "renewTime"))
@@ -385,13 +387,13 @@ async def _read_metrics(client: ClusterClient, namespace: str, pod_name: str, po
     """Read a Pod's metrics through the proxy of the API server; empty if that fails."""
     path = f"{resources.PODS.path(namespace)}/{checked_name(pod_name)}:{port}/proxy/metrics"
     try:
-        answer = await client.get(path, accept="text/plain", limit=_MAX_METRICS_BYTES)
+        response = await client.get(path, accept="text/plain", limit=_MAX_METRICS_BYTES)
     except SigwardError:
         return {}
-    if not answer.ok:
+    if not response.ok:
         return {}
     metrics: dict[str, float] = {}
-    for line in answer.body.decode(errors="replace").splitlines():
+    for line in response.body.decode(errors="replace").splitlines():
         metric, _, value = line.partition(" ")
         if metric in _METRICS or metric == _SHORTAGE_METRIC:
             with suppress(ValueError):
@@ -440,8 +442,8 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
         resource = _WEBHOOK_RESOURCES.get(kind)
         if resource is not None:
             with overview.part(resource.plural):
-                answer = await client.get(resource.path(name=installation.name))
-                live = None if answer.status == _NOT_FOUND else answer.json()
+                response = await client.get(resource.path(name=installation.name))
+                live = None if response.status == _NOT_FOUND else response.json()
                 # `with_repairs` adds to each difference the command or advice that corrects it.
                 overview.drift += with_repairs(find_drift(hooks, live), kind, installation.name, hooks, live)
                 if live is not None and resource is resources.VALIDATING_WEBHOOKS:
@@ -468,7 +470,7 @@ def _excluded_namespaces(settings: str) -> tuple[str, ...]:
 async def _check_installation(
     client: ClusterClient, installation: Installation, hooks: list[dict[str, Any]], overview: Overview
 ) -> None:
-    """Note in `overview` whether the webhooks still skip Pods after the first installation, and whether they answer.
+    """Note in `overview` whether the webhooks still skip Pods after the first installation, and whether they respond.
 
     A first installation has an "open start", so that an unreachable webhook cannot stop all new Pods: the match condition
     `OPEN_START_CONDITION` skips Pods until the API server has reached the webhook. A start that is still open is drift.

@@ -129,10 +129,10 @@ async def _read_namespace(client: ClusterClient, name: str) -> Document:
     Raises:
         Undecided: It could not be read.
     """
-    answer = await client.get(resources.NAMESPACES.path(name=name), accept=_OBJECT_METADATA_TYPE)
-    metadata = answer.json().get("metadata")
+    response = await client.get(resources.NAMESPACES.path(name=name), accept=_OBJECT_METADATA_TYPE)
+    metadata = response.json().get("metadata")
     if not isinstance(metadata, dict) or metadata.get("name") != name:
-        raise unexpected_response(answer.what, "an object that was not requested")
+        raise unexpected_response(response.what, "an object that was not requested")
     return Document({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
 
 
@@ -193,26 +193,26 @@ async def read_settings(client: ClusterClient, limits: Limits) -> str:
     installation = await find_installation(client, limits, always_confirm=True)
     if installation is None:
         return ""
-    answer = await client.get(resources.CONFIG_MAPS.path(installation.namespace, installation.name))
-    data = answer.json().get("data")
+    response = await client.get(resources.CONFIG_MAPS.path(installation.namespace, installation.name))
+    data = response.json().get("data")
     return str(data.get(_SETTINGS_KEY) or "") if isinstance(data, dict) else ""
 
 
 async def list_documents(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
     """Return all objects of a resource, page by page."""
 
-    def parse(answer: ApiResponse) -> Mapping[str, Any]:
-        if answer.status == _NOT_FOUND:
+    def parse(response: ApiResponse) -> Mapping[str, Any]:
+        if response.status == _NOT_FOUND:
             problem = f"Sigward is not installed in the cluster at {client.server}"
             raise Invalid(Code.INVALID_POLICY, problem, found=f"no resource {resource.plural}")
-        if answer.status == FORBIDDEN and resource in {resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS}:
-            reason = status_error(answer.what, answer.status, answer.message()).reason
+        if response.status == FORBIDDEN and resource in {resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS}:
+            reason = status_error(response.what, response.status, response.message()).reason
             expected = "the role sigward-explain (chart value rbac.explainers)"
             error = Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
             raise error.advising("ask the platform team to run this command, or to give you this role")
-        value = answer.shallow_json()
+        value = response.shallow_json()
         if not isinstance(value.get("metadata"), dict):
-            raise unexpected_response(answer.what, "no listing")
+            raise unexpected_response(response.what, "no listing")
         return value
 
     items = read_items(client, resource.path(namespace), {}, limits, longest=limits.cluster_page_bytes, parse=parse)
@@ -248,10 +248,10 @@ async def _read_object(client: ClusterClient, ref: ObjectRef, keys: MaxBytesByKe
     """
     try:
         # The `ReferencedObject` is built only to get the API path, which does not depend on its first argument.
-        answer = await client.get(ReferencedObject("", ref, keys).path)
-        if answer.status == _NOT_FOUND:
+        response = await client.get(ReferencedObject("", ref, keys).path)
+        if response.status == _NOT_FOUND:
             return None
-        return document_of(ref, keep_referenced_texts(answer.shallow_json(), keys, secret=ref.kind == SECRET))
+        return document_of(ref, keep_referenced_texts(response.shallow_json(), keys, secret=ref.kind == SECRET))
     except Undecided as error:
         reason = error.reason
     if reason.code is Code.UNAUTHORIZED:

@@ -69,7 +69,7 @@ def _compare(fingerprint: str, revoked_by: list[str], authorities: Sequence[_Aut
 
 
 def _of_policy(kind: str, policy: _Object) -> Iterator[_Authority]:
-    """Yield the authorities with public keys. For `x509`, the status has hashes of certificates, which are no keys."""
+    """Yield the authorities with public keys. For `x509`, the status has hashes of certificates, which are not keys."""
     metadata, status = policy["metadata"], policy.get("status") or {}
     is_current = any(
         condition.get("type") == READY and condition.get("observedGeneration") == metadata.get("generation")

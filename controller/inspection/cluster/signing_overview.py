@@ -110,8 +110,8 @@ async def _any_exists(client: "ClusterClient", *paths: str) -> bool:
 
 
 async def _get_if_exists(client: "ClusterClient", path: str) -> dict[str, Any] | None:
-    answer = await client.get(path)
-    return None if answer.status == HTTPStatus.NOT_FOUND else answer.json()
+    response = await client.get(path)
+    return None if response.status == HTTPStatus.NOT_FOUND else response.json()
 
 
 def _signer_state(value: Object) -> SignerState:

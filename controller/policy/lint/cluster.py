@@ -171,7 +171,7 @@ class ClusterLint:
         yield from modes.check(policy, other_policies)
 
     def _unavailable_roots(self, policy: LintedPolicy) -> Iterator[LintFinding]:
-        """Report authorities whose trusted root is missing, invalid, or lacks the required log.
+        """Report authorities whose trusted root is missing, invalid, or does not have the required log.
 
         Roots from TUF repositories are left out, because lint fetches nothing. The policy's status condition `Ready` covers
         them.

@@ -484,4 +484,4 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
     }
 )
-"""The rules by name. Names are stable, because users ignore rules by name. Texts may change."""
+"""The rules by name. Names are stable, because users ignore rules by name. Messages may change."""

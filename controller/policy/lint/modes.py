@@ -1,7 +1,7 @@
 """Reports a lenient policy without effect, because another policy enforces the same requirements for its images.
 
-Adding a policy in mode Warn never lifts a denial: an image must pass all policies. A lenient policy with a requirement of
-its own is not reported, because that is the usual way to try a new rule.
+Adding a policy in mode Warn never overrides a denial: an image must pass all policies. A lenient policy with a requirement
+of its own is not reported, because that is the usual way to try a new rule.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -46,7 +46,7 @@ class Neighbors:
         for length in range(len(prefix)):
             if prefix[:length] in self._indexes:
                 yield prefix[:length]
-        # In sorted order, all texts that begin with `prefix` are adjacent.
+        # In sorted order, all strings that begin with `prefix` are adjacent.
         position = bisect_left(self._sorted_prefixes, prefix)
         while position < len(self._sorted_prefixes) and self._sorted_prefixes[position].startswith(prefix):
             yield self._sorted_prefixes[position]

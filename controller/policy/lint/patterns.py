@@ -3,7 +3,7 @@
 In a pattern, `*` matches any text without `/`, and `**` any text. `ghcr.io/**` covers `ghcr.io/acme/*`. `ghcr.io/*/app` and
 `ghcr.io/acme/*` overlap, because both match `ghcr.io/acme/app`.
 
-The responses are exact. A pattern is run as a finite automaton: it is split into *tokens* (a letter, `*` or `**`), and its
+The results are exact. A pattern is run as a finite automaton: it is split into *tokens* (a letter, `*` or `**`), and its
 *position* is the number of tokens that are matched so far. A name matches if it can lead to the position after the last
 token. Both functions feed every possible next letter to all patterns at once, until no new combination of positions appears.
 `spend` counts this work against the limit of lint.
@@ -18,7 +18,7 @@ from controller.policy.lint.work import spend
 _UNUSED_LETTER: Final = "\x00"
 """Stands for all letters that no pattern contains. They all behave alike, so trying one is enough."""
 _MAX_STATES: Final = 50_000
-"""Maximum number of states that `covers` searches. Beyond it, it gives up and returns False: the only inexact answer."""
+"""Maximum number of states that `covers` searches. Beyond it, it gives up and returns False: the only inexact result."""
 
 _Tokens = tuple[str, ...]
 _Positions = frozenset[int]
@@ -122,7 +122,7 @@ def _next_position_pairs(
 
 
 def _have_compatible_prefixes(left_pattern: str, right_pattern: str) -> bool:
-    """Whether the texts before the first wildcards agree. Otherwise no name matches both patterns."""
+    """Whether the strings before the first wildcards agree. Otherwise no name matches both patterns."""
     spend(1)
     left_prefix, right_prefix = left_pattern.partition("*")[0], right_pattern.partition("*")[0]
     return left_prefix.startswith(right_prefix) or right_prefix.startswith(left_prefix)

@@ -219,8 +219,8 @@ def _check_summary_result(policy: LintedPolicy, requirement: Requirement, field:
 def _check_stored_as(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
     """Check `storedAs`, which can accept a document without a signature of its own, such as an SBOM in a signed index.
 
-    OpenVEX, and provenance above SLSA level 1, count only as signed attestations, so any other value is reported for them.
-    For other documents, a list without `Attestation` is reported: such a requirement ignores signed attestations.
+    OpenVEX, and provenance above SLSA level 1, are accepted only as signed attestations, so any other value is reported for
+    them. For other documents, a list without `Attestation` is reported: such a requirement ignores signed attestations.
     """
     needs_attestation = _needs_signed_attestation(requirement)
     for kind in ATTESTATION_KINDS:

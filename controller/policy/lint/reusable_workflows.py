@@ -46,7 +46,7 @@ def trusts_every_caller(subject: IdentityPattern, issuer: IdentityPattern, claim
     """Whether an identity matches a reusable workflow, and has no claim about its caller."""
     if not issuer.matches(_GITHUB_ISSUER) or not _CALLER_CLAIMS.isdisjoint(claims):
         return False
-    # If the policy sets `buildSignerURI`, only this one workflow can match, however wide the subject is. So judge the
+    # If the policy sets `buildSignerURI`, only this one workflow can match, however wide the subject is. So evaluate the
     # claim, and not the subject.
     if signer := claims.get("buildSignerURI"):
         return _names_reusable_workflow(signer)

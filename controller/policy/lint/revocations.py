@@ -1,7 +1,7 @@
 """Reports ways in which an image in `revoked.digests` could still start.
 
 To compare an image with revoked digests, Sigward must resolve its tag, or read the entries of its index. If the registry
-rejects Sigward's login, for example because the Pod has no pull secret, the result is unknown. If unknown results are
+rejects Sigward's credentials, for example because the Pod has no pull secret, the result is unknown. If unknown results are
 admitted, a user can start a revoked image by leaving out the pull secret. `revoked.requireAccess` prevents this: it treats
 an unreadable image as revoked.
 """
@@ -20,7 +20,7 @@ _RULE = "revocation-avoidable"
 
 
 def check(policy: LintedPolicy) -> Iterator[LintFinding]:
-    """Report a policy that denies a revoked digest, but admits an image if the registry rejects Sigward's login."""
+    """Report a policy that denies a revoked digest, but admits an image if the registry rejects Sigward's credentials."""
     if not _revokes_without_require_access(policy.compiled):
         return
     if not policy.enforces_everywhere:

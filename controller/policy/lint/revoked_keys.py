@@ -1,4 +1,4 @@
-"""Finds keys that a cluster policy revokes, but that still count for another resource, and tells which keys are retired.
+"""Finds keys that a cluster policy revokes, but that another resource still trusts, and tells which keys are retired.
 
 A revocation applies only where its own policy matches. Only the keys and trust anchors that an authority lists are compared,
 because lint sees no certificate of a signer.
@@ -55,7 +55,7 @@ class RevokedKeys:
             yield policy.finding("revoked-key-still-counts", f"spec.authorities[{index}]", f"{key}, revoked by {revoker}")
 
     def still_trusted(self, policy: CompiledPolicy, *, has_workloads: bool) -> Iterator[tuple[int, str, PolicyId]]:
-        """Yield each revoked key that counts for some image: the index of its authority, its name, and a revoking policy.
+        """Yield each revoked key that is trusted for some image: its authority's index, its name, and a revoking policy.
 
         `has_workloads` is false for the policy of a feed or a Signer, where only the image patterns of a revocation matter.
         """

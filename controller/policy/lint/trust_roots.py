@@ -1,6 +1,6 @@
 """Reports TrustRoots with a log or authority that has no `validFor.start`.
 
-Sigward rejects such a `trusted_root.json` as a whole. This rule reads the raw JSON, and names the members to correct, such
+Sigward rejects such a `trusted_root.json` as a whole. This rule reads the raw JSON, and names the fields to correct, such
 as `tlogs[0].publicKey.validFor.start`. The JSON may have any shape, so every step tolerates a wrong type.
 """
 
@@ -20,7 +20,7 @@ _RULE: Final = "trust-root-without-start"
 _LOGS: Final = ("tlogs", "ctlogs")
 _AUTHORITIES: Final = ("certificateAuthorities", "timestampAuthorities")
 _MAX_REPORTED_PATHS: Final = 4
-"""The number of missing members that a finding names."""
+"""The number of missing fields that a finding names."""
 
 
 def check(document: Document, referenced_objects: ReferencedObjects, limits: Limits) -> Iterator[LintFinding]:
@@ -45,7 +45,7 @@ def check(document: Document, referenced_objects: ReferencedObjects, limits: Lim
 
 
 def _find_missing_starts(raw: bytes, limits: Limits) -> list[str]:
-    """Return the paths of the missing `validFor.start` members in the JSON of a trusted root."""
+    """Return the paths of the missing `validFor.start` fields in the JSON of a trusted root."""
     try:
         root = read_object(raw, "trusted root", limit=limits.trusted_root_bytes)
     except Refused:  # not a JSON object: rule `invalid` reports it
