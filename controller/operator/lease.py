@@ -102,8 +102,8 @@ class LeaderElection:
             return
         with contextlib.suppress(SigwardError, TimeoutError):
             async with asyncio.timeout(self._limits.lease_retry):
-                answer = await self._client.get(self._path)
-                lease = answer.json()
+                response = await self._client.get(self._path)
+                lease = response.json()
                 if (lease.get("spec") or {}).get("holderIdentity") == self._identity:
                     # As in client-go, a released Lease has no holder and the shortest duration.
                     spec = {**lease["spec"], "holderIdentity": "", "leaseDurationSeconds": 1, "renewTime": _now()}
@@ -165,14 +165,14 @@ class LeaderElection:
 
         `conflicts` counts the earlier attempts that ended in a conflict.
         """
-        answer = await self._client.get(self._path)
-        if is_late and (answer.json().get("spec") or {}).get("holderIdentity") != self._identity:
+        response = await self._client.get(self._path)
+        if is_late and (response.json().get("spec") or {}).get("holderIdentity") != self._identity:
             return _Result.HELD_BY_ANOTHER  # even if it is free again: the other leader may have changed anything
-        if answer.status == NOT_FOUND:
+        if response.status == NOT_FOUND:
             lease: dict[str, Any] = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": self._metadata}
-            answer = await self._client.request("POST", self._collection, {**lease, "spec": self._new_spec({})})
+            response = await self._client.request("POST", self._collection, {**lease, "spec": self._new_spec({})})
         else:
-            lease = answer.json()
+            lease = response.json()
             spec = lease.get("spec") or {}
             holder = spec.get("holderIdentity") or ""
             if holder not in {"", self._identity} and not self._has_expired(spec):
@@ -180,15 +180,15 @@ class LeaderElection:
             metadata = lease["metadata"]
             if "annotations" in metadata:
                 metadata["annotations"] = self.edit_annotations(metadata["annotations"] or {})
-            answer = await self._client.request("PUT", self._path, {**lease, "spec": self._new_spec(spec)})
-        if answer.status == CONFLICT:
+            response = await self._client.request("PUT", self._path, {**lease, "spec": self._new_spec(spec)})
+        if response.status == CONFLICT:
             # The Lease changed between our read and our write. For a candidate, another operator was faster. For the leader,
             # a user may only have annotated it, which must not end the lead: read it again.
             if self._leading and conflicts < _CONFLICT_RETRIES:
                 return await self._claim(conflicts + 1, is_late=is_late)
             return _Result.HELD_BY_ANOTHER
-        if not answer.ok:
-            raise status_error(answer.what, answer.status, answer.message())
+        if not response.ok:
+            raise status_error(response.what, response.status, response.message())
         return _Result.HELD
 
     def _has_expired(self, spec: Mapping[str, Any]) -> bool:

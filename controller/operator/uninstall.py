@@ -133,8 +133,8 @@ class Uninstall:
     async def _deployment_is_deleted(self) -> bool:
         """Ask the API server directly, because the watch may be behind."""
         wanted = self._deployment_watch.watched
-        answer = await self._client.get(wanted.path, wanted.query, seconds=self._limits.lease_retry)
-        return not any(_is_alive(wanted.resource, deployment) for deployment in answer.json().get("items") or ())
+        response = await self._client.get(wanted.path, wanted.query, seconds=self._limits.lease_retry)
+        return not any(_is_alive(wanted.resource, deployment) for deployment in response.json().get("items") or ())
 
     async def _clean_up(self) -> None:
         """Mark every status, delete every report, then delete the role. If a status or report fails, `finish` retries."""
@@ -182,7 +182,7 @@ class Uninstall:
             self._limits,
             longest=self._limits.cluster_page_bytes,
             accept=METADATA_MEDIA_TYPE.format("List"),
-            parse=lambda answer: {} if answer.status == NOT_FOUND else answer.json(),  # the kind may not be installed
+            parse=lambda response: {} if response.status == NOT_FOUND else response.json(),  # the kind may not be installed
         )
         # `policy_fields` works for any kind. It drops the large parts of the metadata, such as annotations.
         return [resources.policy_fields(resource, item)["metadata"] async for item in items]

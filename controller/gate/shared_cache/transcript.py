@@ -71,16 +71,16 @@ class Recording:
 
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""
-        return await self._record(_image_request(reference), self._source.resolve(reference), _encode_manifest_answer)
+        return await self._record(_image_request(reference), self._source.resolve(reference), _encode_manifest_response)
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
         """Return the manifest of a tag, or only the digest that the registry states for it."""
-        return await self._record(_image_request(reference), self._source.resolve_tag(reference), _encode_manifest_answer)
+        return await self._record(_image_request(reference), self._source.resolve_tag(reference), _encode_manifest_response)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
         """Return a manifest that may hold evidence, or None if it does not exist."""
-        pending_answer = self._source.manifest(repository, name)
-        manifest = await self._record(f"manifest {repository} {name}", pending_answer, _encode_manifest_answer)
+        pending_response = self._source.manifest(repository, name)
+        manifest = await self._record(f"manifest {repository} {name}", pending_response, _encode_manifest_response)
         # A manifest is requested by digest only because a listing names it. If it is missing, it may appear at any moment,
         # so this response must not be shared.
         if manifest is None and isinstance(name, Digest):
@@ -89,13 +89,13 @@ class Recording:
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
-        pending_answer = self._source.blob(repository, descriptor, limit=limit)
-        return await self._record(_blob_request(repository, descriptor), pending_answer, encode=bytes)
+        pending_response = self._source.blob(repository, descriptor, limit=limit)
+        return await self._record(_blob_request(repository, descriptor), pending_response, encode=bytes)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        pending_answer = self._source.referrers(repository, digest)
-        return await self._record(f"referrers {repository} {digest}", pending_answer, write_listing)
+        pending_response = self._source.referrers(repository, digest)
+        return await self._record(f"referrers {repository} {digest}", pending_response, write_listing)
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository.
@@ -109,18 +109,18 @@ class Recording:
         stores = enumerate(self._source.signature_stores(repository))
         return tuple(_Store(store.name, partial(read, position, store)) for position, store in stores)
 
-    async def _record(self, request: str, pending_answer: Awaitable[T], encode: Callable[[T], bytes]) -> T:
+    async def _record(self, request: str, pending_response: Awaitable[T], encode: Callable[[T], bytes]) -> T:
         """Await the response to a request, and store it as the bytes that `encode` makes of it."""
         try:
-            answer = await pending_answer
+            response = await pending_response
         except BaseException:
             self.has_failed = True
             raise
-        raw = encode(answer)
+        raw = encode(response)
         self._free_bytes -= len(raw)
         if not self.is_too_large:
             self.answers[request] = raw
-        return answer
+        return response
 
 
 class Playback:
@@ -152,9 +152,9 @@ class Playback:
         """Return the manifest of a tag, or only the digest that the registry stated for it."""
 
         def read(raw: bytes) -> Manifest | Digest:
-            answer = msgpack.decode(raw)
-            if isinstance(answer, str):
-                return Digest.parse(answer)
+            response = msgpack.decode(raw)
+            if isinstance(response, str):
+                return Digest.parse(response)
             return self._decode_manifest(raw, expected=None)
 
         return self._replay(_image_request(reference), read)
@@ -219,9 +219,9 @@ def _blob_request(repository: Repository, descriptor: Descriptor) -> str:
     return f"blob {repository} {descriptor.digest} {descriptor.size}"
 
 
-def _encode_manifest_answer(answer: Manifest | Digest | None) -> bytes:
-    if answer is None:
+def _encode_manifest_response(response: Manifest | Digest | None) -> bytes:
+    if response is None:
         return _NO_MANIFEST
-    if isinstance(answer, Digest):
-        return msgpack.encode(str(answer))
-    return msgpack.encode((answer.media_type, answer.raw))
+    if isinstance(response, Digest):
+        return msgpack.encode(str(response))
+    return msgpack.encode((response.media_type, response.raw))

@@ -184,10 +184,10 @@ class Reports:
 
     async def _list_namespaces(self, resource: ApiResource) -> list[str]:
         """Return the namespaces that have a report of Sigward."""
-        answer = await self._client.get(
+        response = await self._client.get(
             resource.path(), {"labelSelector": f"{_MANAGED_BY}={MANAGER}"}, limit=self._limits.cluster_list_bytes
         )
-        items = answer.json().get("items") or ()
+        items = response.json().get("items") or ()
         return [str(item["metadata"]["namespace"]) for item in items if item["metadata"]["name"] == _NAME]
 
 

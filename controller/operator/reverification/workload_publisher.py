@@ -113,11 +113,11 @@ class WorkloadPublisher:
             if self._has_read:
                 return
             path = resources.CONFIG_MAPS.path(self._namespace, self._config_map_name)
-            answer = await self._client.get(path, limit=self._limits.cluster_list_bytes)
-            if answer.status == FORBIDDEN:
-                _LOG.warning("the last list of failing workloads is not kept: %s", answer.message())
-            elif answer.status != NOT_FOUND:
-                config_map = answer.json()
+            response = await self._client.get(path, limit=self._limits.cluster_list_bytes)
+            if response.status == FORBIDDEN:
+                _LOG.warning("the last list of failing workloads is not kept: %s", response.message())
+            elif response.status != NOT_FOUND:
+                config_map = response.json()
                 with contextlib.suppress(SigwardError):  # a damaged list is replaced
                     self._old = await asyncio.to_thread(failing_workloads.decode, config_map)
             self._has_read = True

@@ -78,9 +78,9 @@ async def check_webhook(client: ClusterClient, namespace: str) -> Failure | None
         Undecided: The request did not get as far as the webhook, for example without the right to create TrustPolicies.
     """
     path = resources.TRUST_POLICIES.path(namespace)
-    answer = await client.request("POST", path, _PROBE, query={"dryRun": "All"}, seconds=_SECONDS)
-    message = answer.message()
-    if answer.ok:
+    response = await client.request("POST", path, _PROBE, query={"dryRun": "All"}, seconds=_SECONDS)
+    message = response.message()
+    if response.ok:
         cause = "the webhook configuration is missing or was edited. Run helm upgrade, or sync the chart"
         return Failure(cause, "an invalid policy was accepted", was_called=False)
     if message.startswith(f'admission webhook "{POLICY_WEBHOOK}" denied the request'):
@@ -89,7 +89,7 @@ async def check_webhook(client: ClusterClient, namespace: str) -> Failure | None
         return None  # a replica has found the policy invalid, as it should
     if f'failed calling webhook "{POLICY_WEBHOOK}"' in message:
         return Failure(likely_cause(message), message)
-    raise status_error(answer.what, answer.status, message)
+    raise status_error(response.what, response.status, message)
 
 
 def likely_cause(message: str) -> str:

@@ -122,8 +122,8 @@ class OpenStart(Struct, frozen=True):
         Raises:
             Undecided: The RoleBinding cannot be read.
         """
-        answer = await self.client.get(_BINDINGS.path(self.namespace, self._grant_name))
-        if answer.status == NOT_FOUND or not answer.json().get("subjects"):
+        response = await self.client.get(_BINDINGS.path(self.namespace, self._grant_name))
+        if response.status == NOT_FOUND or not response.json().get("subjects"):
             return ()
         description = "no image is checked, because the first installation has not passed its check"
         repair = f"run kubectl sigward check --namespace {self.namespace} --webhooks {self.name}, and fix what it reports"
@@ -167,8 +167,8 @@ class OpenStart(Struct, frozen=True):
             },
         }
         review = {"apiVersion": _REVIEWS.api_version, "kind": _REVIEWS.kind, "spec": spec}
-        answer = await self.client.request("POST", _REVIEWS.path(self.namespace), review)
-        return (answer.json().get("status") or {}).get("allowed") is True
+        response = await self.client.request("POST", _REVIEWS.path(self.namespace), review)
+        return (response.json().get("status") or {}).get("allowed") is True
 
     async def _configurations(self) -> list[dict[str, Any]]:
         by_name = {"fieldSelector": f"metadata.name={self.name}"}
@@ -213,9 +213,9 @@ class OpenStart(Struct, frozen=True):
         """
         failure = await check_webhook(self.client, self.namespace)
         if failure is None and await self.find_initial_role_binding():
-            answer = await self.client.request("DELETE", _BINDINGS.path(self.namespace, self._grant_name))
-            if answer.status != NOT_FOUND:
-                answer.json()  # raises if the request failed
+            response = await self.client.request("DELETE", _BINDINGS.path(self.namespace, self._grant_name))
+            if response.status != NOT_FOUND:
+                response.json()  # raises if the request failed
         return failure
 
     async def run(self, grace: float, export: Callable[[tuple[Difference, ...]], None], warn: Callable[[str], None]) -> None:

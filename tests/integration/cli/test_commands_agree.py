@@ -216,9 +216,9 @@ async def test_the_report_agrees_with_the_operator_and_the_webhook(world: World)
         await until(lambda: not webhook.app.not_ready())
         for each in world.workloads:
             if each.next:
-                answer = await webhook.validate(review(pod(f"{each.tag}@{each.next.image.digest}")))
-                assert answer.allowed == each.next.is_signed
-                assert answer.allowed or states[each.name] == "Refused"
+                response = await webhook.validate(review(pod(f"{each.tag}@{each.next.image.digest}")))
+                assert response.allowed == each.next.is_signed
+                assert response.allowed or states[each.name] == "Refused"
 
 
 async def test_less_access_gives_no_all_clear(world: World) -> None:

@@ -103,9 +103,9 @@ async def test_the_hash_of_the_wrong_input_is_a_finding_and_stays_valid(
     api.put(CTP, trusting(key))
     settings = local(limits=QUICK.model_copy(update={"lame_duck": 0}))
     async with webhook_in_cluster(api, tmp_path / "replica", settings) as replica:
-        answer = await replica.apply(review(wrong))
-    assert answer.allowed
-    assert any("revokes-nothing" in warning for warning in answer.warnings), answer.warnings
+        response = await replica.apply(review(wrong))
+    assert response.allowed
+    assert any("revokes-nothing" in warning for warning in response.warnings), response.warnings
 
 
 async def test_status_names_the_authorities_that_list_each_revoked_key(

@@ -57,8 +57,8 @@ async def test_the_webhook_admits_a_signature_from_before_an_extension(
             tmp_path / "app", {"vendor": policy(authorities=[vendor])}, settings, Clock(time.time())
         ) as webhook:
             for key, expected in ((extended, []), (expired, ["OutsideValidity"])):
-                answer = await webhook.validate(review(pod(str(signed[key].reference))))
-                assert (answer.allowed, reasons(webhook, answer)) == (not expected, expected)
+                response = await webhook.validate(review(pod(str(signed[key].reference))))
+                assert (response.allowed, reasons(webhook, response)) == (not expected, expected)
 
 
 @pytest.mark.slow

@@ -85,8 +85,8 @@ async def test_a_false_header_does_not_admit_a_pod_that_keeps_its_tag(
     async with serving(tmp_path, faulty_registry) as webhook:
         assert (await webhook.mutate(by_tag)).patch[-1]["value"].endswith(str(image.digest))
         assert (await webhook.validate(deployment(unsigned))).allowed, "its Pods run the signed digest"
-        answer = await webhook.validate(by_tag)
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["NoEvidence"])
+        response = await webhook.validate(by_tag)
+        assert (response.allowed, reasons(webhook, response)) == (False, ["NoEvidence"])
 
 
 @pytest.mark.parametrize(("algorithm", "get_fails"), [("sha512", False), ("sha256", True)])
@@ -99,8 +99,8 @@ async def test_an_announced_digest_can_be_revoked(
         faulty_registry.inject(faults.status(429), methods=["GET"])
     revoked = {"digests": [str(Digest.of(stored.content, algorithm))]}
     async with serving(tmp_path, faulty_registry, revoked=revoked, onUnavailable="Warn") as webhook:
-        answer = await webhook.validate(deployment(image))
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["Revoked"])
+        response = await webhook.validate(deployment(image))
+        assert (response.allowed, reasons(webhook, response)) == (False, ["Revoked"])
         assert await pod_verdict(webhook, image.reference) == (False, ["Revoked"])
 
 

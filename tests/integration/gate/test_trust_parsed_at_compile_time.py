@@ -83,6 +83,6 @@ async def test_a_request_does_not_parse_keys_or_certificates_of_policies(
                 image = images.image("shop/web", str(number), content=str(number).encode())
                 Signer(registry).sign(image, KEY)
                 SHAPES["bundle, Rekor 2"](registry, image, PRIVATE, PRIVATE.holder())
-                answer = await webhook.validate(review(pod(str(image.reference))))
-                assert (answer.allowed, reasons(webhook, answer)) == (True, [])
+                response = await webhook.validate(review(pod(str(image.reference))))
+                assert (response.allowed, reasons(webhook, response)) == (True, [])
             assert compiled == []

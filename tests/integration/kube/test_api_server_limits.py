@@ -37,8 +37,8 @@ async def client(api: ApiServer, tmp_path: Path) -> AsyncIterator[ClusterClient]
 
 
 def throttle(api: ApiServer, plural: str, times: int, seconds: str = "0", status: int = 429) -> None:
-    answers = (web.Response(status=status, headers={"Retry-After": seconds}) for _ in range(times))
-    api.faults[plural] = lambda *_: next(answers, None)
+    responses = (web.Response(status=status, headers={"Retry-After": seconds}) for _ in range(times))
+    api.faults[plural] = lambda *_: next(responses, None)
 
 
 @pytest.mark.parametrize(

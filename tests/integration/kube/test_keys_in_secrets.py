@@ -81,11 +81,11 @@ async def test_a_forbidden_secret_is_reported_as_a_missing_permission(
     api.faults["secrets"] = 403
     put(api, by_secret("sec"), keys("sec", RELEASE.public_pem))
     async with webhook_in_cluster(api, tmp_path, local(registry.host, limits=QUICK)) as webhook:
-        answer = await webhook.validate(review(pod(f"{signed.reference}@{signed.digest}")))
-        assert not answer.allowed
-        assert "Secret sec/keys may not be read" in answer.message
-        assert "no right (rbac.secrets)" in answer.message
-        assert "Next: ask the platform team to let Sigward read it" in answer.message
+        response = await webhook.validate(review(pod(f"{signed.reference}@{signed.digest}")))
+        assert not response.allowed
+        assert "Secret sec/keys may not be read" in response.message
+        assert "no right (rbac.secrets)" in response.message
+        assert "Next: ask the platform team to let Sigward read it" in response.message
         await until(lambda: age(webhook) < 2)  # no key from the Secret is in force, so no key ages
         api.faults.clear()
         await becomes(webhook, signed, (True, []))

@@ -121,17 +121,17 @@ async def test_results_are_not_shared_between_credentials(api: ApiServer, tmp_pa
     async with webhook_in_cluster(api, tmp_path, local(closed.host, limits=QUICK)) as webhook:
         made = image(closed)
         for _ in range(2):
-            answers = await asyncio.gather(
+            responses = await asyncio.gather(
                 *(
                     webhook.validate(review(workload("Pod", pod_spec(str(made.reference), imagePullSecrets=of(*names)))))
                     for names in (["shop"], ["bank"], [], ["shop"], ["bank"], [])
                 )
             )
-            assert [answer.allowed for answer in answers] == [True, False, False] * 2
+            assert [response.allowed for response in responses] == [True, False, False] * 2
             assert all(
-                "registry refused" in answer.message or "nauthorized" in answer.message or "401" in answer.message
-                for answer in answers
-                if not answer.allowed
+                "registry refused" in response.message or "nauthorized" in response.message or "401" in response.message
+                for response in responses
+                if not response.allowed
             )
 
 
@@ -178,9 +178,9 @@ async def test_a_hanging_api_server_is_undecided_at_the_callers_deadline(
     limits = SHORT.model_copy(update={"cluster_timeout": 3600.0, **PATIENT, **LATE})
     async with webhook_in_cluster(api, tmp_path, local(closed.host, limits=limits)) as webhook:
         document = workload("Pod", pod_spec(str(image(closed).reference), imagePullSecrets=of("mine")))
-        answer = await timed_out(webhook.validate(review(document), timeout="400s"), 200, lambda: asked_for)
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["Deadline"])
-        assert "Secret shop/mine could not be read" in answer.message
+        response = await timed_out(webhook.validate(review(document), timeout="400s"), 200, lambda: asked_for)
+        assert (response.allowed, reasons(webhook, response)) == (False, ["Deadline"])
+        assert "Secret shop/mine could not be read" in response.message
 
 
 async def test_without_permission_to_read_secrets_the_controllers_login_is_used(
@@ -194,8 +194,8 @@ async def test_without_permission_to_read_secrets_the_controllers_login_is_used(
         assert await workload_verdict(webhook, made, imagePullSecrets=of("mine")) == (True, [])
     async with webhook_in_cluster(api, tmp_path / "b", local(closed.host, limits=QUICK)) as webhook:
         document = workload("Pod", pod_spec(str(made.reference), imagePullSecrets=of("mine")))
-        answer = await webhook.validate(review(document))
-        assert reasons(webhook, answer) == ["Unauthorized"]
+        response = await webhook.validate(review(document))
+        assert reasons(webhook, response) == ["Unauthorized"]
         assert "Secret shop/mine may not be read by Sigward (rbac.secrets)" in json.dumps(webhook.audit_lines[-1])
 
 

@@ -51,8 +51,8 @@ async def test_only_the_namespaces_of_an_expired_exception_learn_of_it(scenario:
         for namespace in ("shop", "other", "shop"):  # they must not share a cached report
             review = scenario.review()
             review["request"]["namespace"] = review["request"]["object"]["metadata"]["namespace"] = namespace
-            answer = await webhook.validate(review)
-            assert (answer.allowed, "expired at" in answer.message) == (False, namespace == "shop")
+            response = await webhook.validate(review)
+            assert (response.allowed, "expired at" in response.message) == (False, namespace == "shop")
     await scenario.ask()
     assert "expired at" in describe_refusal(scenario.reports[0])
 

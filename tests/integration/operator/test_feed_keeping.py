@@ -465,11 +465,11 @@ async def test_an_error_of_the_api_server_is_not_taken_for_an_absence_of_feeds(s
 @pytest.mark.slow
 async def test_the_webhook_checks_a_feed_when_it_is_applied(site: Site) -> None:
     replica = await site.replica()
-    answer = await replica.apply(review(advisory_feed(site.registry, name="second"), namespace=""))
-    assert (answer.allowed, "[unused-feed]" in "".join(answer.warnings)) == (True, True)
-    answer = await replica.apply(review(advisory_feed(site.registry, maxAgee="1h"), namespace=""))
-    assert not answer.allowed
-    assert "spec.maxAgee" in answer.message
+    response = await replica.apply(review(advisory_feed(site.registry, name="second"), namespace=""))
+    assert (response.allowed, "[unused-feed]" in "".join(response.warnings)) == (True, True)
+    response = await replica.apply(review(advisory_feed(site.registry, maxAgee="1h"), namespace=""))
+    assert not response.allowed
+    assert "spec.maxAgee" in response.message
     put(site.api, *(advisory_feed(site.registry, name=f"feed-{number}") for number in range(7)))
     await until(lambda: (snapshot := replica.app.policies.current) and len(snapshot.feeds) == 8)
     assert (

@@ -152,8 +152,8 @@ async def test_after_a_cold_start_in_an_outage_of_the_feed_a_replica_warns(
     impatient = settings(faulty_registry, roots=RootSettings(start_wait=0))
     async with webhook_in_cluster(api, tmp_path, impatient) as replica:
         await until(lambda: hanging.hits)
-        answer = await replica.validate(review(pod(str(web.pinned))))
-        assert (answer.allowed, "daily" in "".join(answer.warnings)) == (True, True)
+        response = await replica.validate(review(pod(str(web.pinned))))
+        assert (response.allowed, "daily" in "".join(response.warnings)) == (True, True)
 
 
 async def test_a_command_says_that_it_may_not_list_the_feeds(

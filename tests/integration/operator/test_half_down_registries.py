@@ -79,11 +79,11 @@ async def create_pod(replica: Webhook, host: str, path: str) -> Response:
 async def warnings_at_start(replica: Webhook, registry: ZooRegistry, clock: FakeClock) -> list[str]:
     """Assert that the known images are admitted, and an unsigned one is not. Return the warnings about the known ones."""
     with clock.skipping():
-        answers = await asyncio.gather(*(create_pod(replica, registry.host, path) for path in (*KNOWN, UNSIGNED)))
-    assert [answer.allowed for answer in answers] == [True] * len(KNOWN) + [False], "\n".join(
-        each.message for each in answers
+        responses = await asyncio.gather(*(create_pod(replica, registry.host, path) for path in (*KNOWN, UNSIGNED)))
+    assert [response.allowed for response in responses] == [True] * len(KNOWN) + [False], "\n".join(
+        each.message for each in responses
     )
-    return [warning for answer in answers[:-1] for warning in answer.warnings]
+    return [warning for response in responses[:-1] for warning in response.warnings]
 
 
 def status(api: ApiServer, operator: OperatorProcess) -> dict[str, Any]:

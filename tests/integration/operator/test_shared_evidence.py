@@ -97,10 +97,10 @@ async def test_a_full_queue_is_an_outage_only_if_the_registry_is_down(site: Inst
             await replica.validate(review(pod(f"{site.registry.host}/slow:1")), timeout="1s")
         pinned_and_admitted = None
         for timeout in ("1s", "3s", "20s") if is_down else ("2s",):
-            pin, answer = await asyncio.gather(
+            pin, response = await asyncio.gather(
                 replica.mutate(tag, timeout=timeout), replica.validate(pinned, timeout=timeout)
             )
-            pinned_and_admitted = (bool(pin.patch), answer.allowed)
+            pinned_and_admitted = (bool(pin.patch), response.allowed)
             if all(pinned_and_admitted):
                 break
         assert pinned_and_admitted == (is_down, is_down)

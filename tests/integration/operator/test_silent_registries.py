@@ -48,9 +48,9 @@ async def test_a_hanging_request_starts_probes_and_later_pods_do_not_wait(site: 
         set_forward(100)
         assert (await first).allowed
         await until(lambda: outage.hosts.is_silent(site.registry.host))
-        answer = await outage.ask(site.image.pinned)
-        assert answer.allowed
-        assert "unavailable" in " ".join(answer.warnings)
+        response = await outage.ask(site.image.pinned)
+        assert response.allowed
+        assert "unavailable" in " ".join(response.warnings)
 
 
 async def test_a_new_replica_pins_and_admits_with_the_stored_evidence_at_once(site: Installation) -> None:

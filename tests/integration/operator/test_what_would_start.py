@@ -238,9 +238,9 @@ async def test_a_static_pod_passes_only_with_the_digest_that_its_node_reports(
 ) -> None:
     async with (
         ClientSession() as session,
-        session.get(f"{registry.url}/v2/{signed.path}/manifests/1", headers={"Accept": signed.media_type}) as answer,
+        session.get(f"{registry.url}/v2/{signed.path}/manifests/1", headers={"Accept": signed.media_type}) as response,
     ):
-        config = json.loads(await answer.read())["config"]["digest"]
+        config = json.loads(await response.read())["config"]["digest"]
     run(api, signed.reference, "", **MIRROR)
     async with operating(api, tmp_path, settings):
         await listed(undecided=1)

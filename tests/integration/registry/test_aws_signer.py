@@ -104,8 +104,8 @@ async def test_a_replica_asks_only_for_a_cluster_policy(scene: CloudScene, image
     tenant = policy(kind="TrustPolicy", namespace="shop", authorities=[profile_authority()])
     for name, document in (("tenant", tenant), ("cluster", POLICY)):
         async with Webhook(scene.folder / name, {name: document}, scene.settings()) as webhook:
-            answer = await webhook.validate(review(pod(str(image.pinned))))
-        assert answer.allowed == bool(scene.services.requests) == (name == "cluster")
+            response = await webhook.validate(review(pod(str(image.pinned))))
+        assert response.allowed == bool(scene.services.requests) == (name == "cluster")
 
 
 async def test_a_policy_test_uses_the_recorded_answer(scene: CloudScene, image: Image) -> None:

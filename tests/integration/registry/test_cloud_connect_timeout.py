@@ -35,13 +35,13 @@ async def test_a_connection_that_times_out_is_tried_again(full_listener: socket.
     async def token(_: web.BaseRequest) -> web.Response:
         return web.Response(body=b"token")
 
-    answer = asyncio.create_task(ask(full_listener, retries=15))
-    await asyncio.wait([answer], timeout=3 * CONNECT_TIMEOUT)
+    response = asyncio.create_task(ask(full_listener, retries=15))
+    await asyncio.wait([response], timeout=3 * CONNECT_TIMEOUT)
     runner = web.ServerRunner(web.Server(token))
     await runner.setup()
     try:
         await web.SockSite(runner, full_listener).start()
-        assert await answer == b"token"
+        assert await response == b"token"
     finally:
         await runner.cleanup()
 

@@ -29,10 +29,10 @@ async def test_the_connection_ends_although_the_service_does_not_confirm_the_end
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(_PATIENCE)
         url = URL(f"https://127.0.0.1:{listener.getsockname()[1]}/")
-        answer, _ = await asyncio.gather(
+        response, _ = await asyncio.gather(
             services.ask(url, ca_bundle=ca.certificate.read_text()),
             asyncio.to_thread(answer_and_wait_for_the_end, listener, ca.issue("127.0.0.1").context()),
         )
     await services.close()
 
-    assert answer.body == b"{}"
+    assert response.body == b"{}"

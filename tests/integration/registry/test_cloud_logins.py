@@ -106,8 +106,8 @@ async def test_concurrent_admissions_share_a_login(shop: Shop, kind: str) -> Non
     policies = {"corp": policy(authorities=[authority("release", KEY)])}
     async with Webhook(shop.folder / "webhook", policies, parse(shop.settings)) as webhook:
         reviews = [review(pod(shop.name(path))) for path in ("shop/web", "shop/unsigned")]
-        answers = await asyncio.gather(*(webhook.validate(each, timeout="30s") for each in reviews))
-    assert [answer.allowed for answer in answers] == [True, False]
+        responses = await asyncio.gather(*(webhook.validate(each, timeout="30s") for each in reviews))
+    assert [response.allowed for response in responses] == [True, False]
     assert list(shop.cloud.calls.elements()) == SERVICES[kind]
 
 
@@ -195,10 +195,10 @@ async def test_a_refusal_names_the_missing_permission(shop: Shop, service: str, 
     shop.cloud.failures[service], shop.cloud.readable = [403], "nothing"
     policies = {"corp": policy(authorities=[authority("release", KEY)])}
     async with Webhook(shop.folder / "webhook", policies, parse(shop.settings)) as webhook:
-        answer = await webhook.validate(review(pod(shop.name())), timeout="30s")
-    assert not answer.allowed
-    assert advice in answer.message, answer.message
-    assert "secret-" not in answer.message
+        response = await webhook.validate(review(pod(shop.name())), timeout="30s")
+    assert not response.allowed
+    assert advice in response.message, response.message
+    assert "secret-" not in response.message
 
 
 @pytest.mark.parametrize("kind", ["google"])

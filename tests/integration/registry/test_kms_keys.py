@@ -103,8 +103,8 @@ async def test_a_name_cannot_send_a_credential_elsewhere(scene: CloudScene, sign
 async def test_a_trust_policy_causes_no_request(scene: CloudScene, signed: Image) -> None:
     tenant = trusting(AWS, kind="TrustPolicy", namespace="shop")
     async with Webhook(scene.folder / "webhook", {"tenant": tenant}, scene.settings()) as webhook:
-        answer = await webhook.validate(review(pod(str(signed.reference))))
-    assert "only a ClusterTrustPolicy" in answer.message
+        response = await webhook.validate(review(pod(str(signed.reference))))
+    assert "only a ClusterTrustPolicy" in response.message
     assert not scene.services.requests
 
 

@@ -248,9 +248,11 @@ async def test_a_registry_token_is_sent_unchanged(token_registry: FaultyRegistry
 
 
 async def test_an_identity_token_is_exchanged(token_registry: FaultyRegistry, image: Image) -> None:
-    answer = {"access_token": "exchanged", "expires_in": 300}
+    response = {"access_token": "exchanged", "expires_in": 300}
     token_registry.inject(
-        faults.status(200, {"Content-Type": "application/json"}, json.dumps(answer).encode()), Kind.TOKEN, methods=("POST",)
+        faults.status(200, {"Content-Type": "application/json"}, json.dumps(response).encode()),
+        Kind.TOKEN,
+        methods=("POST",),
     )
     credentials = Known(token_registry.host, credential=Credential("<token>", "", identity_token="refresh"))
     async with transport(token_registry) as connections:

@@ -37,12 +37,12 @@ async def test_the_setting_in_the_refusals_leads_to_the_admission(tmp_path: Path
         hosts: tuple[str, ...] = ()
         for server in (registry, registry.token_service, registry.storage):
             async with Webhook(tmp_path / str(len(hosts)), POLICIES, registry.settings(login, hosts)) as webhook:
-                answer = await create_pod(webhook, image.reference)
-            assert (answer.allowed, len(server.requests)) == (False, 0)
+                response = await create_pod(webhook, image.reference)
+            assert (response.allowed, len(server.requests)) == (False, 0)
             # The refusal takes a registry on loopback for the node's, so its own setting is only in the audit line.
-            text = webhook.audit.getvalue() if server is registry else " ".join(answer.message.split())
+            text = webhook.audit.getvalue() if server is registry else " ".join(response.message.split())
             printed = re.search(r"\.hosts: \[(.*?)\]", text)
-            assert printed, answer.message
+            assert printed, response.message
             hosts = tuple(printed[1].split(", "))
         assert hosts == (registry.host, registry.token_host, registry.storage.host)
         async with Webhook(tmp_path / "all", POLICIES, registry.settings(login, hosts)) as webhook:

@@ -45,6 +45,6 @@ async def test_each_repository_is_read_with_its_own_token_service(tmp_path: Path
                 image = ImageBuilder(registry).image(f"{project}/web", tag)
                 if tag != "unsigned":
                     Signer(registry).sign(image, signing_key())
-                answer = await webhook.validate(review(pod(f"{image.reference}@{image.digest}")))
-                assert answer.allowed is (project != "broken" and tag != "unsigned"), answer.message
+                response = await webhook.validate(review(pod(f"{image.reference}@{image.digest}")))
+                assert response.allowed is (project != "broken" and tag != "unsigned"), response.message
         assert [request.status for request in registry.requests.of(Kind.TOKEN)].count(200) == 2

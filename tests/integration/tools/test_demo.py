@@ -230,8 +230,8 @@ async def _sent(authority: str, data: str, url: str) -> dict[str, Any]:
     raw = await asyncio.to_thread(Path(data.removeprefix("@")).read_bytes)
     connector = TCPConnector(ssl=ssl.create_default_context(cafile=authority))
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
-    async with ClientSession(connector=connector) as client, client.post(url, data=raw, headers=headers) as answer:
-        document: dict[str, Any] = await answer.json()
+    async with ClientSession(connector=connector) as client, client.post(url, data=raw, headers=headers) as response:
+        document: dict[str, Any] = await response.json()
         return document
 
 

@@ -72,13 +72,13 @@ def scripted(tmp_path: Path, gate: ScriptedGate, **limits: Any) -> Webhook:
     return webhook
 
 
-def check_denial(answer: Response, uid: str = UID) -> str:
+def check_denial(response: Response, uid: str = UID) -> str:
     """Check that the response is a complete denial, and return its message."""
-    assert answer.status == 200
-    assert answer.response["uid"] == uid
-    assert not answer.allowed
-    assert answer.response["status"]["code"] == 403
-    return answer.message
+    assert response.status == 200
+    assert response.response["uid"] == uid
+    assert not response.allowed
+    assert response.response["status"]["code"] == 403
+    return response.message
 
 
 @pytest.mark.parametrize(
@@ -100,8 +100,8 @@ async def test_an_internal_error_while_pinning_admits_without_a_patch(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async with scripted(tmp_path, ScriptedGate(error=RuntimeError("secret detail"))) as webhook:
-        answer = await webhook.mutate(review(pod("nginx")))
-    assert (answer.allowed, answer.patch) == (True, [])
+        response = await webhook.mutate(review(pod("nginx")))
+    assert (response.allowed, response.patch) == (True, [])
     assert [record.name for record in caplog.records] == ["sigward.admission"]
 
 
@@ -130,9 +130,9 @@ class TestDeadlines:
         gate = ScriptedGate()
         gate.open.clear()
         async with scripted(tmp_path, gate) as webhook:
-            answer = await timed_out(webhook.validate(review(pod("nginx"))), 30, lambda: gate.asked)
-            assert check_denial(answer) == "not evaluated: no verdict in time; try again"
-            assert answer.response["auditAnnotations"] == {"code": Code.DEADLINE}
+            response = await timed_out(webhook.validate(review(pod("nginx"))), 30, lambda: gate.asked)
+            assert check_denial(response) == "not evaluated: no verdict in time; try again"
+            assert response.response["auditAnnotations"] == {"code": Code.DEADLINE}
 
     async def test_a_request_body_that_never_arrives_is_http_400(self, tmp_path: Path) -> None:
         async with scripted(tmp_path, ScriptedGate()) as webhook:
@@ -150,9 +150,9 @@ class TestLimits:
             waiting = [asyncio.create_task(webhook.validate(review(pod("a")))) for _ in range(3)]
             while gate.asked < 3:  # noqa: ASYNC110 - the gate has no event for it
                 await asyncio.sleep(0.01)
-            answer = await webhook.validate(review(pod("a"), uid="late"))
-            assert "too many admission requests" in check_denial(answer, "late")
-            assert answer.response["auditAnnotations"] == {"code": Code.BUSY}
+            response = await webhook.validate(review(pod("a"), uid="late"))
+            assert "too many admission requests" in check_denial(response, "late")
+            assert response.response["auditAnnotations"] == {"code": Code.BUSY}
             gate.open.set()
             assert all(done.allowed for done in await asyncio.gather(*waiting))
             assert (await webhook.validate(review(pod("a")))).allowed
@@ -168,10 +168,10 @@ class TestLimits:
 
             data: Any = pieces() if chunked else raw
             url = f"https://127.0.0.1:{webhook.app.port}/validate"
-            async with webhook.session.post(url, data=data) as answer:
-                assert answer.status == 400
-                assert "at most 100000 bytes" in await answer.text()
-                assert answer.headers["Connection"] == "close"
+            async with webhook.session.post(url, data=data) as response:
+                assert response.status == 400
+                assert "at most 100000 bytes" in await response.text()
+                assert response.headers["Connection"] == "close"
 
     async def test_request_bodies_share_a_memory_limit(self, tmp_path: Path) -> None:
         few = {"review_bytes": 50_000, "review_bytes_in_flight": 60_000, "review_body_timeout": 3600}
@@ -192,9 +192,9 @@ class TestLimits:
     async def test_a_compressed_review_is_not_decompressed(self, tmp_path: Path) -> None:
         async with scripted(tmp_path, ScriptedGate()) as webhook:
             url = f"https://127.0.0.1:{webhook.app.port}/validate"
-            async with webhook.session.post(url, data=body(review(pod("a"))), compress="gzip") as answer:
-                assert answer.status == 400
-                assert "is not JSON" in await answer.text()
+            async with webhook.session.post(url, data=body(review(pod("a"))), compress="gzip") as response:
+                assert response.status == 400
+                assert "is not JSON" in await response.text()
 
 
 class TestPaths:
@@ -202,8 +202,8 @@ class TestPaths:
         async with scripted(tmp_path, ScriptedGate()) as webhook:
             for path in ("/", "/validate/", "/Validate", "/validate/x", "/metrics", "//validate"):
                 assert (await webhook.post(path, review(pod("a")))).status == 404
-            async with webhook.session.get(f"https://127.0.0.1:{webhook.app.port}/validate") as answer:
-                assert answer.status == 405
+            async with webhook.session.get(f"https://127.0.0.1:{webhook.app.port}/validate") as response:
+                assert response.status == 405
 
     async def test_health_and_metrics_have_their_own_port(self, tmp_path: Path) -> None:
         async with scripted(tmp_path, ScriptedGate()) as webhook:
@@ -213,8 +213,8 @@ class TestPaths:
             metrics = await webhook.get("/metrics")
             assert metrics.headers["Content-Type"].startswith("text/plain; version=0.0.4")
             assert "sigward_certificate_expiry_timestamp_seconds 1." in metrics.text
-            async with webhook.session.post(f"http://127.0.0.1:{webhook.app.metrics_port}/metrics") as answer:
-                assert answer.status == 405
+            async with webhook.session.post(f"http://127.0.0.1:{webhook.app.metrics_port}/metrics") as response:
+                assert response.status == 405
 
 
 async def test_malformed_http_is_400(tmp_path: Path) -> None:

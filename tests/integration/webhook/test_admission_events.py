@@ -51,10 +51,10 @@ async def test_the_event_of_a_long_refusal_keeps_its_first_and_last_lines(
 ) -> None:
     image = str(images.image("shop/bad", "1").pinned)
     async with serving(api, tmp_path, settings(registry)) as webhook:
-        answer = await webhook.validate(review(pod(*[image] * 20)))
+        response = await webhook.validate(review(pod(*[image] * 20)))
         await until(lambda: api.all("events"))
     note = api.all("events")[0]["note"]
-    assert len(note.encode()) <= 1024 < len(answer.message)
+    assert len(note.encode()) <= 1024 < len(response.message)
     assert (f"Sigward refused {image}" in note, note.endswith("to be noticed.")) == (True, True)
 
 
@@ -154,9 +154,9 @@ async def test_a_used_exception_causes_an_event(
     match = {"images": ["*/**"], "namespaces": ["shop"]}
     api.put("trustexceptions", policies.exception("night", match=match).value)
     async with serving(api, tmp_path, settings(registry)) as webhook:
-        answer = await webhook.validate(review(pod(bad), namespace="shop"))
-        assert answer.allowed
-        assert "admitted by exception night" in answer.warnings[0]
+        response = await webhook.validate(review(pod(bad), namespace="shop"))
+        assert response.allowed
+        assert "admitted by exception night" in response.warnings[0]
         await until(lambda: api.all("events"))
     (event,) = api.all("events")
     assert (event["regarding"]["kind"], event["regarding"]["name"], event["reason"]) == (

@@ -109,10 +109,10 @@ async def test_every_signature_format_is_verified_with_connections_only_to_the_r
     async with Webhook(tmp_path / "app", documents, settings, clock) as webhook:
         for _ in range(2):
             for image in good:
-                answer = await webhook.validate(review(pod(str(image.reference))))
-                assert (answer.allowed, reasons(webhook, answer)) == (True, []), image
-            answer = await webhook.validate(review(pod(str(unsigned.reference))))
-            assert (answer.allowed, reasons(webhook, answer)) == (False, ["NoEvidence"])
+                response = await webhook.validate(review(pod(str(image.reference))))
+                assert (response.allowed, reasons(webhook, response)) == (True, []), image
+            response = await webhook.validate(review(pod(str(unsigned.reference))))
+            assert (response.allowed, reasons(webhook, response)) == (False, ["NoEvidence"])
             clock.pass_(YEARS)
             await webhook.app._engine.recompile_if_roots_changed(webhook.app.policies)
         ports = {registry.host.rpartition(":")[2], str(webhook.app.port), str(webhook.app.metrics_port)}

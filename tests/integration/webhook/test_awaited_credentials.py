@@ -91,15 +91,18 @@ async def test_every_kind_request_and_state_of_the_credentials(
         for case in itertools.product(reversed(list(KINDS)), awaited + hopeless, (False, True), (False, True)):
             (kind, spec, is_update, is_dry_run), image = case, next(names)
             document = workload(kind, pod_spec(image, **spec))
-            answer = await webhook.validate(
+            response = await webhook.validate(
                 update(document, dryRun=is_dry_run) if is_update else review(document, dryRun=is_dry_run)
             )
             expected = kind != "Pod" and spec in awaited and (is_dry_run or not is_update)
-            assert (answer.allowed, reasons(webhook, answer)) == (expected, ["Unauthorized"]), case
+            assert (response.allowed, reasons(webhook, response)) == (expected, ["Unauthorized"]), case
             line = webhook.audit_lines[-1]
             assert (line.get("leftToPods", False), line["images"][0]["policies"][0]["outcome"]) == (expected, "Undecided")
             if expected:
-                assert (line["verdict"], list(answer.warnings)) == ("Warn", [unchecked_warning(image, is_update=is_update)])
+                assert (line["verdict"], list(response.warnings)) == (
+                    "Warn",
+                    [unchecked_warning(image, is_update=is_update)],
+                )
 
 
 async def test_any_other_cause_and_some_kinds_are_refused(
@@ -126,9 +129,9 @@ async def test_any_other_cause_and_some_kinds_are_refused(
     async with webhook_in_cluster(api, tmp_path, settings(closed, registry, image_paths=paths)) as webhook:
         assert (await webhook.validate(review(with_secret(private.reference)))).allowed
         for document, code in refused:
-            answer = await webhook.validate(review(document))
-            assert not answer.allowed
-            assert code in reasons(webhook, answer)
+            response = await webhook.validate(review(document))
+            assert not response.allowed
+            assert code in reasons(webhook, response)
 
 
 def condition(expression: str) -> Document:
@@ -169,8 +172,8 @@ async def test_the_same_policies_must_match_the_pods(
     if "remap" in changes:
         changes = {**changes, "remap": {"mirror.invalid/cache": f"{closed.host}/{changes['remap']}"}}
     async with webhook_in_cluster(api, tmp_path, settings(closed, **changes)) as webhook:
-        answer = await webhook.validate(review(with_secret(private.reference)))
-        assert (answer.allowed, set(reasons(webhook, answer)) - {"Unmatched"}) == (is_admitted, {"Unauthorized"})
+        response = await webhook.validate(review(with_secret(private.reference)))
+        assert (response.allowed, set(reasons(webhook, response)) - {"Unmatched"}) == (is_admitted, {"Unauthorized"})
 
 
 @pytest.mark.slow
@@ -229,8 +232,8 @@ async def test_credentials_of_a_moment_ago_are_used(
         put(api, account("pull"), pull_secret("pull", closed.host))
         if kind == "Pod":
             assert (await webhook.mutate(review(document))).patch[-1]["value"] == f"{private.reference}@{private.digest}"
-        answer = await webhook.validate(update(document))
-        assert (answer.allowed, reasons(webhook, answer)) == (True, [])
+        response = await webhook.validate(update(document))
+        assert (response.allowed, reasons(webhook, response)) == (True, [])
 
 
 async def test_the_second_evaluation_tolerates_no_outage(
@@ -243,8 +246,8 @@ async def test_the_second_evaluation_tolerates_no_outage(
         assert not (await webhook.validate(request)).allowed
         put(api, pull_secret("pull", public.host))
         public.inject(faults.status(503))
-        answer = await webhook.validate(request)
-        assert (answer.allowed, set(reasons(webhook, answer))) == (False, {"Unauthorized", "NoEvidence"})
+        response = await webhook.validate(request)
+        assert (response.allowed, set(reasons(webhook, response))) == (False, {"Unauthorized", "NoEvidence"})
 
 
 @pytest.mark.slow
@@ -303,7 +306,7 @@ async def test_unchecked_images_do_not_crowd_out_a_possibly_revoked_one(
     put(api, policy("revoking", match={"images": [f"{closed.host}/lab/**"]}, mode="Audit", revoked=revoked))
     images = [*(f"{private.repository}:{number}" for number in range(20)), f"{closed.host}/lab/tool:1"]
     async with webhook_in_cluster(api, tmp_path, settings(closed)) as webhook:
-        answer = await webhook.validate(review(with_secret(*images)))
-    assert answer.allowed
-    assert "may be a revoked image" in answer.warnings[0]
-    assert "did not check" in answer.warnings[1]
+        response = await webhook.validate(review(with_secret(*images)))
+    assert response.allowed
+    assert "may be a revoked image" in response.warnings[0]
+    assert "did not check" in response.warnings[1]

@@ -47,8 +47,8 @@ def silent(faulty_registry: FaultyRegistry) -> Silent:
 async def test_the_answer_comes_first_and_the_audit_line_and_metrics_follow(tmp_path: Path, silent: Silent) -> None:
     async with Webhook(tmp_path, {"audit": AUDIT}, local(silent.host, mutate=True)) as webhook:
         assert (await webhook.mutate(review(pod(silent.image)))).patch == []
-        answer = await webhook.validate(review(pod(silent.image)))
-        assert (answer.allowed, answer.warnings, webhook.audit_lines) == (True, [], [])
+        response = await webhook.validate(review(pod(silent.image)))
+        assert (response.allowed, response.warnings, webhook.audit_lines) == (True, [], [])
         silent.answers.set()
         await until(lambda: webhook.audit_lines)
         (line,) = webhook.audit_lines
@@ -66,9 +66,9 @@ async def test_an_enforced_image_beside_an_audited_one_is_pinned_and_refused(
     request = review(pod(silent.image, str(bad)))
     async with Webhook(tmp_path, documents, local(silent.host, host, mutate=True, limits=NO_WAIT)) as webhook:
         assert {each["path"] for each in (await webhook.mutate(request)).patch} == {"/spec/containers/1/image"}
-        answer = await webhook.validate(request)
-        assert not answer.allowed
-        assert "shop/bad" in answer.message
+        response = await webhook.validate(request)
+        assert not response.allowed
+        assert "shop/bad" in response.message
     assert [each["verdict"] for each in webhook.audit_lines[0]["images"]] == ["Audit", "Deny"]
 
 
@@ -85,10 +85,10 @@ async def test_another_policy_still_refuses(tmp_path: Path, images: ImageBuilder
     }
     settings = local(image.reference.repository.registry, limits=NO_WAIT)
     async with Webhook(tmp_path, {"audit": AUDIT, "corp": policy(**specs[case])}, settings) as webhook:
-        answer = await webhook.validate(review(pod(str(image.reference))))
-        assert not answer.allowed
-        assert "policy corp" in answer.message
-        assert "Busy" not in reasons(webhook, answer)
+        response = await webhook.validate(review(pod(str(image.reference))))
+        assert not response.allowed
+        assert "policy corp" in response.message
+        assert "Busy" not in reasons(webhook, response)
 
 
 @pytest.mark.parametrize("unmatched", list(Unmatched))
@@ -97,8 +97,8 @@ async def test_an_audit_policy_of_a_namespace_does_not_lift_unmatched_images(
 ) -> None:
     tenant = policy(kind="TrustPolicy", namespace="shop", mode="Audit", authorities=TRUSTED)
     async with Webhook(tmp_path, {"tenant": tenant}, local(silent.host, unmatched_images=unmatched)) as webhook:
-        answer = await webhook.validate(review(pod(silent.image)))
-    assert (answer.allowed, bool(answer.warnings)) == (unmatched is not Unmatched.DENY, unmatched is Unmatched.WARN)
+        response = await webhook.validate(review(pod(silent.image)))
+    assert (response.allowed, bool(response.warnings)) == (unmatched is not Unmatched.DENY, unmatched is Unmatched.WARN)
 
 
 async def test_an_image_is_pinned_for_a_policy_that_matches_only_at_validation(tmp_path: Path, images: ImageBuilder) -> None:
@@ -114,8 +114,10 @@ async def test_a_namespace_has_a_share_of_the_limit_and_no_line_is_lost(tmp_path
     settings = local(silent.host, limits=Limits(audit_wait=0, background_audits=2))
     async with Webhook(tmp_path, {"audit": AUDIT}, settings) as webhook:
         for name in ("shop", "shop", "pay", "mail"):
-            answer = await webhook.validate(review(workload("Pod", pod_spec(silent.image), namespace=name), namespace=name))
-            assert answer.allowed
+            response = await webhook.validate(
+                review(workload("Pod", pod_spec(silent.image), namespace=name), namespace=name)
+            )
+            assert response.allowed
         assert [line["namespace"] for line in webhook.audit_lines] == ["shop", "mail"]
         assert webhook.audit_lines[-1]["images"][0]["policies"][0]["reasons"][0]["code"] == "Busy"
     assert len(webhook.audit_lines) == 4

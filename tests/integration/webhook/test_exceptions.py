@@ -26,15 +26,15 @@ async def test_an_exception_admits_until_the_second_it_expires(
     image = images.image("shop/web", "1")
     async with app(tmp_path, registry, clock) as webhook:
         for _ in range(2):  # the second verdict is cached
-            answer = await webhook.validate(review(pod(str(image.reference))))
-            assert answer.allowed
-            assert any("admitted by exception outage" in warning for warning in answer.warnings), answer.warnings
+            response = await webhook.validate(review(pod(str(image.reference))))
+            assert response.allowed
+            assert any("admitted by exception outage" in warning for warning in response.warnings), response.warnings
         clock.pass_(HOUR - 1)
         assert (await webhook.validate(review(pod(str(image.reference))))).allowed
         clock.pass_(1)
-        answer = await webhook.validate(review(pod(str(image.reference))))
-        assert not answer.allowed
-        assert 'no signature by "release"' in answer.message
+        response = await webhook.validate(review(pod(str(image.reference))))
+        assert not response.allowed
+        assert 'no signature by "release"' in response.message
         used = (await webhook.get("/metrics")).text
         assert 'sigward_exceptions_used_total{exception="outage",policy="corp"} 3.0' in used
         assert [line["images"][0]["policies"][0].get("exceptions", [{}])[0].get("name") for line in webhook.audit_lines] == [
@@ -49,9 +49,9 @@ async def test_an_exception_admits_only_its_images_while_the_registry_is_unavail
     image, other = images.image("shop/web", "1"), images.image("tools/web", "1")
     async with app(tmp_path, registry, Clock(NOON + HOUR)) as webhook:
         await registry.stop()
-        answer = await webhook.validate(review(pod(str(image.reference))))
-        assert answer.allowed, answer.message
-        assert "admitted by exception outage" in answer.warnings[0]
+        response = await webhook.validate(review(pod(str(image.reference))))
+        assert response.allowed, response.message
+        assert "admitted by exception outage" in response.warnings[0]
         refused = await webhook.validate(review(pod(str(image.reference), str(other.reference))))
         assert not refused.allowed
         assert "(container c1)" in refused.message
@@ -65,9 +65,9 @@ async def test_at_the_limit_only_a_further_unexpired_exception_is_refused(tmp_pa
         for name in ("active", "expired", "new"):
             for ends in (2 * HOUR, -30):
                 document, operation = dict(exception(name, ends=ends).value), "UPDATE" if name in stored else "CREATE"
-                answer = await webhook.apply(review(document, operation=operation, old=stored.get(name)))
-                assert answer.allowed == (name == "active" or ends < 0), answer.message
-                assert any("has expired" in warning for warning in answer.warnings) == (ends < 0)
+                response = await webhook.apply(review(document, operation=operation, old=stored.get(name)))
+                assert response.allowed == (name == "active" or ends < 0), response.message
+                assert any("has expired" in warning for warning in response.warnings) == (ends < 0)
 
 
 async def test_an_exception_that_was_stored_beyond_the_limit_can_be_updated(tmp_path: Path) -> None:
@@ -76,5 +76,5 @@ async def test_an_exception_that_was_stored_beyond_the_limit_can_be_updated(tmp_
         tmp_path / "app", {"corp": CORP, **stored}, local(limits=Limits(lame_duck=0, exceptions=1))
     ) as webhook:
         for name, old in stored.items():
-            answer = await webhook.apply(review(dict(exception(name, ends=2 * HOUR).value), operation="UPDATE", old=old))
-            assert answer.allowed, answer.message
+            response = await webhook.apply(review(dict(exception(name, ends=2 * HOUR).value), operation="UPDATE", old=old))
+            assert response.allowed, response.message

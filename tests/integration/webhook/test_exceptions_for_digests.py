@@ -52,10 +52,10 @@ async def test_a_pod_that_keeps_its_tag_is_denied(tmp_path: Path, legacy: Image,
     async with serving(tmp_path, legacy, excepting(legacy.digest), spec=spec, **settings) as webhook:
         assert (await webhook.validate(review(workload("Deployment", pod_spec(str(legacy.reference)))))).allowed
         for _ in ("evaluated", "cached"):
-            answer = await webhook.validate(review(pod(str(legacy.reference))))
-            assert not answer.allowed
-            assert "not pinned: exception narrow" in answer.message
-            assert "platform team" not in answer.message
+            response = await webhook.validate(review(pod(str(legacy.reference))))
+            assert not response.allowed
+            assert "not pinned: exception narrow" in response.message
+            assert "platform team" not in response.message
 
 
 async def test_an_exception_for_the_repository_still_admits_the_tag(tmp_path: Path, legacy: Image) -> None:

@@ -114,8 +114,8 @@ async def test_validations_see_the_verified_type_subject_and_signer(
         require=[{"name": "ok", "attestation": {"predicateType": TYPE, "validations": rules}}],
     )
     async with Webhook(tmp_path / "app", {"corp": corp, **SPACES}, local(registry.host)) as webhook:
-        answer = await ask(webhook, str(image.reference), "prod")
-    assert (answer.allowed, answer.message) == (True, "")
+        response = await ask(webhook, str(image.reference), "prod")
+    assert (response.allowed, response.message) == (True, "")
 
 
 async def test_functions_of_kubernetes_decide_conditions_and_validations(
@@ -140,8 +140,8 @@ async def test_functions_of_kubernetes_decide_conditions_and_validations(
         for number, change in enumerate(changes):
             image = images.image(f"shop/web{number}", "1")
             signer.attest(image, RELEASE, predicate_type=TYPE, predicate=good | change)
-            answer = await ask(webhook, str(image.reference), "prod")
-            assert (answer.allowed, "that meets this rule" in answer.message) == (not change, bool(change))
+            response = await ask(webhook, str(image.reference), "prod")
+            assert (response.allowed, "that meets this rule" in response.message) == (not change, bool(change))
             assert (await ask(webhook, str(image.reference), "dev")).allowed
 
 

@@ -31,5 +31,5 @@ async def test_a_policy_that_denies_only_for_its_revocations(api: ApiServer, tmp
     ):
         image = ImageBuilder(closed).image("shop/web", "1")
         template = workload("Deployment", pod_spec(str(image.reference), imagePullSecrets=of("absent")))
-        answer = await webhook.validate(review(template))
-        assert (answer.allowed, set(reasons(webhook, answer))) == (is_valid, {"Unauthorized"})
+        response = await webhook.validate(review(template))
+        assert (response.allowed, set(reasons(webhook, response))) == (is_valid, {"Unauthorized"})

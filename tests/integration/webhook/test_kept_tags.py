@@ -95,9 +95,9 @@ async def test_the_tag_stays_and_the_pod_is_admitted(tmp_path: Path, signed: Ima
     request = review(pod(str(signed.reference)))
     async with serving(tmp_path, signed, *STAYS[case]) as webhook:
         assert (await webhook.mutate(request)).patch == []
-        answer = await webhook.validate(request)
-    assert answer.allowed
-    assert bool(answer.warnings) is case.startswith("kept")
+        response = await webhook.validate(request)
+    assert response.allowed
+    assert bool(response.warnings) is case.startswith("kept")
 
 
 @pytest.mark.slow
@@ -106,9 +106,9 @@ async def test_the_pod_is_pinned_and_needs_the_digest(tmp_path: Path, signed: Im
     request = review(pod(str(signed.reference)))
     async with serving(tmp_path, signed, *PINNED[case]) as webhook:
         assert (await webhook.mutate(request)).patch[-1]["value"] == f"{signed.reference}@{signed.digest}"
-        answer = await webhook.validate(request)
+        response = await webhook.validate(request)
     can_deny = case not in {"warn", "audit of a namespace that revokes digests"}
-    assert ("not pinned" in answer.message) is can_deny
+    assert ("not pinned" in response.message) is can_deny
 
 
 async def test_audit_changes_no_pod_and_asks_no_registry_to_mutate(
@@ -185,14 +185,14 @@ async def test_a_kept_tag_is_verified_anew_for_every_pod(tmp_path: Path, images:
     async with serving(tmp_path, signed, KEEP) as webhook:
         assert (await webhook.validate(review(workload("Deployment", pod_spec(str(signed.reference)))))).warnings == []
         for _ in range(2):
-            answer = await webhook.validate(request)
+            response = await webhook.validate(request)
             expected = f"Sigward: {signed.reference}: not pinned (unsafeKeepTag of policy p0): the operator compares names"
-            assert (answer.allowed, answer.warnings) == (True, [expected])
+            assert (response.allowed, response.warnings) == (True, [expected])
         line = webhook.audit_lines[-1]["images"][0]
         assert (line["digest"], line["unpinned"], line["tagKeptBy"]) == (str(signed.digest), True, ["p0"])
         images.image("shop/web", "1", content=b"unsigned")
-        answer = await webhook.validate(request)
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["NoEvidence"])
+        response = await webhook.validate(request)
+        assert (response.allowed, reasons(webhook, response)) == (False, ["NoEvidence"])
 
 
 @pytest.mark.parametrize("kind", ["Pod", "Deployment"])

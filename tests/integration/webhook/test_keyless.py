@@ -65,8 +65,8 @@ class Cluster:
 
     async def evaluate(self, image: Image, authority: dict[str, Any] | None = None, root: PrivateSigstore = PRIVATE) -> Any:
         async with self.webhook(authority, root) as webhook:
-            answer = await webhook.validate(review(pod(str(image.reference))))
-            return answer.allowed, reasons(webhook, answer)
+            response = await webhook.validate(review(pod(str(image.reference))))
+            return response.allowed, reasons(webhook, response)
 
 
 @pytest.fixture
@@ -174,8 +174,8 @@ class TestChangedTrustRoots:
         async with cluster.webhook() as webhook:
             (webhook.policies / "private.yaml").unlink()
             assert await webhook.app.policies.refresh()
-            answer = await webhook.validate(review(pod(str(image.reference))))
-            assert (answer.allowed, reasons(webhook, answer)) == (False, ["TrustedRootUnavailable"])
+            response = await webhook.validate(review(pod(str(image.reference))))
+            assert (response.allowed, reasons(webhook, response)) == (False, ["TrustedRootUnavailable"])
             webhook.write_policy("private", trust_root_of(PRIVATE))
             assert await webhook.app.policies.refresh()
             assert (await webhook.validate(review(pod(str(image.reference))))).allowed
@@ -193,5 +193,5 @@ class TestChangedTrustRoots:
         async with cluster.webhook() as webhook:
             webhook.write_policy("corp", policy(**spec))
             assert await webhook.app.policies.refresh()
-            answer = await webhook.validate(review(pod(str(image.reference))))
-            assert (answer.allowed, reasons(webhook, answer)) == (False, ["ThresholdNotMet"])
+            response = await webhook.validate(review(pod(str(image.reference))))
+            assert (response.allowed, reasons(webhook, response)) == (False, ["ThresholdNotMet"])

@@ -94,8 +94,8 @@ class TestPolicies:
         webhook.policies.mkdir()
         await until(lambda: metric_is(webhook, 'sigward_reload_errors_total{what="policies"}', 2))
         assert (await webhook.validate(asked)).allowed
-        answer = await webhook.validate(review(pod("127.0.0.1:1/unsigned:1")))
-        assert not answer.allowed
+        response = await webhook.validate(review(pod("127.0.0.1:1/unsigned:1")))
+        assert not response.allowed
 
     async def test_an_invalid_policy_denies_the_images_it_matches(self, signed: tuple[Webhook, dict[str, Any]]) -> None:
         webhook, asked = signed
@@ -114,9 +114,9 @@ class TestPolicies:
                 ready = await webhook.get("/readyz")
                 assert ready.status == 503
                 assert "policies" in ready.text
-            answer = await webhook.validate(review(pod("nginx")))
-            assert answer.message == "not evaluated: the policies are not loaded yet; try again"
-            assert answer.response["auditAnnotations"] == {"code": Code.POLICIES_UNKNOWN}
+            response = await webhook.validate(review(pod("nginx")))
+            assert response.message == "not evaluated: the policies are not loaded yet; try again"
+            assert response.response["auditAnnotations"] == {"code": Code.POLICIES_UNKNOWN}
             assert (await webhook.get("/healthz")).status == 200
             webhook.write_policy("corp", CORP)
             await until(lambda: is_ready(webhook))
@@ -261,9 +261,9 @@ class TestStop:
                     assert (await webhook.validate(asked)).allowed
                     answered += 1
                 for _ in range(5):  # requests of a client that does not yet know of the stop
-                    answer = await webhook.validate(asked)
-                    assert answer.allowed
-                    assert answer.headers["Connection"] == "close"
+                    response = await webhook.validate(asked)
+                    assert response.allowed
+                    assert response.headers["Connection"] == "close"
                     answered += 1
 
             clients = [asyncio.create_task(client()) for _ in range(8)]
@@ -297,9 +297,9 @@ class TestStop:
             await asyncio.sleep(0.1)
             assert not stopping.done()
             gate.set()
-            answer = await asked
-            assert "policy corp" in answer.message
-            assert answer.headers["Connection"] == "close"
+            response = await asked
+            assert "policy corp" in response.message
+            assert response.headers["Connection"] == "close"
             await stopping
 
 
@@ -342,7 +342,7 @@ async def answers(webhook: Webhook, context: ssl.SSLContext) -> bool:
     url = f"https://127.0.0.1:{webhook.app.port}/validate"
     async with ClientSession(connector=TCPConnector(ssl=context)) as session:
         try:
-            async with session.post(url, data=body(review(None, operation="DELETE"))) as answer:
-                return answer.status == 200
+            async with session.post(url, data=body(review(None, operation="DELETE"))) as response:
+                return response.status == 200
         except (ClientError, ConnectionError, ssl.SSLError):
             return False

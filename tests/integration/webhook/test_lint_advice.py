@@ -26,5 +26,5 @@ async def test_only_newest_is_advised_to_set_an_age(api: ApiServer, tmp_path: Pa
     require = [{"name": "sbom", "onMissing": "Deny", "sbom": {"select": select}}]
     document = policy(authorities=[authority("ci", signing_key("release"))], require=require)
     async with webhook_in_cluster(api, tmp_path, local(limits=QUICK.model_copy(update={"lame_duck": 0}))) as replica:
-        answer = await replica.apply(review(document))
-    assert (RULES["select-trusts-the-listing"].fix in " ".join(answer.warnings)) is (select == "Newest")
+        response = await replica.apply(review(document))
+    assert (RULES["select-trusts-the-listing"].fix in " ".join(response.warnings)) is (select == "Newest")

@@ -30,8 +30,8 @@ async def answers(webhook: Webhook, names: list[str], namespace: str) -> list[ob
     results: list[object] = []
     for name in names:
         request = review(workload("Pod", pod_spec(name), namespace=namespace), namespace=namespace)
-        answer = await webhook.validate(request)
-        results += [(await webhook.mutate(request)).patch, answer.allowed, answer.message, answer.warnings]
+        response = await webhook.validate(request)
+        results += [(await webhook.mutate(request)).patch, response.allowed, response.message, response.warnings]
     return results
 
 

@@ -37,8 +37,8 @@ async def webhook(tmp_path: Path) -> AsyncIterator[Webhook]:
 async def test_placeholders_are_admitted_in_templates_only(webhook: Webhook) -> None:
     for kind in KINDS:
         for spec in PLACEHOLDERS:
-            answer = await webhook.validate(review(workload(kind, spec)))
-            assert answer.allowed is (kind != "Pod"), (kind, spec)
+            response = await webhook.validate(review(workload(kind, spec)))
+            assert response.allowed is (kind != "Pod"), (kind, spec)
 
 
 async def test_images_beside_and_instead_of_a_placeholder_are_evaluated(webhook: Webhook) -> None:

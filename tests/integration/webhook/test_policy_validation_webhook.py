@@ -41,8 +41,8 @@ def changed(document: dict[str, Any], **spec: Any) -> dict[str, Any]:
 async def test_a_valid_resource_is_admitted(webhook: Webhook) -> None:
     root = {**policy("own-root", kind="TrustRoot"), "spec": {"inline": "{}"}}
     for document in (CORP, {**OWN, "metadata": {"name": "own", "namespace": "other"}}, outage_exception()):
-        answer = await applied(webhook, document)
-        assert (answer.allowed, answer.message) == (True, "")
+        response = await applied(webhook, document)
+        assert (response.allowed, response.message) == (True, "")
     assert not (await applied(webhook, root)).allowed
 
 
@@ -76,10 +76,10 @@ async def test_an_invalid_resource_is_denied_with_the_name_of_the_field(
     webhook: Webhook, document: dict[str, Any], message: str, operation: str
 ) -> None:
     old = {**document, "spec": {}} if operation == "UPDATE" else None
-    answer = await applied(webhook, document, operation=operation, old=old)
-    assert (answer.status, answer.allowed) == (200, False)
-    assert message in answer.message
-    assert answer.message.startswith(f"{document['kind']} {document['metadata']['name']}: ")
+    response = await applied(webhook, document, operation=operation, old=old)
+    assert (response.status, response.allowed) == (200, False)
+    assert message in response.message
+    assert response.message.startswith(f"{document['kind']} {document['metadata']['name']}: ")
     assert webhook.audit_lines[-1]["verdict"] == "Deny"
 
 
@@ -112,9 +112,9 @@ async def test_a_probable_mistake_is_admitted_with_a_warning(
     webhook: Webhook, authorities: list[dict[str, Any]], warnings: list[str]
 ) -> None:
     document = changed(CORP, authorities=authorities, require=[SIGNED])
-    answer = await applied(webhook, document)
+    response = await applied(webhook, document)
     shown = [f"ClusterTrustPolicy corp: spec.authorities[1]: {warning}" for warning in warnings]
-    assert (answer.allowed, answer.warnings) == (True, shown)
+    assert (response.allowed, response.warnings) == (True, shown)
     assert not (
         await applied(webhook, document, operation="UPDATE", old=document)
     ).warnings  # the update does not change the spec
@@ -135,9 +135,9 @@ async def test_metadata_of_a_stored_invalid_policy_may_change_and_it_may_be_dele
 
 async def test_a_policy_over_the_namespace_limit_is_denied(webhook: Webhook) -> None:
     second = {**OWN, "metadata": {"name": "second", "namespace": "shop"}}
-    answer = await applied(webhook, second)
-    assert not answer.allowed
-    assert "no additional TrustPolicy is allowed in namespace shop: expected at most 1" in answer.message
+    response = await applied(webhook, second)
+    assert not response.allowed
+    assert "no additional TrustPolicy is allowed in namespace shop: expected at most 1" in response.message
     assert (await applied(webhook, changed(OWN, mode="Warn"), operation="UPDATE", old=OWN)).allowed
 
 
@@ -147,12 +147,12 @@ async def test_a_policy_may_name_a_trust_root_that_does_not_exist_yet(webhook: W
 
 
 async def test_malformed_reviews_are_refused(webhook: Webhook) -> None:
-    answer = await webhook.apply(b"{}")
-    assert answer.status == 400
+    response = await webhook.apply(b"{}")
+    assert response.status == 400
     other_kind = review(CORP)
     other_kind["request"]["object"] = {**CORP, "kind": "TrustRoot"}
-    answer = await webhook.apply(other_kind)
-    assert (answer.status, answer.allowed) == (200, False)
+    response = await webhook.apply(other_kind)
+    assert (response.status, response.allowed) == (200, False)
 
 
 async def test_a_policy_that_exceeds_a_limit_of_its_namespace_is_denied_with_the_limit(tmp_path: Path) -> None:
@@ -174,9 +174,9 @@ async def test_a_policy_that_exceeds_a_limit_of_its_namespace_is_denied_with_the
     for number, (limit, document, message) in enumerate(asked):
         settings = Settings(limits=Limits(lame_duck=0, **limit))
         async with Webhook(tmp_path / str(number), {"own": stored}, settings, Clock(NOON + HOUR)) as running:
-            answer = await applied(running, document)
-            assert (answer.allowed, answer.message.startswith(f"TrustPolicy second: {message}")) == (False, True), (
-                answer.message
+            response = await applied(running, document)
+            assert (response.allowed, response.message.startswith(f"TrustPolicy second: {message}")) == (False, True), (
+                response.message
             )
             assert (await applied(running, {**document, "metadata": {"name": "second", "namespace": "bank"}})).allowed
             assert (await applied(running, changed(stored, mode="Warn"), operation="UPDATE", old=stored)).allowed

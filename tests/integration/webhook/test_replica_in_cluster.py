@@ -154,9 +154,9 @@ class TestPolicies:
         async with webhook_in_cluster(api, tmp_path, local(registry.host, limits=QUICK), ready=False) as webhook:
             await until(lambda: "trustexceptions: " in webhook.app.not_ready() and "403" in webhook.app.not_ready())
             assert (await webhook.get("/readyz")).status == 503
-            answer = await webhook.validate(review(pod(str(signed.reference))))
-            assert (answer.allowed, webhook.audit_lines[-1]["message"]) == (False, answer.message)
-            assert "the policies are not loaded yet" in answer.message
+            response = await webhook.validate(review(pod(str(signed.reference))))
+            assert (response.allowed, webhook.audit_lines[-1]["message"]) == (False, response.message)
+            assert "the policies are not loaded yet" in response.message
             api.faults.clear()
             await until(lambda: not webhook.app.not_ready())
             assert await asked(webhook, signed) == (True, [])
@@ -192,8 +192,8 @@ class TestNamespaces:
             api.cut()
             await until(lambda: any(each.status == 503 for each in api.asked("namespaces")))
             put(api, {**named("new"), "metadata": {"name": "new", "labels": labels}})
-            answers = await asyncio.gather(*(asked(webhook, signed, "new") for _ in range(10)))
-            assert answers == [wanted] * 10
+            responses = await asyncio.gather(*(asked(webhook, signed, "new") for _ in range(10)))
+            assert responses == [wanted] * 10
             assert len([each for each in api.asked("namespaces") if each.path.endswith("/new")]) == 1
 
     async def test_a_namespace_is_not_fetched_without_a_namespace_selector(

@@ -80,9 +80,9 @@ async def test_a_restart_warns_only_of_pods_that_will_be_refused(
     good, unchanged = str(signed.reference), workload("Deployment", pod_spec(bad))
     async with Webhook(tmp_path, CORP, local(registry.host, limits=Limits(restart_warning_wait=25))) as webhook:
         for request in (restart("Deployment", bad), restart("CronJob", bad), restart("StatefulSet", bad, good)):
-            answer = await webhook.validate(request)
-            (warning,) = answer.warnings
-            assert answer.allowed
+            response = await webhook.validate(request)
+            (warning,) = response.warnings
+            assert response.allowed
             assert warning.startswith(f"Sigward: {bad}: it has no signature")
             assert warning.endswith("new Pods will be refused.")
         for request in (
@@ -90,14 +90,14 @@ async def test_a_restart_warns_only_of_pods_that_will_be_refused(
             restart("Pod", bad),
             review(unchanged, operation="UPDATE", old=unchanged),
         ):
-            answer = await webhook.validate(request)
-            assert (answer.allowed, answer.warnings) == (True, [])
+            response = await webhook.validate(request)
+            assert (response.allowed, response.warnings) == (True, [])
         assert not (await webhook.validate(restart("Deployment", good, bad))).allowed
 
 
 async def test_a_silent_registry_does_not_block_a_restart(tmp_path: Path, faulty_registry: FaultyRegistry) -> None:
     faulty_registry.inject(faults.hang())
     async with Webhook(tmp_path, CORP, local(faulty_registry.host, limits=Limits(restart_warning_wait=0.05))) as webhook:
-        answer = await webhook.validate(restart("Deployment", f"{faulty_registry.host}/shop/web:1"))
-    assert answer.allowed
-    assert answer.warnings[0].endswith("new Pods may be refused.")
+        response = await webhook.validate(restart("Deployment", f"{faulty_registry.host}/shop/web:1"))
+    assert response.allowed
+    assert response.warnings[0].endswith("new Pods may be refused.")

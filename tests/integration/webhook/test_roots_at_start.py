@@ -34,8 +34,8 @@ async def test_a_replica_is_ready_only_with_its_root(cluster: Cluster, kind: str
     caplog.set_level(logging.INFO, "sigward")
     async with starting(cluster, kind, start_wait=3600) as webhook:
         await until(lambda: bool(cluster.mirror.asked))
-        answer = await webhook.get("/readyz")
-        assert (answer.status, "trusted roots: not fetched yet" in answer.text) == (503, True)
+        response = await webhook.get("/readyz")
+        assert (response.status, "trusted roots: not fetched yet" in response.text) == (503, True)
         cluster.mirror.broken = False
         await until(lambda: not webhook.app.not_ready())
         assert await cluster.ask(webhook) == (True, [])

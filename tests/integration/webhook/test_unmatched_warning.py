@@ -31,8 +31,8 @@ async def test_the_warning_needs_the_setting_and_a_cluster_policy_that_denies_no
     settings, warned = Settings(unmatched_images=unmatched, limits=Limits(lame_duck=0)), set()
     async with Webhook(tmp_path, settings=settings) as webhook:
         for name, document in policies().items():
-            answer = await webhook.apply(review(document, name=document["metadata"]["name"]))
-            assert answer.allowed, answer.message
-            if any("unmatchedImages: Deny" in warning for warning in answer.warnings):
+            response = await webhook.apply(review(document, name=document["metadata"]["name"]))
+            assert response.allowed, response.message
+            if any("unmatchedImages: Deny" in warning for warning in response.warnings):
                 warned.add(name)
     assert warned == expected

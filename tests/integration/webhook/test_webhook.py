@@ -36,17 +36,17 @@ async def test_signed_is_admitted(
 ) -> None:
     image = images.image("shop/web", "1")
     signer.sign(image, RELEASE, style=style)
-    answer = await webhook.validate(review(pod(f"{image.reference}@{image.digest}"), version=version))
-    assert (answer.status, answer.document["apiVersion"], answer.document["kind"]) == (200, version, "AdmissionReview")
-    assert (answer.response["uid"], answer.allowed, answer.warnings) == (UID, True, [])
-    assert "patch" not in answer.response
+    response = await webhook.validate(review(pod(f"{image.reference}@{image.digest}"), version=version))
+    assert (response.status, response.document["apiVersion"], response.document["kind"]) == (200, version, "AdmissionReview")
+    assert (response.response["uid"], response.allowed, response.warnings) == (UID, True, [])
+    assert "patch" not in response.response
 
 
 async def test_an_unsigned_image_is_denied_with_a_complete_reason(webhook: Webhook, images: ImageBuilder) -> None:
     image = images.image("shop/web", "1")
-    answer = await webhook.validate(review(pod(str(image.reference))))
-    assert not answer.allowed
-    assert answer.response["status"]["code"] == 403
+    response = await webhook.validate(review(pod(str(image.reference))))
+    assert not response.allowed
+    assert response.response["status"]["code"] == 403
     for part in (
         str(image.reference),
         image.digest.short,
@@ -54,7 +54,7 @@ async def test_an_unsigned_image_is_denied_with_a_complete_reason(webhook: Webho
         "policy corp",
         "release",
     ):
-        assert part in answer.message
+        assert part in response.message
 
 
 async def test_every_denied_image_is_named_with_its_place(webhook: Webhook, images: ImageBuilder, signer: Signer) -> None:
@@ -68,17 +68,17 @@ async def test_every_denied_image_is_named_with_its_place(webhook: Webhook, imag
         ephemeralContainers=[{"name": "e", "image": bad[2]}],
         volumes=[{"name": "v", "image": {"reference": bad[3]}}],
     )
-    answer = await webhook.validate(review(workload("CronJob", spec)))
+    response = await webhook.validate(review(workload("CronJob", spec)))
     base = "/spec/jobTemplate/spec/template/spec"
-    assert not answer.allowed
+    assert not response.allowed
     for image, place in zip(
         bad,
         ["containers/1/image", "initContainers/0/image", "ephemeralContainers/0/image", "volumes/0/image/reference"],
         strict=True,
     ):
-        assert image in answer.message
-        assert ("(container c1)" if place.startswith("containers") else f"{base}/{place}") in answer.message
-    assert str(signed.reference) not in answer.message
+        assert image in response.message
+        assert ("(container c1)" if place.startswith("containers") else f"{base}/{place}") in response.message
+    assert str(signed.reference) not in response.message
 
 
 async def test_the_object_selector_uses_the_labels_of_the_pod_template(
@@ -99,9 +99,9 @@ async def test_the_object_selector_uses_the_labels_of_the_pod_template(
 async def test_warn_mode_admits_with_a_warning(tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder) -> None:
     warn = policy(mode="Warn", authorities=[authority("release", RELEASE)])
     async with Webhook(tmp_path / "app", {"corp": warn}, local(registry.host)) as webhook:
-        answer = await webhook.validate(review(pod(str(images.image("shop/web", "1").reference))))
-        assert answer.allowed
-        reason, step = answer.warnings
+        response = await webhook.validate(review(pod(str(images.image("shop/web", "1").reference))))
+        assert response.allowed
+        reason, step = response.warnings
         assert "corp" in reason
         assert 'signed by "release"' in step
         assert webhook.audit_lines[-1]["verdict"] == "Warn"
@@ -125,9 +125,9 @@ class TestUpdate:
 
     async def test_a_changed_image_is_evaluated(self, webhook: Webhook, images: ImageBuilder) -> None:
         old, new = (pod(str(images.image("shop/web", tag).reference)) for tag in ("1", "2"))
-        answer = await webhook.validate(review(new, operation="UPDATE", old=old))
-        assert not answer.allowed
-        assert "(container c0)" in answer.message
+        response = await webhook.validate(review(new, operation="UPDATE", old=old))
+        assert not response.allowed
+        assert "(container c0)" in response.message
 
 
 class TestMutate:
@@ -137,10 +137,10 @@ class TestMutate:
         image = images.image("shop/web", "1")
         pinned = str(image.pinned)
         document = pod(str(image.reference), pinned)
-        answer = await webhook.mutate(review(document))
-        assert answer.allowed
-        assert answer.response["patchType"] == "JSONPatch"
-        assert [(step["op"], step["path"], step["value"]) for step in answer.patch] == [
+        response = await webhook.mutate(review(document))
+        assert response.allowed
+        assert response.response["patchType"] == "JSONPatch"
+        assert [(step["op"], step["path"], step["value"]) for step in response.patch] == [
             ("test", "/spec/containers/0/image", str(image.reference)),
             ("replace", "/spec/containers/0/image", f"{image.reference}@{image.digest}"),
         ]
@@ -158,30 +158,30 @@ class TestMutate:
 
     async def test_only_pods_are_changed(self, webhook: Webhook, images: ImageBuilder) -> None:
         image = str(images.image("shop/web", "1").reference)
-        answer = await webhook.mutate(review(workload("Deployment", pod_spec(image))))
-        assert (answer.allowed, answer.patch) == (True, [])
+        response = await webhook.mutate(review(workload("Deployment", pod_spec(image))))
+        assert (response.allowed, response.patch) == (True, [])
 
     async def test_an_absent_image_is_not_pinned_and_is_denied_by_validation(
         self, webhook: Webhook, registry: EmbeddedRegistry
     ) -> None:
         document = pod(f"{registry.host}/shop/none:1")
-        answer = await webhook.mutate(review(document))
-        assert (answer.allowed, answer.patch) == (True, [])
+        response = await webhook.mutate(review(document))
+        assert (response.allowed, response.patch) == (True, [])
         refused = await webhook.validate(review(document))
         assert not refused.allowed
         assert "not in its registry" in refused.message
 
     async def test_on_update_only_new_images_are_pinned(self, webhook: Webhook, images: ImageBuilder) -> None:
         old, new = (str(images.image("shop/web", tag).reference) for tag in ("1", "2"))
-        answer = await webhook.mutate(review(pod(old, new), operation="UPDATE", old=pod(old)))
-        assert {step["path"] for step in answer.patch} == {"/spec/containers/1/image"}
+        response = await webhook.mutate(review(pod(old, new), operation="UPDATE", old=pod(old)))
+        assert {step["path"] for step in response.patch} == {"/spec/containers/1/image"}
 
     async def test_pinning_can_be_switched_off(
         self, tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder
     ) -> None:
         async with Webhook(tmp_path / "app", {"corp": CORP}, local(registry.host, mutate=False)) as webhook:
-            answer = await webhook.mutate(review(pod(str(images.image("shop/web", "1").reference))))
-            assert (answer.allowed, answer.patch) == (True, [])
+            response = await webhook.mutate(review(pod(str(images.image("shop/web", "1").reference))))
+            assert (response.allowed, response.patch) == (True, [])
 
 
 class TestAudit:
@@ -208,8 +208,8 @@ class TestAudit:
         assert "dryRun" not in line
 
     async def test_a_dry_run_is_evaluated_and_marked(self, webhook: Webhook, images: ImageBuilder) -> None:
-        answer = await webhook.validate(review(pod(str(images.image("shop/web", "1").reference)), dryRun=True))
-        assert not answer.allowed
+        response = await webhook.validate(review(pod(str(images.image("shop/web", "1").reference)), dryRun=True))
+        assert not response.allowed
         assert webhook.audit_lines[-1]["dryRun"] is True
 
     async def test_metrics_count_verdicts(self, webhook: Webhook, images: ImageBuilder) -> None:
@@ -259,8 +259,8 @@ async def test_simultaneous_requests_get_their_own_answers(webhook: Webhook, ima
 
     async def ask(number: int) -> tuple[str, bool]:
         image = good if number % 2 else bad
-        answer = await webhook.validate(review(pod(str(image.reference)), uid=f"uid-{number}"))
-        return answer.response["uid"], answer.allowed
+        response = await webhook.validate(review(pod(str(image.reference)), uid=f"uid-{number}"))
+        return response.response["uid"], response.allowed
 
     found: list[Any] = await asyncio.gather(*(ask(number) for number in range(60)))
     assert found == [(f"uid-{number}", bool(number % 2)) for number in range(60)]

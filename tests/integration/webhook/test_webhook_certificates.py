@@ -98,9 +98,9 @@ class TestNotaryProject:
         image = images.image("shop/web", "1")
         assert not (await validated(webhook, image)).allowed
         notarize(signer, image, form, by, wanted)
-        answer = await validated(webhook, image)
-        assert (answer.allowed, reasons(webhook, answer)) == (not expected, expected)
-        assert words in answer.message
+        response = await validated(webhook, image)
+        assert (response.allowed, reasons(webhook, response)) == (not expected, expected)
+        assert words in response.message
 
     async def test_a_signature_copied_to_another_image_is_denied(
         self, webhook: Webhook, images: ImageBuilder, signer: Signer, form: str
@@ -108,8 +108,8 @@ class TestNotaryProject:
         good, bad = (images.image("shop/web", tag, content=tag.encode()) for tag in ("good", "bad"))
         notarize(signer, good, form, issue())
         signer.copy(good, bad)
-        answer = await validated(webhook, bad)
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["WrongDigest"])
+        response = await validated(webhook, bad)
+        assert (response.allowed, reasons(webhook, response)) == (False, ["WrongDigest"])
 
     @pytest.mark.slow
     @pytest.mark.parametrize(
@@ -134,8 +134,8 @@ class TestNotaryProject:
             time=at, stamp=lambda raw: stamped_by.token(raw, at, TimestampSpec(embedded=(stamped_by.signer.der,)))
         )
         notarize(signer, image, form, issue(end=NOW - 3600), wanted)
-        answer = await validated(webhook, image)
-        assert (answer.allowed, reasons(webhook, answer)) == (not expected, expected)
+        response = await validated(webhook, image)
+        assert (response.allowed, reasons(webhook, response)) == (not expected, expected)
 
     async def test_a_signing_authority_needs_its_own_trust_store(
         self, webhook: Webhook, images: ImageBuilder, signer: Signer, form: str
@@ -145,11 +145,11 @@ class TestNotaryProject:
         trust(webhook, signingAuthority={"pem": root("Service").pem.decode()})
         assert await webhook.app.policies.refresh()
         notarize(signer, image, form, by, EnvelopeSpec(time=NOW - 2 * DAY))
-        answer = await validated(webhook, image)
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["CertificateUntrusted"])
+        response = await validated(webhook, image)
+        assert (response.allowed, reasons(webhook, response)) == (False, ["CertificateUntrusted"])
         notarize(signer, image, form, by, EnvelopeSpec(scheme=notation.SIGNING_AUTHORITY, time=NOW - 2 * DAY))
-        answer = await validated(webhook, image)
-        assert (answer.allowed, reasons(webhook, answer)) == (True, [])
+        response = await validated(webhook, image)
+        assert (response.allowed, reasons(webhook, response)) == (True, [])
 
     async def test_a_signature_is_denied_if_the_policy_requires_a_log(
         self, webhook: Webhook, images: ImageBuilder, signer: Signer, form: str
@@ -161,8 +161,8 @@ class TestNotaryProject:
         authority = {**PKI, "trustRoot": "private", "transparencyLog": "Required"}
         webhook.write_policy("corp", policy(authorities=[authority]))
         assert await webhook.app.policies.refresh()
-        answer = await validated(webhook, image)
-        assert (answer.allowed, reasons(webhook, answer)) == (False, ["LogRequired"])
+        response = await validated(webhook, image)
+        assert (response.allowed, reasons(webhook, response)) == (False, ["LogRequired"])
 
 
 async def test_a_certificate_of_the_company_ca_is_admitted(webhook: Webhook, images: ImageBuilder, signer: Signer) -> None:
@@ -171,9 +171,9 @@ async def test_a_certificate_of_the_company_ca_is_admitted(webhook: Webhook, ima
     assert (await validated(webhook, good)).allowed
     foreign = issue(issuer=intermediate("Evil"))
     cosign(signer, evil, foreign, *foreign.chain[1:])
-    answer = await validated(webhook, evil)
-    assert (answer.allowed, reasons(webhook, answer)) == (False, ["RootInChain"])
-    assert "brings its own root certificate" in answer.message
+    response = await validated(webhook, evil)
+    assert (response.allowed, reasons(webhook, response)) == (False, ["RootInChain"])
+    assert "brings its own root certificate" in response.message
 
 
 async def test_a_revoked_certificate_is_denied(
@@ -183,6 +183,6 @@ async def test_a_revoked_certificate_is_denied(
     responder.answers["/ocsp"] = ocsp_response(by, StatusSpec("revoked", next=NOW + 1e8))
     image = images.image("shop/web", "1")
     notarize(signer, image, notation.JWS, by)
-    answer = await validated(webhook, image)
-    assert (answer.allowed, reasons(webhook, answer)) == (False, ["CertificateRevoked"])
-    assert "was revoked" in answer.message
+    response = await validated(webhook, image)
+    assert (response.allowed, reasons(webhook, response)) == (False, ["CertificateRevoked"])
+    assert "was revoked" in response.message

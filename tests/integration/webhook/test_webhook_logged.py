@@ -69,8 +69,8 @@ class Scenario:
             "private": trust_root_of(trusted),
         }
         async with Webhook(self.folder / "app", documents, local(self.registry.host, limits=Limits(lame_duck=0))) as webhook:
-            answer = await webhook.validate(review(pod(str(image.reference))))
-            return answer.allowed, reasons(webhook, answer)
+            response = await webhook.validate(review(pod(str(image.reference))))
+            return response.allowed, reasons(webhook, response)
 
 
 @pytest.fixture(params=PLACES)

@@ -100,18 +100,18 @@ async def test_an_openpgp_signature_is_denied_after_a_single_change(
     if change == "time":
         assert (await validated(webhook, image.reference)).allowed
         clock.pass_(2 * 86400)
-    answer = await validated(webhook, image.reference)
-    assert (answer.allowed, reasons(webhook, answer)) == (False, [code])
-    assert word in answer.message + json.dumps(webhook.audit_lines[-1])  # the message is bounded, the audit line is not
+    response = await validated(webhook, image.reference)
+    assert (response.allowed, reasons(webhook, response)) == (False, [code])
+    assert word in response.message + json.dumps(webhook.audit_lines[-1])  # the message is bounded, the audit line is not
 
 
 async def test_every_platform_must_be_signed(webhook: Webhook, images: ImageBuilder, signer: Signer) -> None:
     index = images.index("multi/web", "1.4", attestations=[SPDX])
     signer.sign(index, RELEASE)
     signer.sign(index.platforms[0], RELEASE)
-    answer = await validated(webhook, index.reference)
-    assert not answer.allowed
-    assert 'by "release" for linux/arm64/v8' in answer.message
+    response = await validated(webhook, index.reference)
+    assert not response.allowed
+    assert 'by "release" for linux/arm64/v8' in response.message
     signer.sign(index.platforms[1], RELEASE)
     assert (await validated(webhook, index.reference)).allowed
 
@@ -123,6 +123,6 @@ async def test_a_gnupg_signature_of_another_image_is_denied(
     assert time.time() > 1_795_388_000, "GnuPG signed in November 2026"
     image = images.image("vendor/web", "1.4")
     lookaside.add(image, gnupg("zip.sig"))
-    answer = await validated(webhook, image.reference)
-    assert not answer.allowed
-    assert "about another image" in answer.message
+    response = await validated(webhook, image.reference)
+    assert not response.allowed
+    assert "about another image" in response.message

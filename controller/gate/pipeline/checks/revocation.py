@@ -51,15 +51,15 @@ class CertificateStatuses:
         except Undecided as error:
             return error
 
-    def remember(self, answers: StatusResponses, expires: float) -> None:
+    def remember(self, responses: StatusResponses, expires: float) -> None:
         """Cache verified responses until `expires` (POSIX seconds), when the first of them becomes outdated.
 
         A response of AWS Signer is not cached. Unlike an OCSP response it has no date, so the verifier counts its lifetime
         from the time of the verification. Every use of a cached copy would extend that lifetime.
         """
-        for request, answer in answers.items():
-            if isinstance(answer, bytes) and not isinstance(request, AwsSignerRequest):
-                self._cache.put(request, (answer, expires), self._clock(), len(answer))
+        for request, response in responses.items():
+            if isinstance(response, bytes) and not isinstance(request, AwsSignerRequest):
+                self._cache.put(request, (response, expires), self._clock(), len(response))
 
     async def close(self) -> None:
         """Cancel all lookups."""
