@@ -17,7 +17,7 @@ RUN python -m pip install --no-cache-dir --no-index --no-compile --find-links wh
     'sigward[cluster,msi,openpgp,roots,second-opinion,signing,valkey]'
 # Remove the parts of dependencies that Sigward never imports. `make image-test` uses every extra in the result.
 # - kubernetes: Sigward uses it to read a kubeconfig. Of the generated API, only kopf imports three models.
-# - cel-expr-python: the extensions that Sigward names are part of its main module. Some wheels contain their build folder.
+# - cel-expr-python: the extensions that Sigward names are part of its main module. Some wheels contain their build directory.
 # - olefile: a module for Python 2, which cannot be compiled.
 RUN site=$(echo /opt/sigward/lib/python3*/site-packages) \
  && rm -r "$site/kubernetes/client/api" "$site/kubernetes/aio/client/api" "$site/cel_expr_python/ext" "$site/olefile/olefile2.py" \
@@ -25,7 +25,7 @@ RUN site=$(echo /opt/sigward/lib/python3*/site-packages) \
  && find "$site/kubernetes/client/models" "$site/kubernetes/aio/client/models" -type f ! -name __init__.py \
     ! -name v1_object_meta.py ! -name v1_owner_reference.py ! -name v1_managed_fields_entry.py -delete
 # Python files are compiled here, because the file system is read-only at run time. The check is by content, because layers do not
-# keep exact file times. The base image has no bytecode for the standard library, so one folder takes both. That part is checked,
+# keep exact file times. The base image has no bytecode for the standard library, so one directory takes both. That part is checked,
 # because a derived image may update Python.
 RUN export PYTHONPYCACHEPREFIX=/opt/sigward/bytecode \
  && /opt/sigward/bin/python -m compileall -q -j 0 --invalidation-mode unchecked-hash /opt/sigward/lib \

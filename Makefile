@@ -96,12 +96,12 @@ conformance: dev ## Run the tests with data of other projects
 conformance-data: dev ## Clone that data into .build/conformance (needs the internet)
 	$(BIN)/python -m tests.conformance.fetch
 
-# `inspection`, `json_models` and `output` are tested through the commands. Without a folder, pytest would start every suite.
+# `inspection`, `json_models` and `output` are tested through the commands. Without a directory, pytest would start every suite.
 TESTED_AS = $(if $(filter inspection json_models output,$(P)),cli,$(P))
 PACKAGE_TESTS = $(if $(wildcard controller/$(P)/__init__.py),$(if $(P),$(wildcard tests/unit/$(TESTED_AS) tests/integration/$(TESTED_AS))))
 
 test-package: dev ## Run the quick tests of one package, failed ones first (P=verify)
-	$(if $(PACKAGE_TESTS),,$(error found no folder of tests for "$(P)": name a package, as in `make test-package P=verify`))
+	$(if $(PACKAGE_TESTS),,$(error found no directory of tests for "$(P)": name a package, as in `make test-package P=verify`))
 	SIGWARD_PATIENCE=$${SIGWARD_PATIENCE:-10} $(PYTEST) $(PARALLEL) -x --ff -m 'not slow' $(PACKAGE_TESTS)
 
 fuzz: dev ## Fuzz each parser for ten minutes (needs Linux on x86-64; options: ARGS=--help)
@@ -128,7 +128,7 @@ contracts: dev
 dockerfile: dev
 	$(BIN)/hadolint Dockerfile
 
-# A Docker client counts only if its engine answers.
+# A Docker client is used only if its engine responds.
 BUILDER ?= $(shell (docker info >/dev/null 2>&1 && echo docker) || command -v podman || command -v buildah)
 IMAGE   ?= sigward:$(shell sed -n 's/^__version__ = "\(.*\)"/\1/p' controller/__init__.py)
 
@@ -202,7 +202,7 @@ e2e-1 e2e-2 e2e-3: dev
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)
 	$(PYTEST) --durations=10 tests/nodes
 
-# The programs are checked before anything is installed. Those of `make tools` count too, where cosign is named cosign3.
+# The programs are checked before anything is installed. Those of `make tools` are accepted too, where cosign is named cosign3.
 cluster: ## Do the quickstart in a new kind cluster (needs Docker, kind, kubectl, Helm and cosign)
 	@absent=; for program in docker kind kubectl helm cosign; do \
 	  command -v $$program >/dev/null || [ -x .build/tools/$$program ] || [ -x .build/tools/$${program}3 ] || absent="$$absent $$program"; \

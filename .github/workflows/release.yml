@@ -126,7 +126,7 @@ jobs:
           subject-digest: ${{ steps.chart.outputs.digest }}
           push-to-registry: true
 
-  # Without a login, as a user would.
+  # Without credentials, as a user would.
   verify:
     needs: [addresses, publish]
     runs-on: ubuntu-24.04

@@ -396,7 +396,7 @@ extraVolumes: []
 # Additional volume mounts of all containers.
 extraVolumeMounts: []
 
-# Additional objects of the release. Each is an object, or a text that is rendered as a template. Helm never deletes
+# Additional objects of the release. Each is an object, or a string that is rendered as a template. Helm never deletes
 # policies that it created together with the resource definitions (docs/guides/operations/installation.md).
 extraObjects: []
 

@@ -1,4 +1,4 @@
-# Images need an SBOM and a scan. Both are judged by a feed of malicious packages and exploited vulnerabilities.
+# Images need an SBOM and a scan. Both are evaluated against a feed of malicious packages and exploited vulnerabilities.
 apiVersion: sigward.dev/v1alpha1
 kind: AdvisoryFeed
 metadata:

@@ -2,7 +2,7 @@
 # `namespace` and the annotation `runbook_url`. Only the operator has the metric sigward_leader.
 #
 # A counter appears with its first failure, which increase() does not count. So an alert about single failures has three parts: the counter has grown, or an
-# earlier scrape of its process lacked it, or its process has just started. A counter that is only new to Prometheus meets none of them (ADR 0095).
+# earlier scrape of its process did not have it, or its process has just started. A counter that is only new to Prometheus meets none of them (ADR 0095).
 # With 70 minutes, an alert stays on if an hourly task fails each time.
 groups:
   - name: sigward.admission

@@ -1,6 +1,6 @@
 {{/*
 Everything that the chart reads from the cluster (ADR 0024). `helm template`, Argo CD and Kustomize read nothing: there, each of these returns an
-empty text.
+empty string.
 */}}
 
 {{/*

@@ -1,7 +1,7 @@
 {{/*
 Where the Pods run, and how soon they leave a dead node (ADR 0041). Each argument is a list of the context and the component.
 
-Only the Pods of one ReplicaSet count: the old ones of a rollout would push all new ones to one node. Before Kubernetes 1.27 a constraint cannot
+Only the Pods of one ReplicaSet are counted: the old ones of a rollout would push all new ones to one node. Before Kubernetes 1.27 a constraint cannot
 say this, but the scheduler's default constraints do, and they apply to Pods without any.
 */}}
 {{- define "sigward.spread" -}}

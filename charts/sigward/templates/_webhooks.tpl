@@ -56,7 +56,7 @@ have their templates in other places, so the expression is always true for them.
 {{- end }}
 
 {{/*
-Returns "yes" if an API group and resource of webhook.customKinds are the kind of an item in settings.imagePaths, otherwise an empty text. The chart
+Returns "yes" if an API group and resource of webhook.customKinds are the kind of an item in settings.imagePaths, otherwise an empty string. The chart
 does not know the plural of a kind, so the last two letters may differ (policy, policies).
 */}}
 {{- define "sigward.covers" -}}

@@ -1,7 +1,7 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $components := list "webhook" -}}
 {{- if .Values.operator.enabled }}{{ $components = append $components "operator" }}{{ end }}
-{{- /* In a namespace that denies all traffic by default, the Job needs the same way to the API server. */}}
+{{- /* In a namespace that denies all traffic by default, the Job needs the same route to the API server. */}}
 {{- if and .Values.networkPolicy.egress (include "sigward.checks" .) }}{{ $components = append $components "check" }}{{ end }}
 {{- range $components }}
 ---

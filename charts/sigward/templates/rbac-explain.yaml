@@ -1,5 +1,5 @@
 {{/*
-What `sigward explain` reads outside of the user's namespace. Aggregated roles cannot grant it: a RoleBinding to `admin` or `view` counts only in its
+What `sigward explain` reads outside of the user's namespace. Aggregated roles cannot grant it: a RoleBinding to `admin` or `view` applies only in its
 namespace.
 */}}
 {{- if or .Values.rbac.aggregate .Values.rbac.explainers }}

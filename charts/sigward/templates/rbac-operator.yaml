@@ -117,7 +117,7 @@ rules:
     verbs: [create]
   {{- end }}
   {{- if eq (include "sigward.openedBy" .) "Operator" }}
-  # To let a first installation start open.
+  # To let a first installation start without enforcing.
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles]
     verbs: [get, bind]

@@ -151,7 +151,7 @@ def test_every_yaml_example_parses_and_every_complete_policy_is_valid() -> None:
 
 
 def test_the_reference_has_the_text_of_each_refusal_of_the_example_policies() -> None:
-    table = text(DOCS / "reference/reason-codes.md").partition("## Texts of refusals")[2].partition("\n## ")[0]
+    table = text(DOCS / "reference/reason-codes.md").partition("## Refusal messages")[2].partition("\n## ")[0]
     phrases = re.findall(r'"([^"]+)"', table)
     messages = [line for line in text(ROOT / "tests/repository/docs/refusals.md").splitlines() if line.startswith("    ")]
     refusals = [line for line in messages if line.startswith("    - it")]  # the others are messages of policies

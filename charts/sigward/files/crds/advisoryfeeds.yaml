@@ -158,7 +158,7 @@ spec:
                         kms:
                           description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                             `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                            and is not trusted while it is disabled. Not in a TrustPolicy.'
+                            and does not count while it is disabled. Not in a TrustPolicy.'
                           type: string
                           minLength: 1
                           maxLength: 2048
@@ -170,8 +170,8 @@ spec:
                           maxLength: 35
                           pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-][0-9]{2}:[0-9]{2})$
                         notAfter:
-                          description: End of the key's use. Signatures with a later proven time are not accepted. Without a proven
-                            time, the current time is compared. By default there is no end.
+                          description: End of the key's use. Signatures with a later proven time are not accepted. Without
+                            a proven time, the current time is compared. By default there is no end.
                           type: string
                           format: date-time
                           maxLength: 35

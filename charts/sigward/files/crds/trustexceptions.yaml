@@ -141,8 +141,8 @@ spec:
                   pattern: ^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$
                 x-kubernetes-list-type: atomic
               expiresAt:
-                description: Time at which the exception expires. At most `limits.exceptionLifetime` (a setting; by default a
-                  week) after the creation of the object, or the exception has no effect.
+                description: Time at which the exception expires. At most `limits.exceptionLifetime` (a setting; by default
+                  a week) after the creation of the object, or the exception has no effect.
                 type: string
                 format: date-time
                 maxLength: 35

@@ -52,7 +52,8 @@ spec:
       description: Time since the creation.
     schema:
       openAPIV3Schema:
-        description: Additional signatures and attestations that images need in this namespace. It can only make the rules stricter.
+        description: Additional signatures and attestations that images need in this namespace. It can only make the rules
+          stricter.
         type: object
         required:
         - spec
@@ -325,8 +326,8 @@ spec:
                   reason: FieldValueForbidden
                   fieldPath: .namespaceSelector
               signatureRepositories:
-                description: Additional repositories that contain signatures and attestations, in addition to the image's own.
-                  By default there are none. Only in a ClusterTrustPolicy. At most 16 entries.
+                description: Additional repositories that contain signatures and attestations, in addition to the image's
+                  own. By default there are none. Only in a ClusterTrustPolicy. At most 16 entries.
                 type: array
                 maxItems: 16
                 items:
@@ -436,20 +437,20 @@ spec:
                           kms:
                             description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                               `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                              and is not trusted while it is disabled. Not in a TrustPolicy.'
+                              and does not count while it is disabled. Not in a TrustPolicy.'
                             type: string
                             minLength: 1
                             maxLength: 2048
                           notBefore:
-                            description: Start of the key's use. Signatures with an earlier proven time are not accepted. Without
-                              a proven time, the current time is compared. By default there is no start.
+                            description: Start of the key's use. Signatures with an earlier proven time are not accepted.
+                              Without a proven time, the current time is compared. By default there is no start.
                             type: string
                             format: date-time
                             maxLength: 35
                             pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-][0-9]{2}:[0-9]{2})$
                           notAfter:
-                            description: End of the key's use. Signatures with a later proven time are not accepted. Without a
-                              proven time, the current time is compared. By default there is no end.
+                            description: End of the key's use. Signatures with a later proven time are not accepted. Without
+                              a proven time, the current time is compared. By default there is no end.
                             type: string
                             format: date-time
                             maxLength: 35
@@ -1140,8 +1141,8 @@ spec:
                           maxLength: 64
                           pattern: ^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$
                         signedName:
-                          description: '`Repository`: a signature is accepted only if it names the image''s repository, after the
-                            setting `remap`. By default only the name in an OpenPGP signature is compared.'
+                          description: '`Repository`: a signature is accepted only if it names the image''s repository, after
+                            the setting `remap`. By default only the name in an OpenPGP signature is compared.'
                           type: string
                           enum:
                           - Repository

@@ -783,7 +783,7 @@ rules:
   - apiGroups: [authorization.k8s.io]
     resources: [localsubjectaccessreviews]
     verbs: [create]
-  # To let a first installation start open.
+  # To let a first installation start without enforcing.
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles]
     verbs: [get, bind]
