@@ -215,7 +215,7 @@ _TILES: Final = (
         "Stale feeds",
         f"{_STALE_FEEDS} or 0 * max(sigward_ready)",
         _NONE_IS_GOOD,
-        "Feeds of advisories that are older than their maxAge, or that a Pod of Sigward does not have.",
+        "Advisory feeds that are older than their maxAge, or that a Pod of Sigward does not have.",
     ),
     _tile(
         "Replicas agree",

@@ -1,7 +1,7 @@
 """Compiles policies and evaluates images with them. The webhook and the operator both have an engine.
 
 The engine connects the long-lived parts: the registry client, the gate with its caches, and the background refresh of
-trusted roots, KMS keys and feeds of advisories. `compile` turns documents into a `Snapshot` of the policies, and `use`
+trusted roots, KMS keys and advisory feeds. `compile` turns documents into a `Snapshot` of the policies, and `use`
 announces that this snapshot is in force. Roots, keys and feeds are compiled into a snapshot, so `recompile_if_roots_changed`
 must be called regularly.
 """

@@ -127,7 +127,7 @@ def unread_placeholder(referenced: ReferencedObject, reason: Reason) -> Referenc
         problem = Reason(Code.KEY_UNAVAILABLE, "may not be read", found=f"no right ({helm_value})")
         problem = problem.noting(Clue.NEEDS_CHART_VALUE, helm_value)
     else:
-        problem = Reason(Code.KEY_UNAVAILABLE, "could not be read yet", found=f"no response of {API_SERVER}")
+        problem = Reason(Code.KEY_UNAVAILABLE, "could not be read yet", found=f"no response from {API_SERVER}")
         problem = problem.noting(Clue.API_SERVER_FAILED)
     return {"data": dict.fromkeys(referenced.keys, problem)}
 

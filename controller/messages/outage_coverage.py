@@ -9,7 +9,7 @@ MORE_ROOM: Final = (
     "or the setting sharedCache.entryBytes or cache.sharedBytes (at most 31Mi), and run kubectl sigward recheck"
 )
 COMPLETE: Final = "if this stays, search the operator's log for errors, and run kubectl sigward recheck"
-NEEDS_FEEDS: Final = "feeds of advisories are not stored: while their registry is down too, onStale decides on a new replica"
+NEEDS_FEEDS: Final = "advisory feeds are not stored: while their registry is down too, onStale decides on a new replica"
 
 
 def summary(coverage: OutageCoverage) -> str:

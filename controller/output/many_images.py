@@ -130,7 +130,7 @@ def _problem_branch(problem: _Problem) -> Branch:
         fields += [Field("image" if count == 1 else "example", report.container_image.image)]
         fields += [Field("why", sentence(each)) for each in in_full(report, [cause])]
     if further := len(examples[_MAX_EXAMPLES:]):
-        fields.append(Field("and", f"{counted(further, 'further text')}, which --show-all shows"))
+        fields.append(Field("and", f"{counted(further, 'more message')}, which --show-all shows"))
     cause, report = examples[0]
     for result in report.policies:
         if result.policy in cause.policies:

@@ -51,7 +51,7 @@ def _problem(response: Response) -> str:
         # From the referrers API, a 405 otherwise means that the registry does not have that API, and so lists nothing.
         code, message = _first_error(response)
         if code == "DENIED" and message.startswith(_READ_ONLY) and not _could_be_echo(_READ_ONLY, response.sent_as.login):
-            return "is in read-only mode, in to which its proxy cache does not respond"
+            return "is in read-only mode, in which its proxy cache does not respond"
     return ""
 
 

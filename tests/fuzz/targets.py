@@ -466,7 +466,7 @@ def misplaced_sbom_seeds() -> list[bytes]:
     return [*(text.encode() for text in _SBOM_TEXTS), *_encoded(*wrapped)]
 
 
-# Feeds of advisories
+# Advisory feeds
 
 _FEED_PURLS: Final = ["pkg:npm/a@1.0.0", "pkg:npm/a", "pkg:pypi/b@2.0rc1", "pkg:golang/c@v0.0.0-20240101000000-0123456789ab"]
 _FEED_PACKAGES: Final = PackageList.of(_FEED_PURLS, [""] * len(_FEED_PURLS), [""] * len(_FEED_PURLS))

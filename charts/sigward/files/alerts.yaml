@@ -127,7 +127,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardshortofprocessor
-          summary: Replica {{ $labels.pod }} lacks CPU time.
+          summary: Replica {{ $labels.pod }} is short of CPU time.
           description: >-
             New images wait, or are denied with the reason Busy. Raise the chart value resources.requests.cpu, or replicaCount if
             the request is a whole core already.
@@ -249,7 +249,7 @@ groups:
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardkmskeystale
           summary: Key {{ $labels.root }} cannot be fetched.
-          description: The last key counts for settings.kms.maxStale, even if it is disabled. A new replica has none.
+          description: The last key is trusted for settings.kms.maxStale, even if it is disabled. A new replica has none.
       - alert: SigwardFeedRefreshFailing
         expr: max by (feed, code) (sigward_advisory_feed_refresh_failing) == 1
         for: 15m
@@ -357,7 +357,7 @@ groups:
           runbook: docs/guides/operations/alerts.md#sigwardworkloadsdenied
           summary: "{{ $value }} workloads cannot start or restart, because Sigward refuses their Pods."
           description: >-
-            {{ range query "max(sigward_blocked_workloads)" }}{{ .Value }} of them already lack Pods. {{ end -}}
+            {{ range query "max(sigward_blocked_workloads)" }}{{ .Value }} of them are already missing Pods. {{ end -}}
             kubectl sigward status --failing lists them with the reasons.
       - alert: SigwardWorkloadsFailing
         expr: max(sigward_failing_workloads) > 0

@@ -1,4 +1,4 @@
-{{/* Whether the Pods need a token for the login at Vault. */}}
+{{/* Whether the Pods need a token for the login to Vault. */}}
 {{- define "sigward.usesVault" -}}
 {{- if and ((.Values.settings.kms).vault) (not ((.Values.settings.kms).vault).tokenFile) }}true{{ end -}}
 {{- end }}

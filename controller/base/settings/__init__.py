@@ -121,7 +121,7 @@ class SharedCacheSettings(SettingsPart):
     username: str = Field(default="", description="User at the server; empty for its default user.")
     password_file: Path | None = Field(default=None, description="File with the password of the user.")
     insecure: bool = Field(default=False, description="Connect without TLS. Entries stay encrypted, the password does not.")
-    ca_file: Path | None = Field(default=None, description="PEM bundle with the server's CA, in place of the system's CAs.")
+    ca_file: Path | None = Field(default=None, description="PEM bundle with the server's CA, instead of the system's CAs.")
     cert_file: Path | None = Field(default=None, description="Client certificate (PEM).")
     cert_key_file: Path | None = Field(default=None, description="Key of the client certificate (PEM).")
     outages: bool = Field(
@@ -173,7 +173,7 @@ class ImagePath(SettingsPart):
         default=None,
         description="JSON pointer to a pod template, an object with `metadata` and `spec`. `*` is every item of a list.",
     )
-    image: str | None = Field(default=None, description="In place of `template`: such a pointer to the name of an image.")
+    image: str | None = Field(default=None, description="Instead of `template`: such a pointer to the name of an image.")
     optional: bool = Field(
         default=False, description="Allow objects that do not have a field on this path. Their Pods are still checked."
     )

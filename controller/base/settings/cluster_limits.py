@@ -60,7 +60,7 @@ class ClusterLimits(SettingsPart):
     )
     pull_secret_bytes: int = Field(default=16 * MIB, description="Total size of cached pull secrets.")
 
-    # Feeds of advisories
+    # Advisory feeds
     feed_refresh: Seconds = Field(
         default=30.0, gt=0, description="Time between two refreshes of an AdvisoryFeed. A failed one is repeated sooner."
     )
@@ -110,7 +110,7 @@ class ClusterLimits(SettingsPart):
     events_per_namespace: int = Field(default=30, description="The same for the Events of a namespace.")
     events_reserved: int = Field(
         default=60,
-        description="Further Events per minute about used exceptions, and again about problems of Sigward itself.",
+        description="Additional Events per minute about used exceptions, and again about problems of Sigward itself.",
     )
     event_series: Seconds = Field(
         default=300.0,

@@ -45,7 +45,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         type=Path,
         default=Path("/"),
         metavar="DIR",
-        help="folder in which absolute paths of keys start (default: /)",
+        help="directory in which absolute paths of keys start (default: /)",
     )
     parser.add_argument(
         "--trust-store",

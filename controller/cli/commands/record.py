@@ -57,7 +57,7 @@ _EXAMPLES: Final = """\
 The directory is an OCI image layout with the manifests, referrers, signatures and attestations of the images, but without
 their layers. Its file record.json holds the lookups, also those that found nothing, the time and the trusted roots.
 With --policy, the images are also evaluated, so that the record has the data that only an evaluation reads, such as the
-revocation status of certificates, public keys in a KMS, and the feeds of advisories that the policies name.
+revocation status of certificates, public keys in a KMS, and the advisory feeds that the policies name.
 
 exit status: 0 recorded, 1 an image does not exist or is invalid, 2 wrong usage or input,
              3 a registry did not respond, and nothing was written
@@ -81,7 +81,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help="record the images of these manifests or lists (- for standard input); may be repeated",
     )
     parser.add_argument(
-        "-o", "--into", type=Path, required=True, metavar="DIR", help="folder for the record; must be new or empty"
+        "-o", "--into", type=Path, required=True, metavar="DIR", help="directory for the record; must be new or empty"
     )
     parser.add_argument(
         "--policy",

@@ -48,7 +48,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         "and no cluster.",
         _EXAMPLES,
     )
-    parser.add_argument("--policies", "--policy", type=Path, metavar="DIR", help="folder with policies; uses no cluster")
+    parser.add_argument("--policies", "--policy", type=Path, metavar="DIR", help="directory with policies; uses no cluster")
     options.add_config(parser)
     group = parser.add_argument_group("cluster (without --policies)")
     options.add_pod_kubeconfig(group)

@@ -55,7 +55,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         type=Path,
         default=TOKENS,
         metavar="DIR",
-        help="folder with the ServiceAccount tokens `sigstore` and `vault` (default: %(default)s)",
+        help="directory with the ServiceAccount tokens `sigstore` and `vault` (default: %(default)s)",
     )
     group.add_argument("--pkcs11-module", type=Path, metavar="FILE", help="PKCS #11 library of the HSM")
     options.add_metrics(parser, _ALL_ADDRESSES, "all addresses")

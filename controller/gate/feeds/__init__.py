@@ -1,1 +1,1 @@
-"""Fetch the signed feeds of advisories, and keep the last good version of each."""
+"""Fetch the signed advisory feeds, and keep the last good version of each."""

@@ -1,4 +1,4 @@
-"""Fetch a feed of advisories from its registry.
+"""Fetch an advisory feed from its registry.
 
     1. Resolve the image, and check that it is an artifact of a feed's type with one file.
     2. Verify a signature of the feed's authority for the digest of that manifest.

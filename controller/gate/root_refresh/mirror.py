@@ -192,7 +192,7 @@ class _Fetcher(FetcherInterface):
                     raise SlowRetrievalError("the refresh took too long")
                 yield chunk
         except urllib3.exceptions.HTTPError as error:
-            raise DownloadError("the result is incomplete") from error
+            raise DownloadError("the response is incomplete") from error
         finally:
             response.close()
 

@@ -83,7 +83,7 @@ class PackageIndex:
                 if response.status == HTTPStatus.NOT_FOUND:
                     raise Refused(Code.NOT_FOUND, f"{self._name} does not have {url.path}")
                 if response.status != HTTPStatus.OK:
-                    raise Undecided(Code.REGISTRY_ERROR, f"{self._name} answered {response.status} for {url.path}")
+                    raise Undecided(Code.REGISTRY_ERROR, f"{self._name} responded with {response.status} for {url.path}")
                 while len(body) <= self._limit and (chunk := await response.content.readany()):
                     body += chunk
         except (ClientError, OSError) as error:

@@ -165,7 +165,7 @@ def invalid_documents(
         Invalid: There is no policy.
     """
     if not any(document.kind in POLICY_KINDS for document in documents):
-        raise Invalid(Code.INVALID_POLICY, "found no policy", expected="at least one (folders below are not read)")
+        raise Invalid(Code.INVALID_POLICY, "found no policy", expected="at least one (directories below are not read)")
     seen: set[tuple[str, str, str]] = set()
     roots = Roots.read(documents, limits, built_in, mirrored)
     for document in documents:

@@ -1,4 +1,4 @@
-"""Compiles the policies of a command with all that they name: trusted roots, keys in a KMS, and feeds of advisories.
+"""Compiles the policies of a command with all that they name: trusted roots, keys in a KMS, and advisory feeds.
 
 Feeds are never cached on disk, so a command uses the feed that the registry currently has.
 """

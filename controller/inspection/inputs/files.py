@@ -119,7 +119,7 @@ def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = 
         expected = "policies in the given files and directories"
         if not kinds:
             raise Invalid(Code.INVALID_POLICY, "found no object to check", expected=expected, found=found)
-        expected += " (folders below them are not read)"
+        expected += " (directories below them are not read)"
         raise Invalid(Code.INVALID_POLICY, "found no policy", expected=expected, found=found)
     if kinds and (unread := find_unread([path for path, _ in documents_by_path])):
         note(f"warning: {describe_unread(unread)}; add --policy for each directory, or move the files")

@@ -91,7 +91,7 @@ class Reverification:
         results_changed: Called after `outages`, or anything in `running` but the accounts, has changed.
         account_changed: Called after `running.accounts` has changed, as it does with every Job.
         warnings: Receive the workloads that begin to fail.
-        refresh_feeds: Refreshes the feeds of advisories, before a round that a user has requested.
+        refresh_feeds: Refreshes the advisory feeds, before a round that a user has requested.
         history: Records the signers of the running images in each namespace; None if that is turned off.
         evidence: Stores the evidence of running images for outages; None if that is turned off.
         clock: POSIX seconds.

@@ -1,4 +1,4 @@
-"""Feeds of advisories: one file that lists affected packages and exploited vulnerabilities.
+"""Advisory feeds: one file that lists affected packages and exploited vulnerabilities.
 
     builder = FeedBuilder(built_at)
     builder.add_record(osv.read_record(document))

@@ -1,4 +1,4 @@
-"""Search a feed of advisories. The file stays compressed in memory, and a search unpacks only the blocks that it needs."""
+"""Search an advisory feed. The file stays compressed in memory, and a search unpacks only the blocks that it needs."""
 
 import hashlib
 import math
@@ -316,7 +316,7 @@ def _read_header(data: bytes) -> tuple[Header, int]:
     if len(data) > layout.MAX_FILE_BYTES:
         raise _too_large(f"at most {layout.MAX_FILE_BYTES} bytes")
     if not data.startswith(layout.MAGIC):
-        raise Refused(Code.MALFORMED, "the file is not a feed of advisories", expected="a file from `sigward advisories`")
+        raise Refused(Code.MALFORMED, "the file is not an advisory feed", expected="a file from `sigward advisories`")
     if len(data) < layout.PREAMBLE.size + layout.CHECKSUM_BYTES:
         raise _damaged("a truncated file")
     _, version, header_bytes = layout.PREAMBLE.unpack_from(data)

@@ -65,7 +65,7 @@ class Key(Part):
         default=None,
         description=(
             "A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`, `azurekms://`, "
-            "`hashivault://` or `openbao://`. Its public key is refreshed in the background, and does not count while it "
+            "`hashivault://` or `openbao://`. Its public key is refreshed in the background, and is not trusted while it "
             "is disabled. Not in a TrustPolicy."
         ),
     )
@@ -185,7 +185,7 @@ class X509(Part):
         min_length=1,
         max_length=32,
         description=(
-            "In place of `identities`: ARNs of trusted signing profiles of AWS Signer, or of their versions. "
+            "Instead of `identities`: ARNs of trusted signing profiles of AWS Signer, or of their versions. "
             "`stores.signingAuthority` must have the root certificate of AWS Signer. The revocation check asks AWS Signer, "
             "with Sigward's AWS identity. Not in a TrustPolicy."
         ),

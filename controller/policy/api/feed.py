@@ -39,7 +39,7 @@ class IgnoredAdvisory(Part):
     """An entry of the feed that does not count for a limited time."""
 
     id: Short = Field(description="Identifier of the advisory or one of its aliases, such as `MAL-2026-1234` or a CVE.")
-    until: Time = Field(description="Time from which the entry counts again.")
+    until: Time = Field(description="Time from which the entry applies again.")
     reason: Text = Field(description="Reason for the entry, for readers of the resource.")
 
 

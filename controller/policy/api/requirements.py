@@ -34,7 +34,7 @@ from controller.policy.api.field_types import (
 )
 
 _OF_DESCRIPTION = (
-    "Names of the authorities that count. Required if the policy has several authorities; the default is the only one."
+    "Names of the authorities to accept. Required if the policy has several authorities; the default is the only one."
 )
 Of = Annotated[tuple[Name, ...], Field(min_length=1, max_length=64, description=_OF_DESCRIPTION)]
 _STORED_AS_DESCRIPTION = (
@@ -47,7 +47,7 @@ StoredAsList = Annotated[tuple[StoredAs, ...], Field(min_length=1, max_length=3,
 class Validation(Part):
     """A CEL expression that must be true."""
 
-    expression: ExpressionText = Field(description="CEL expression that must be true. An error counts as false.")
+    expression: ExpressionText = Field(description="CEL expression that must be true. An error is treated as false.")
     message: Text | None = Field(default=None, description="Text for the refusal if the expression is not true.")
 
 
@@ -71,7 +71,7 @@ class Signature(Part):
     min_age: Age | None = Field(
         default=None,
         description=(
-            "Minimum age of each signature that counts, from its proven signing time. At most 87600h. By default the age "
+            "Minimum age of each accepted signature, from its proven signing time. At most 87600h. By default the age "
             "does not matter."
         ),
     )
@@ -85,7 +85,7 @@ class Signature(Part):
     validations: Annotated[tuple[Validation, ...], Field(max_length=16)] | None = Field(
         default=None,
         description=(
-            "CEL expressions that must all be true for a signature to count. They can use `signer` and the variables of "
+            "CEL expressions that must all be true for a signature to be accepted. They can use `signer` and the variables of "
             "`matchConditions`. Not in a Signer."
         ),
     )
@@ -260,7 +260,7 @@ class IgnoredVulnerability(Part):
     """A vulnerability that does not count for a limited time."""
 
     id: Short = Field(description="Identifier of the vulnerability, such as a CVE or GHSA.")
-    until: Time = Field(description="Time from which the vulnerability counts again.")
+    until: Time = Field(description="Time from which the vulnerability blocks again.")
     reason: Text = Field(description="Reason for the entry, for readers of the policy.")
 
 
@@ -278,20 +278,20 @@ class Vex(Part):
 
 
 class Vulnerabilities(Part):
-    """An authority must have attested a vulnerability scan without findings that count."""
+    """An authority must have attested a vulnerability scan without blocking findings."""
 
     of: Of | None = Field(default=None, description=_OF_DESCRIPTION)
     stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS_DESCRIPTION)
     fail_on: Severity = Field(
         default=Severity.HIGH,
-        description="Lowest severity that counts. A finding with an unknown severity always counts.",
+        description="Lowest severity that blocks. A finding with an unknown severity always blocks.",
     )
-    only_fixable: Flag = Field(default=False, description="Count only vulnerabilities that have a fix.")
+    only_fixable: Flag = Field(default=False, description="Block only vulnerabilities that have a fix.")
     advisories: tuple[ObjectName, ...] = Field(
         default=(),
         max_length=8,
         description=(
-            "Names of AdvisoryFeeds. A vulnerability that one of them lists as exploited counts, whatever `failOn`, "
+            "Names of AdvisoryFeeds. A vulnerability that one of them lists as exploited blocks, whatever `failOn`, "
             "`onlyFixable` and `grace` say."
         ),
     )
@@ -299,7 +299,7 @@ class Vulnerabilities(Part):
         default=None,
         description=(
             "Time after its publication for which a vulnerability only causes a warning, by the date in the scan. Without "
-            "a date, or with one in the future, it counts at once. By default there is no such time."
+            "a date, or with one in the future, it blocks at once. By default there is no such time."
         ),
     )
     ignore: tuple[IgnoredVulnerability, ...] = Field(
@@ -381,7 +381,7 @@ class Requirement(Part):
         default=None, description="The image must have SLSA provenance with an accepted builder and source."
     )
     vulnerabilities: Vulnerabilities | None = Field(
-        default=None, description="The image must have a vulnerability scan without findings that count."
+        default=None, description="The image must have a vulnerability scan without blocking findings."
     )
     config: ConfigRequirement | None = Field(
         default=None, description="The labels, user and creation time of the image must meet the rules, on every platform."

@@ -164,7 +164,7 @@ class NamespaceMode(Part):
     namespaces: tuple[Name, ...] = Field(
         min_length=1, max_length=1024, description="Exact names of namespaces. A name may occur only once in the policy."
     )
-    mode: Mode = Field(description="Mode in these namespaces, in place of the policy's `mode`.")
+    mode: Mode = Field(description="Mode in these namespaces, instead of the policy's `mode`.")
 
 
 class Spec(Part):

@@ -115,7 +115,7 @@ class SignerSpec(Part):
     )
     approval_lifetime: Age | None = Field(
         default=None,
-        description="Time for which an approval counts: from its proven time if it is keyless, otherwise from the request. "
+        description="Time for which an approval is valid: from its proven time if it is keyless, otherwise from the request. "
         "The default is 168h.",
     )
     key: SignerKey = Field(description="The signing key.")
@@ -178,7 +178,7 @@ class SigningRequestStatus(Part):
     policy_version: str | None = Field(default=None, description="Version of the Signer that applies.")
     expires_at: str | None = Field(default=None, description="Time at which the request expires.")
     command: str | None = Field(default=None, description="Command that approves the request.")
-    approvals: tuple[Approval, ...] = Field(default=(), description="Approvals that count.")
+    approvals: tuple[Approval, ...] = Field(default=(), description="Accepted approvals.")
     ignored: tuple[IgnoredApproval, ...] | None = Field(default=None, description="Signatures that are not accepted.")
     missing: tuple[str, ...] = Field(default=(), description="Requirements that do not pass yet.")
     reminded_at: str | None = Field(default=None, description="Time of the reminder before the expiry.")

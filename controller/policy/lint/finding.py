@@ -214,7 +214,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "trust-ends-soon": LintRule(
             _WARNING,
-            "a key or certificate expires soon, and then only signatures with an earlier proven time count",
+            "a key or certificate expires soon, and then only signatures with an earlier proven time are accepted",
             "add the next key, and replace the images that depend on this one: sigward verify --running --without-key FILE",
         ),
         "any-subject": LintRule(
@@ -251,7 +251,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "nobodys-identity": LintRule(
             _ERROR,
-            "no certificate has this issuer or subject, because the whole value must match, so no signature counts",
+            "no certificate has this issuer or subject, because the whole value must match, so no signature is accepted",
             "write the whole subject, also in a regex (https://github.com/acme/.*@refs/heads/main), and the issuer without "
             "/ at the end",
         ),
@@ -267,8 +267,8 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "aws-signer-by-subject": LintRule(
             _ERROR,
-            "all customers of AWS Signer have this subject, and their signatures never count by it",
-            "name your signing profiles in x509.signingProfiles, in place of identities",
+            "all customers of AWS Signer have this subject, and their signatures are never accepted by it",
+            "name your signing profiles in x509.signingProfiles, instead of identities",
         ),
         "kms-key-may-change": LintRule(
             _WARNING,
@@ -388,7 +388,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "same-requirement": LintRule(_WARNING, "two requirements are the same, so one has no effect", "remove one of them"),
         "ignore-ended": LintRule(
             _WARNING,
-            "the time in until is over, so the vulnerability or advisory counts again",
+            "the time in until has passed, so the vulnerability or advisory applies again",
             "remove the entry, or set a later time",
         ),
         "min-age-never-proved": LintRule(
@@ -398,7 +398,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "name-often-unsigned": LintRule(
             _INFO,
-            "signatures of notation, and those of cosign 3 by default, contain no name and do not count",
+            "signatures of notation, and those of cosign 3 by default, contain no name and are not accepted",
             "sign with cosign 2, or with cosign 3 and --new-bundle-format=false --use-signing-config=false",
         ),
         "config-without-signature": LintRule(

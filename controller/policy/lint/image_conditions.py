@@ -127,7 +127,7 @@ def _find_user_expressions(policy: LintedPolicy) -> dict[str, CompiledExpression
 
 
 def _accepts(expressions: Sequence[CompiledExpression], user: str, limits: Limits) -> bool:
-    """Whether all expressions are true for an image with this user. An error counts as false."""
+    """Whether all expressions are true for an image with this user. An error is treated as false."""
     # Tenants write policies, so linting in a cluster has a limit of work. Count these trials against it.
     work.spend(_STEPS_PER_TRIAL * len(expressions))
     try:

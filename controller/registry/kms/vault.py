@@ -100,7 +100,7 @@ async def _log_in(server: _VaultServer, settings: VaultSettings, service_account
         f"auth/{settings.auth_mount}/login", body={"role": settings.role, "jwt": service_account_token}
     )
     advice = f"the role {settings.role} in auth/{settings.auth_mount}, for Sigward's ServiceAccounts and the audience vault"
-    return secret(json.loads(check(response, advice, "login at Vault"))["auth"]["client_token"])
+    return secret(json.loads(check(response, advice, "login to Vault"))["auth"]["client_token"])
 
 
 async def _fetch_key(name: KmsKeyName, server: _VaultServer, mount: str, token: str, max_bytes: int) -> KmsAnswer:

@@ -70,7 +70,7 @@ class RecordedRequest(Struct, frozen=True):
 
     def __str__(self) -> str:
         target = f"{self.path}?{self.query}" if self.query else self.path
-        return f"{self.method} {target} -> {self.status or 'no answer'}"
+        return f"{self.method} {target} -> {self.status or 'no response'}"
 
 
 class RequestLog:

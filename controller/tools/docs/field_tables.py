@@ -30,7 +30,7 @@ from controller.tools.docs.examples import EXCEPTION, FEED, POLICY, ROOT
 HEADING: Final = "## Fields of a policy"
 SETTINGS_HEADING: Final = "## Every key"
 LIMITS_HEADING: Final = "## Every limit"
-_TYPE_NAMES: Final = {str: "text", int: "number", float: "duration", bool: "true or false", datetime: "time", Path: "path"}
+_TYPE_NAMES: Final = {str: "string", int: "number", float: "duration", bool: "true or false", datetime: "time", Path: "path"}
 
 
 class Row(Struct, frozen=True):

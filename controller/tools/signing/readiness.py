@@ -29,7 +29,7 @@ from controller.verify.authorities.unavailable import DisabledAuthority
 _LISTING_INTERVAL: Final = 5.0
 """Seconds between two searches for new and changed Signers."""
 _RECHECK_INTERVAL: Final = 600.0
-"""Seconds after which a ready Signer is checked again. Each check is a login at Vault or the HSM."""
+"""Seconds after which a ready Signer is checked again. Each check is a login to Vault or the HSM."""
 _AT_ONCE: Final = 0.0
 """A monotonic time that is always in the past."""
 _CAN_SIGN: Final = "CanSign"

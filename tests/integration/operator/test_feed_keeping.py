@@ -186,7 +186,7 @@ async def test_a_bad_feed_changes_nothing_and_status_and_metrics_say_why(site: S
     # Several bad feeds have the same code, so wait for the message of the last one.
     await until(lambda: "found application/vnd.oci.image" in condition(site.api, FEEDS, "daily", "Refreshed")["message"])
     done = await sigward("status", "--kubeconfig", site.api.kubeconfig(site.folder / "user"))
-    for text in ("Feeds of advisories: 1", "entries: 1", "the last good feed stays in use", ARTIFACT_TYPE):
+    for text in ("Advisory feeds: 1", "entries: 1", "the last good feed stays in use", ARTIFACT_TYPE):
         assert text in " ".join(done.out.split())
 
     newer = push_feed(site.registry, naming("b"))

@@ -112,7 +112,7 @@ async def test_a_refusal_names_the_feed_that_the_stored_evidence_lacks(site: Ins
     site.fail()
     site.settings = site.settings.model_copy(update={"roots": site.settings.roots.model_copy(update={"start_wait": 0.1})})
     async with site.replica() as replica:
-        assert "needs a feed of advisories" in (await replica.validate(review(pod(str(site.image.pinned))))).message
+        assert "needs an advisory feed" in (await replica.validate(review(pod(str(site.image.pinned))))).message
 
 
 async def test_stored_payloads_are_freed_without_a_garbage_collection(site: Installation) -> None:

@@ -1,4 +1,4 @@
-"""Feeds of advisories in a registry, and the AdvisoryFeeds that name them."""
+"""Advisory feeds in a registry, and the AdvisoryFeeds that name them."""
 
 import json
 import time

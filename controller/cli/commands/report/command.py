@@ -30,8 +30,9 @@ _EXAMPLES: Final = """\
 
 exit status: 0 the report is complete, whatever it shows
              2 wrong usage or input
-             3 the cluster does not respond, workloads are undecided or missing, or their policies or exceptions were not read
-"""  # noqa: E501 - one line of the help
+             3 the cluster does not respond, workloads are undecided or missing,
+               or their policies or exceptions were not read
+"""
 
 
 def configure(parser: argparse.ArgumentParser) -> None:

@@ -34,7 +34,7 @@ _EXAMPLES: Final = """\
 The first lines say whether anything is wrong, and what to do. Then the output has:
   - all workloads by state, and what was left out
   - each policy with its mode, and how many running images pass and fail
-  - trusted roots, exceptions, and feeds of advisories with their build times
+  - trusted roots, exceptions, and advisory feeds with their build times
   - each revoked key, with the authorities that list it
   - the replicas, and why any is missing or not ready; the leading operator; when the webhook's certificate expires
   - whether the API server reaches the webhook and trusts it, by a dry run

@@ -23,7 +23,7 @@ _KINDS: Final = {
     "TrustPolicy": "Policies of namespaces",
     "TrustRoot": "Trusted roots",
     "TrustException": "Exceptions",
-    "AdvisoryFeed": "Feeds of advisories",
+    "AdvisoryFeed": "Advisory feeds",
 }
 
 

@@ -406,9 +406,7 @@ class _Evaluation:
                 report, earlier_problem="Sigward was too busy to read the earlier evidence, try again in a moment"
             )
         elif self._known.earlier_lacks_feed:
-            report = replace(
-                report, earlier_problem="the earlier evidence needs a feed of advisories that is missing or stale"
-            )
+            report = replace(report, earlier_problem="the earlier evidence needs an advisory feed that is missing or stale")
         if facts := [each.mirrors for case in cases for each in case.view.evidence.values() if each.mirrors]:
             if all(case.view.earlier_from or case.result.is_undecided for case in cases):  # the mirrors have not sufficed
                 facts = [MirrorFacts(rejecting=each.rejecting) for each in facts]

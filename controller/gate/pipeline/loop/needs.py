@@ -126,7 +126,7 @@ class Known(Struct):
         queued: The overdue needs that wait in Sigward's own queues.
         is_half_time: Whether half of the time has passed.
         is_earlier_late: Whether the time ran out before the earlier evidence was read and verified.
-        earlier_lacks_feed: Whether the earlier evidence of a policy is undecided without a feed of advisories.
+        earlier_lacks_feed: Whether the earlier evidence of a policy is undecided without an advisory feed.
         is_down: Whether a registry is down, by a ping or by the lookup of the tag.
         results: The results of the verification, by the ID of the piece and the digest to which it is attached.
         config_results: The results of the rules for configurations.
