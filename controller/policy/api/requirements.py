@@ -85,8 +85,8 @@ class Signature(Part):
     validations: Annotated[tuple[Validation, ...], Field(max_length=16)] | None = Field(
         default=None,
         description=(
-            "CEL expressions that must all be true for a signature to be accepted. They can use `signer` and the variables of "
-            "`matchConditions`. Not in a Signer."
+            "CEL expressions that must all be true for a signature to be accepted. They can use `signer` and the "
+            "variables of `matchConditions`. Not in a Signer."
         ),
     )
 

@@ -115,7 +115,7 @@ class SignerSpec(Part):
     )
     approval_lifetime: Age | None = Field(
         default=None,
-        description="Time for which an approval is valid: from its proven time if it is keyless, otherwise from the request. "
+        description="How long an approval is valid: from its proven time if it is keyless, otherwise from the request. "
         "The default is 168h.",
     )
     key: SignerKey = Field(description="The signing key.")

@@ -171,7 +171,7 @@ def _nested_model(annotation: Any) -> type[BaseModel] | None:
 
 
 def _describe_type(annotation: Any) -> str:
-    """Return the type of a field in words, such as `list of text`."""
+    """Return the type of a field in words, such as `list of string`."""
     arguments = [argument for argument in get_args(annotation) if argument not in {type(None), Ellipsis}]
     origin = get_origin(annotation)
     if origin in {Union, UnionType}:

@@ -71,7 +71,7 @@ def test_every_field_has_a_type_and_a_description() -> None:
     assert by_path["require[].onMissing"].type == "Deny, Warn, Ignore"
     assert by_path["authorities[].keys[].pem"].type == "text"
     assert by_path["mode"].default == "Enforce"
-    assert by_path["signatureRepositories"].type == "list of text"
+    assert by_path["signatureRepositories"].type == "list of string"
 
 
 def test_the_examples_of_the_reference_are_valid() -> None:
