@@ -117,7 +117,7 @@ def test_the_fingerprint_changes_only_with_the_content() -> None:
         (("certificateAuthorities", 0, "certChain"), {"certificates": []}, "certChain is empty"),
         (("certificateAuthorities", 0, "certChain"), None, "must be an object"),
         (("certificateAuthorities", 0, "certChain"), certificates(b"x"), "cannot be read"),
-        (("certificateAuthorities", 0, "certChain"), certificates(SIGSTORE.tsa.signer.der), "no authority's"),
+        (("certificateAuthorities", 0, "certChain"), certificates(SIGSTORE.tsa.signer.der), "not an authority's"),
         (
             ("certificateAuthorities", 0, "certChain"),
             certificates(SIGSTORE.ca.root.der, SIGSTORE.ca.intermediate.der),

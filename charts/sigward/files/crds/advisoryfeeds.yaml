@@ -158,7 +158,7 @@ spec:
                         kms:
                           description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                             `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                            and does not count while it is disabled. Not in a TrustPolicy.'
+                            and is not trusted while it is disabled. Not in a TrustPolicy.'
                           type: string
                           minLength: 1
                           maxLength: 2048
@@ -601,7 +601,7 @@ spec:
                           pattern: ^[^\x00-\x08\x0b-\x1f\x7f]*$
                         x-kubernetes-list-type: atomic
                       signingProfiles:
-                        description: 'In place of `identities`: ARNs of trusted signing profiles of AWS Signer, or of their
+                        description: 'Instead of `identities`: ARNs of trusted signing profiles of AWS Signer, or of their
                           versions. `stores.signingAuthority` must have the root certificate of AWS Signer. The revocation
                           check asks AWS Signer, with Sigward''s AWS identity. Not in a TrustPolicy. At most 32 entries.'
                         type: array
@@ -710,7 +710,7 @@ spec:
                       maxLength: 253
                       pattern: ^[^\x00-\x1f\x7f]*$
                     until:
-                      description: Time from which the entry counts again.
+                      description: Time from which the entry applies again.
                       type: string
                       format: date-time
                       maxLength: 35

@@ -106,7 +106,7 @@ spec:
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       x-kubernetes-list-type: atomic
                     mode:
-                      description: Mode in these namespaces, in place of the policy's `mode`.
+                      description: Mode in these namespaces, instead of the policy's `mode`.
                       type: string
                       enum:
                       - Enforce
@@ -437,7 +437,7 @@ spec:
                           kms:
                             description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
                               `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
-                              and does not count while it is disabled. Not in a TrustPolicy.'
+                              and is not trusted while it is disabled. Not in a TrustPolicy.'
                             type: string
                             minLength: 1
                             maxLength: 2048
@@ -860,7 +860,7 @@ spec:
                             pattern: ^[^\x00-\x08\x0b-\x1f\x7f]*$
                           x-kubernetes-list-type: atomic
                         signingProfiles:
-                          description: 'In place of `identities`: ARNs of trusted signing profiles of AWS Signer, or of their
+                          description: 'Instead of `identities`: ARNs of trusted signing profiles of AWS Signer, or of their
                             versions. `stores.signingAuthority` must have the root certificate of AWS Signer. The revocation
                             check asks AWS Signer, with Sigward''s AWS identity. Not in a TrustPolicy. At most 32 entries.'
                           type: array
@@ -1090,7 +1090,7 @@ spec:
                           maximum: 64
                           default: 1
                         of:
-                          description: Names of the authorities that count. Required if the policy has several authorities;
+                          description: Names of the authorities to accept. Required if the policy has several authorities;
                             the default is the only one. At most 64 entries.
                           type: array
                           minItems: 1
@@ -1134,7 +1134,7 @@ spec:
                             message: keys match ^[^\x00-\x1f\x7f]*$
                             reason: FieldValueInvalid
                         minAge:
-                          description: Minimum age of each signature that counts, from its proven signing time. At most 87600h.
+                          description: Minimum age of each accepted signature, from its proven signing time. At most 87600h.
                             By default the age does not matter.
                           type: string
                           minLength: 2
@@ -1148,8 +1148,8 @@ spec:
                           - Repository
                           maxLength: 10
                         validations:
-                          description: CEL expressions that must all be true for a signature to count. They can use `signer`
-                            and the variables of `matchConditions`. Not in a Signer. At most 16 entries.
+                          description: CEL expressions that must all be true for a signature to be accepted. They can use
+                            `signer` and the variables of `matchConditions`. Not in a Signer. At most 16 entries.
                           type: array
                           maxItems: 16
                           items:
@@ -1159,7 +1159,7 @@ spec:
                             - expression
                             properties:
                               expression:
-                                description: CEL expression that must be true. An error counts as false.
+                                description: CEL expression that must be true. An error is treated as false.
                                 type: string
                                 minLength: 1
                                 maxLength: 4096
@@ -1195,7 +1195,7 @@ spec:
                           minLength: 1
                           maxLength: 2048
                         of:
-                          description: Names of the authorities that count. Required if the policy has several authorities;
+                          description: Names of the authorities to accept. Required if the policy has several authorities;
                             the default is the only one. At most 64 entries.
                           type: array
                           minItems: 1
@@ -1251,7 +1251,7 @@ spec:
                             - expression
                             properties:
                               expression:
-                                description: CEL expression that must be true. An error counts as false.
+                                description: CEL expression that must be true. An error is treated as false.
                                 type: string
                                 minLength: 1
                                 maxLength: 4096
@@ -1269,7 +1269,7 @@ spec:
                       type: object
                       properties:
                         of:
-                          description: Names of the authorities that count. Required if the policy has several authorities;
+                          description: Names of the authorities to accept. Required if the policy has several authorities;
                             the default is the only one. At most 64 entries.
                           type: array
                           minItems: 1
@@ -1434,7 +1434,7 @@ spec:
                       - builders
                       properties:
                         of:
-                          description: Names of the authorities that count. Required if the policy has several authorities;
+                          description: Names of the authorities to accept. Required if the policy has several authorities;
                             the default is the only one. At most 64 entries.
                           type: array
                           minItems: 1
@@ -1511,11 +1511,11 @@ spec:
                           maximum: 3
                       x-kubernetes-preserve-unknown-fields: true
                     vulnerabilities:
-                      description: The image must have a vulnerability scan without findings that count.
+                      description: The image must have a vulnerability scan without blocking findings.
                       type: object
                       properties:
                         of:
-                          description: Names of the authorities that count. Required if the policy has several authorities;
+                          description: Names of the authorities to accept. Required if the policy has several authorities;
                             the default is the only one. At most 64 entries.
                           type: array
                           minItems: 1
@@ -1543,7 +1543,7 @@ spec:
                             maxLength: 14
                           x-kubernetes-list-type: atomic
                         failOn:
-                          description: Lowest severity that counts. A finding with an unknown severity always counts.
+                          description: Lowest severity that blocks. A finding with an unknown severity always blocks.
                           type: string
                           enum:
                           - Low
@@ -1553,11 +1553,11 @@ spec:
                           maxLength: 8
                           default: High
                         onlyFixable:
-                          description: Count only vulnerabilities that have a fix.
+                          description: Block only vulnerabilities that have a fix.
                           type: boolean
                           default: false
                         advisories:
-                          description: Names of AdvisoryFeeds. A vulnerability that one of them lists as exploited counts,
+                          description: Names of AdvisoryFeeds. A vulnerability that one of them lists as exploited blocks,
                             whatever `failOn`, `onlyFixable` and `grace` say. At most 8 entries.
                           type: array
                           maxItems: 8
@@ -1569,7 +1569,7 @@ spec:
                           x-kubernetes-list-type: atomic
                         grace:
                           description: Time after its publication for which a vulnerability only causes a warning, by the
-                            date in the scan. Without a date, or with one in the future, it counts at once. By default there
+                            date in the scan. Without a date, or with one in the future, it blocks at once. By default there
                             is no such time.
                           type: string
                           minLength: 2
@@ -1594,7 +1594,7 @@ spec:
                                 maxLength: 253
                                 pattern: ^[^\x00-\x1f\x7f]*$
                               until:
-                                description: Time from which the vulnerability counts again.
+                                description: Time from which the vulnerability blocks again.
                                 type: string
                                 format: date-time
                                 maxLength: 35
@@ -1667,7 +1667,7 @@ spec:
                             - expression
                             properties:
                               expression:
-                                description: CEL expression that must be true. An error counts as false.
+                                description: CEL expression that must be true. An error is treated as false.
                                 type: string
                                 minLength: 1
                                 maxLength: 4096

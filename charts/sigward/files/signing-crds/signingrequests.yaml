@@ -138,7 +138,7 @@ spec:
                 description: Command that approves the request.
                 type: string
               approvals:
-                description: Approvals that count.
+                description: Accepted approvals.
                 type: array
                 items:
                   description: A signature that counts for the request.
