@@ -109,7 +109,7 @@ async def test_a_cause_with_several_texts_has_its_advice_once(world: QuickstartC
     shown = (await sigward("verify", "-f", manifests, *flags)).out
     assert 'Problem 1, in 11 images: policy corp, requirement "bill": PackageDenied' in shown, shown
     assert [number for number in range(11) if f"evil 1.0.{number}" in shown] == [0, 1, 2]
-    assert "8 additional texts" in shown
+    assert "8 more messages" in shown
     assert (shown.count("Problem"), shown.count("Ask the platform team"), "Allowed" in shown) == (1, 1, False)
 
 

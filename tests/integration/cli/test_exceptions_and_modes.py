@@ -164,7 +164,7 @@ async def test_an_exception_for_an_unread_image_says_so_and_lifts_no_rule_on_tri
     file = write(tmp_path / "corp.yaml", corp(host), corp(host, name="trial", mode="Audit"))
     printed = await sigward("verify", image.pinned, "-n", "shop", "--policy", file, "--insecure-registry", host, *PRINT)
     assert yaml.safe_load(printed.out)["spec"]["policies"] == ["corp"]
-    assert ("lifts its requirements unread" in printed.err, "still be refused" in printed.err) == (True, True)
+    assert ("waives its requirements unread" in printed.err, "still be refused" in printed.err) == (True, True)
 
 
 async def test_the_report_does_not_advise_to_enforce_a_revoked_key(tmp_path: Path, registry: EmbeddedRegistry) -> None:

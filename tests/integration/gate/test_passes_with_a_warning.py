@@ -115,5 +115,5 @@ async def test_a_signature_that_ends_with_its_certificate_gets_a_warning(
     assert report.verdict is verdict
     if verdict is Verdict.WARN:
         warnings = " ".join(build_response([report]).warnings)
-        assert f"counts only until {written(T0 + 600)}" in warnings
+        assert f"is valid only until {written(T0 + 600)}" in warnings
         assert "a timestamped signature" in warnings
