@@ -165,4 +165,4 @@ async def test_a_command_says_that_it_may_not_list_the_feeds(
     assert (await sigward(*explain)).code == 0
     api.faults[FEEDS] = 403
     done = await sigward(*explain)
-    assert (done.code, f"this could not be read: {FEEDS}" in done.err) == (3, True)
+    assert (done.code, f"this could not be read: {FEEDS}" in " ".join(done.out.split())) == (3, True)
