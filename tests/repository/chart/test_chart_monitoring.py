@@ -84,7 +84,7 @@ def test_each_alert_links_to_an_entry_with_its_severity_and_its_wait() -> None:
     assert list(entries()) == [rule["alert"] for rule in alerts()]
     for rule in alerts():
         assert rule["annotations"]["runbook"] == f"{PAGE}#{rule['alert'].lower()}"
-        wait = f"after {rule['for'].removesuffix('m')} min" if "for" in rule else "at once"
+        wait = f"after {rule['for'].removesuffix('m')} min" if "for" in rule else "immediately"
         assert entries()[rule["alert"]].startswith(f"\n*{rule['labels']['severity'].capitalize()}, {wait}.*"), rule["alert"]
 
 

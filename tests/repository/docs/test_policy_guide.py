@@ -69,7 +69,7 @@ def test_every_field_has_a_type_and_a_description() -> None:
     assert all(row.type and row.description.endswith(".") for row in rows)
     by_path = {row.path: row for row in rows}
     assert by_path["require[].onMissing"].type == "Deny, Warn, Ignore"
-    assert by_path["authorities[].keys[].pem"].type == "text"
+    assert by_path["authorities[].keys[].pem"].type == "string"
     assert by_path["mode"].default == "Enforce"
     assert by_path["signatureRepositories"].type == "list of string"
 
