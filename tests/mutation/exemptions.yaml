@@ -134,7 +134,22 @@ controller/verify/transparency/sct.py:
     checks: ["sct.entry_type is not LogEntryType.PRE_CERTIFICATE"]
     reason: "`cryptography` gives this type to every SCT in a certificate, and the signed bytes contain it as a constant."
 
+controller/policy/predicates/image_config.py:
+  - function: _with_remedy
+    checks:
+      - not changes
+      - "'config.created' in variables and config.created and (config.created.nanoseconds < _FIXED_TIMES_END * SECOND)"
+    reason: They only choose the advice for a rule that has failed.
 controller/policy/predicates/sbom/check.py:
+  - function: SbomRule._with_packages
+    checks: [refusal]
+    reason: It only adds the names of packages to a warning.
+  - function: _only_lacks_license
+    checks: [not evaluation.lists.allow]
+    reason: It only chooses the cause for a package that is refused in any case.
+  - function: read_sbom
+    checks: [cyclonedx.check()]
+    reason: It only chooses the message. `components` refuses a document that has neither `bomFormat` nor `spdxVersion`.
   - function: components
     checks: ["'bomFormat' in sbom and 'spdxVersion' in sbom"]
     reason: "`_check_format` has refused a document with the field of the other format."
@@ -204,3 +219,11 @@ controller/gate/admission/mirror_pods.py:
   - function: creates_mirror_pod
     checks: ["review.object is None"]
     reason: None does not match the pattern of a mirror Pod below.
+controller/gate/decision/requirements.py:
+  - function: _evaluate_digests
+    checks: ["set(map(str, rule.digests)) == {NO_IMAGE_DIGEST}"]
+    reason: It only chooses the message. The requirement fails in any case.
+controller/gate/decision/signature_conditions.py:
+  - function: age_reason
+    checks: [is_openpgp]
+    reason: It only chooses the advice for a requirement that has failed.
