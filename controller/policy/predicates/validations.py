@@ -36,7 +36,8 @@ from controller.policy.cel.variables import ADMISSION_CONTEXT, IMAGE
 from controller.policy.predicates.fields import is_wrapped
 from controller.policy.predicates.markers import is_about_age
 
-_VIOLATED: Final = "the statement violates a rule of the policy"
+_VIOLATED: Final = "the document violates a rule of the policy"
+_NOT_EVALUATED: Final = "a rule of the policy could not be evaluated"
 _MAX_EXPRESSION_LENGTH: Final = 120
 """Characters of an expression in a message."""
 _MAX_CLAIM_LENGTH: Final = 200
@@ -288,10 +289,10 @@ def check_rule(
         # A missing field may be the request's and not the document's. A rule's own message says more in any case.
         keeps_field = not rule.message and rule.expression.variables.isdisjoint(ADMISSION_CONTEXT)
         clues = tuple(each for each in reason.clues if keeps_field or each[0] is not Clue.MISSING_FIELD)
+        message = _NOT_EVALUATED if message == _VIOLATED else message
         return Reason(reason.code, message, expected=expression, found=cause, clues=clues)
     except Exception as error:  # noqa: BLE001 - a rule that cannot be evaluated is violated (CVE-2026-44310)
-        message = "a rule of the policy could not be evaluated"
-        return Reason(Code.INTERNAL, message, expected=expression, found=type(error).__name__)
+        return Reason(Code.INTERNAL, _NOT_EVALUATED, expected=expression, found=type(error).__name__)
     violation = Reason(Code.VALIDATION_FAILED, message, expected=expression, found="false")
     if message == _VIOLATED:
         violation = violation.noting(Clue.RULE_WITHOUT_MESSAGE)
@@ -311,7 +312,7 @@ def _check_rule_in_wrapper(
     # A rule that reads more than `Data` and `Timestamp` fails if `Data` is not the JSON object that the rule needs.
     # Unreadable content must not look like a document without fields: `!has(predicate.findings)` would pass.
     if not reads_only_wrapper and _is_unreadable(data, rule):
-        message = rule.message or "the JSON in the statement's Data cannot be read"
+        message = rule.message or "the JSON in its field Data cannot be read"
         return Reason(Code.EXPRESSION_FAILED, message, "one JSON object in UTF-8 without repeated names", "other text")
     content = data if isinstance(data, dict) else {}
     predicate = {**content, **values["predicate"]}
