@@ -255,7 +255,8 @@ class X509Authority:
             depends_on=depends_on,
             signed_at=result.signed_at,
             valid_until=until,
-            warnings=tuple(warnings),
+            # A warning follows "it passed, although", and the message of a refusal may be any phrase.
+            warnings=tuple(replace(each, message=f"a check failed: {each.message}") for each in warnings),
         )
         return (fact,)
 
