@@ -27,6 +27,11 @@ def affecting_verdicts(omissions: Iterable[LeftOut], *, has_refusal: bool) -> li
     return [omission for omission in omissions if omission.incomplete or matters(omission)]
 
 
+def without_exceptions(omissions: Iterable[LeftOut]) -> list[LeftOut]:
+    """Return the entries to show if no exception could change the result. JSON has all entries."""
+    return [omission for omission in omissions if omission.incomplete or omission.what != "Exceptions"]
+
+
 def label(omission: LeftOut) -> str:
     """Return the word before an entry's message."""
     if omission.what == "Enforcement":

@@ -103,6 +103,15 @@ class TestCluster:
         (row,) = csv.DictReader(io.StringIO(ran.out))
         assert (ran.code, row["state"], "could not be read: exceptions" in row["leftOut"]) == (3, "Refused", True)
 
+    @pytest.mark.parametrize("mode", ["Enforce", "Warn"])
+    async def test_suggest_shows_unread_exceptions_only_if_it_counts_an_image_as_enforced(self, mode: str) -> None:
+        self.api.put(CTP, policy(authorities=TRUSTED, mode=mode))
+        self.api.faults["trustexceptions"] = 403
+        for output in ("text", "html", "json"):
+            ran = await self.run("suggest", "-o", output)
+            is_shown = "could not be read: exceptions" in " ".join((ran.out + ran.err).split())
+            assert is_shown == (mode == "Enforce" or output == "json")
+
     async def test_unread_settings_may_deny_an_unmatched_image(self) -> None:
         self.api.put("pods", running_pod("web", "127.0.0.1:1/other:1", ownerReferences=[]))
         assert (await self.run("verify", "--running")).code == 0

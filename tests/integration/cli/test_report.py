@@ -197,10 +197,13 @@ async def test_the_page_says_what_it_leaves_out(world: World) -> None:
     assert (ran.code, "This report is incomplete" in ran.out, "Only 1 Pods were read" in ran.out) == (3, True, True)
 
 
-async def test_the_page_says_that_the_user_may_not_read_exceptions(world: World) -> None:
+async def test_unread_exceptions_are_shown_only_beside_a_refusal(world: World) -> None:
     world.api.put("clustertrustpolicies", world.policy())
     world.api.faults["trustexceptions"] = 403
     world.start("good")
+    for output in ("html", "markdown", "csv", "json"):  # without a refusal, only JSON has the entry
+        assert ("could not be read: exceptions" in (await world.run("-o", output)).out) == (output == "json")
+    world.start("bad")
     assert "could not be read: exceptions" in (await world.run()).out
 
 

@@ -20,6 +20,7 @@ from controller.inspection.inputs.files import STANDARD_INPUT
 from controller.inspection.inputs.left_out import in_order
 from controller.inspection.report import document
 from controller.json_models.cluster_report_models import ClusterReport
+from controller.output.left_out import without_exceptions
 from controller.output.tree import write
 
 _EXAMPLES: Final = """\
@@ -59,6 +60,8 @@ def run(arguments: argparse.Namespace) -> int:
         expected = "`sigward report > report.html`, or --output markdown"
         raise Invalid(Code.INVALID_USAGE, "a terminal cannot show the page", expected=expected)
     report = _build_report(arguments)
+    if arguments.output != "json" and not any(each.state == "Refused" or each.denied for each in report.workloads):
+        report = replace(report, left_out=without_exceptions(report.left_out))
     write(formats.WRITERS[arguments.output](report))
     return report.exit_code
 

@@ -32,6 +32,7 @@ from controller.inspection.suggest.stored_documents import StoredDocumentFinder
 from controller.inspection.suggest.survey import Survey
 from controller.json_models.suggestion_models import Suggestion
 from controller.output import json, suggestion
+from controller.output.left_out import without_exceptions
 from controller.output.tree import TerminalStyle, write
 from controller.tools.publishers.entries import read_publishers
 from controller.verify import roots
@@ -82,23 +83,25 @@ def run(arguments: argparse.Namespace) -> int:
     Raises:
         SigwardError: A flag, a file or the cluster cannot be used.
     """
-    document = asyncio.run(_suggest(_read_inventory(arguments), arguments))
+    document, counts_enforced = asyncio.run(_suggest(_read_inventory(arguments), arguments))
+    # An unread exception can only lower the number of images for which a signature is enforced.
+    shown = document if counts_enforced else replace(document, left_out=without_exceptions(document.left_out))
     if arguments.output == "text":
         if document.yaml:
             write(document.yaml.rstrip("\n"))
-        write(suggestion.text(document, TerminalStyle.of(sys.stderr)), sys.stderr)
+        write(suggestion.text(shown, TerminalStyle.of(sys.stderr)), sys.stderr)
     else:
-        write(_render(document, arguments.output))
+        write(_render(document, shown, arguments.output))
     for path in arguments.report:
         with file_errors(path, "cannot be written", field="--report"):
-            path.write_text(_render(document, path.suffix.lower().removeprefix(".")) + "\n", encoding="utf-8")
+            path.write_text(_render(document, shown, path.suffix.lower().removeprefix(".")) + "\n", encoding="utf-8")
     return document.exit_code
 
 
-def _render(document: Suggestion, form: str) -> str:
+def _render(document: Suggestion, shown: Suggestion, form: str) -> str:
     if form == "html":
-        return suggestion.page(document, time.time())
-    return json.encode(document) if form == "json" else suggestion.text(document, TerminalStyle())
+        return suggestion.page(shown, time.time())
+    return json.encode(document) if form == "json" else suggestion.text(shown, TerminalStyle())
 
 
 def _read_inventory(arguments: argparse.Namespace) -> Inventory:
@@ -108,8 +111,8 @@ def _read_inventory(arguments: argparse.Namespace) -> Inventory:
     return read_inventory(Sources(read_environment(arguments), arguments.namespace, files=paths), Purpose.SUGGEST)
 
 
-async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> Suggestion:
-    """Inspect the images of the workloads, and return the policies and the report."""
+async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> tuple[Suggestion, bool]:
+    """Inspect the images. Return the policies with the report, and whether a signature is enforced for any image."""
     keys = [key for path in arguments.key for key in flag_policy.read_keys(path)]
     settings, webhook = inventory.settings, inventory.enforcement
     cluster_policies = None if webhook is None else inventory.policies
@@ -147,7 +150,7 @@ async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> Sugge
         raise Invalid(
             Code.INVALID_USAGE, "signed none of the images", field="--signer", expected=expected, found=min(unknown_ids)
         )
-    return document
+    return document, enforcement is not None and enforcement.needing_signature > 0
 
 
 def _name_by_content(root: flag_policy.Root) -> flag_policy.Root:
