@@ -182,7 +182,7 @@ def _with_table(page: str, head: tuple[str, ...], rows: Iterable[tuple[str, ...]
 def test_the_page_has_the_tables() -> None:
     head = (
         "product",
-        "answers",
+        "responses",
         "referrers API",
         "missing signature tag",
         "authentication",

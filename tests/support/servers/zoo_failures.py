@@ -251,7 +251,7 @@ async def _without_stored_content(exchange: Exchange) -> web.StreamResponse:
 
 HARBOR_DATABASE: Final = Failure(
     "database down",
-    "401 with an empty challenge and the database driver's error; tokens have no rights",
+    "401 with an empty challenge and the database driver's error; tokens have no permissions",
     Seen.OUTAGE,
     harbor_without_database(NO_DATABASE),
 )
@@ -275,7 +275,7 @@ FAILURES: Final[Mapping[str, tuple[Failure, ...]]] = {
         Failure("database crashes", "the same", Seen.OUTAGE, harbor_without_database("unexpected EOF")),
         Failure(
             "database down, with `cache.enabled` and a robot account",
-            "a new token has no rights, and gets an ordinary 401",
+            "a new token has no permissions, and gets an ordinary 401",
             Seen.REJECTION,
             _harbor_with_cached_project,
             is_observed=False,

@@ -28,7 +28,7 @@ class Oddity(StrEnum):
     THROTTLES_REFERRERS = "referrers: 429 with `Retry-After`"
     FORWARDS_MANIFESTS = "manifests redirect to another registry"
     SIGNATURE_ONLY_BY_TAG = "a signature's manifest is 404 by its digest"
-    TOKEN_WITHOUT_RIGHTS = "wrong credentials get a token without rights, and that gets a Basic challenge"
+    TOKEN_WITHOUT_RIGHTS = "wrong credentials get a token without permissions, and that gets a Basic challenge"
     UNKNOWN_PROJECT_401 = "an unknown project gets 401 with an empty challenge"
     UNKNOWN_REPOSITORY_401 = "an unknown repository gets 401"
     UNKNOWN_REPOSITORY_404 = "an unknown repository gets 404 `NAME_UNKNOWN`"
