@@ -18,7 +18,8 @@ from controller.messages.causes import Cause, deciding_causes, in_full, is_signe
 from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import Fix, Kind
 from controller.messages.pipeline_steps import pipeline_steps, storage
-from controller.messages.sentences import duration
+from controller.messages.sentences import duration, named
+from controller.messages.signers import signers_to_repeat
 from controller.messages.step import Action, Step, Target
 from controller.policy.api.field_types import Platforms, Select
 from controller.policy.compile.requirements import SignerKind
@@ -90,10 +91,11 @@ def _replace_the_image(situation: _Situation) -> Iterator[Step]:
     for cause, text in situation.fatal:
         yield Step(Action.REPLACE, Target.NEW_IMAGE, text, cause.requirements)
     # A single signer is the pipeline itself, which signs again anyway. Approvals must be asked for.
-    signers = _signers_of(situation.report)
+    names, choices = signers_to_repeat(results_of(situation.report))
     awaits_approval = any(cause.kind is Kind.FURTHER_SIGNATURE for cause in situation.causes)
-    if len(signers) + awaits_approval > 1:
-        yield Step(Action.REPLACE, Target.NEW_IMAGE, f"have {quoted(signers, 'and')} sign or attest the new image, too")
+    if len(names) + sum(each.needed for each in choices) + awaits_approval > 1:
+        for who in filter(None, (quoted(names, "and"), *map(named, choices))):
+            yield Step(Action.REPLACE, Target.NEW_IMAGE, f"have {who} sign or attest the new image, too")
 
 
 def _correct_what_prevents_a_pass(situation: _Situation, *, for_command: bool) -> Iterator[Step]:
@@ -255,10 +257,6 @@ def _remedy(cause: Cause, *, for_command: bool) -> str:
     if cause.result.outcome is Outcome.PASS:  # the evidence is accepted, so asking for it again would not help
         return remedies.remedy(cause.root, for_command=for_command, otherwise=_ASK_ABOUT_WARNING)
     return remedies.remedy(cause.root, for_command=for_command)
-
-
-def _signers_of(report: Report) -> list[str]:
-    return list(dict.fromkeys(check.authority for result in results_of(report) for check in result.checks if check.signer))
 
 
 def _distinct(*steps: Step) -> list[Step]:

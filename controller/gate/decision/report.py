@@ -237,7 +237,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
         enforced: The effect if all modes were Enforce.
         platform_digest: The digest of `platform`, if its own evidence was evaluated.
         signed: The trusted signers that meet the requirement, for the signer history.
-        demand: The evidence that the requirement asks for; empty if there is neither a `reason` nor `minAge`.
+        demand: The evidence that the requirement asks for; empty without a `reason`, `minAge` or several signers.
         deciding_evidence: The statements on which the outcome depends.
         coverage: How the result relates to the platforms of an index.
         vex_signers: For a pass, the signers of the OpenVEX documents on which it depends.

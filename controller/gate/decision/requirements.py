@@ -146,6 +146,8 @@ def _evaluate_rule(
             effects = Effects(effect=min(Effect.WARN, requirement.ceiling), enforced=Effect.WARN)
     # If another requirement needs a new image, the advice must say that this one will delay it.
     has_min_age = isinstance(requirement.rule, CompiledSignature) and requirement.rule.min_age is not None
+    # It must also say how many of several signers the new image needs.
+    has_several_signers = len({check.authority for check in evaluation.checks if check.signer}) > 1
     return RequirementResult(
         requirement.name,
         evaluation.kind,
@@ -157,7 +159,7 @@ def _evaluate_rule(
         enforced=effects.enforced,
         signed=_passing_signers(evaluation),
         vex_signers=evaluation.vex_signers,
-        demand=required_evidence(policy, requirement) if reason or has_min_age else Demand(),
+        demand=required_evidence(policy, requirement) if reason or has_min_age or has_several_signers else Demand(),
         deciding_evidence=evaluation.deciding_evidence,
         coverage=_WITH_DOCUMENT if evaluation.has_document else _WITHOUT_DOCUMENT,
     )
