@@ -268,7 +268,7 @@ def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, An
         f"{subject} unavailable. Running Pods continue. Images with evidence that is younger than cache.maxStale can start "
         f"again. Other images are {treatment}"
     )
-    return [_condition(REGISTRY_UNAVAILABLE, "True", "NoResponse", message)]
+    return [_condition(REGISTRY_UNAVAILABLE, "True", "NoAnswer", message)]
 
 
 def _policy_warning(policy: CompiledPolicy, counts: Mapping[str, Any], state: State) -> list[dict[str, Any]]:
