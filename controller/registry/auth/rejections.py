@@ -75,7 +75,7 @@ class RejectedPasswords:
         self._refusal_ttl = refusal_ttl
         self._extends = extends
         self._running: dict[bytes, asyncio.Future[None]] = {}  # the latest request in progress, by `_repository_key`
-        self._failed_at: LRUCache[str, float] = LRUCache(limits.tokens)  # the last 5xx, by registry
+        self._failed_at: LRUCache[bytes, float] = LRUCache(limits.tokens)  # the last 5xx, by `_failure_key`
         self.forget()
 
     def forget(self) -> None:
@@ -92,20 +92,20 @@ class RejectedPasswords:
         return await (self._send_unless_wrong(call) if self._extends else self._send(call))
 
     def _rejection(self, call: Call, key: bytes, within: float) -> Response | None:
-        """Return a rejection of the last `within` seconds, unless the registry has failed since then.
+        """Return a rejection of the last `within` seconds, unless its repository has had a 5xx since then.
 
         Without its database, Gitea rejects every password. Only the 500 for the anonymous request that follows shows that
         this is an outage.
         """
         entry = self._rejections.get(key)
-        if entry is None or entry.since <= self._failed_at.get(call.endpoint.name, -math.inf):
+        if entry is None or entry.since <= self._failed_at.get(_failure_key(call), -math.inf):
             return None
         return entry.value if entry.is_fresh(_now(), within) else None
 
     async def _fetch(self, call: Call) -> Response:
         response = await self._fetch_from_host(call)
         if response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._failed_at[call.endpoint.name] = _now()
+            self._failed_at[_failure_key(call)] = _now()
         return response
 
     async def _send(self, call: Call, *more_keys: bytes) -> Response:
@@ -203,6 +203,16 @@ def _repository_key(call: Call) -> bytes:
     if call.for_token:
         return _request_key(call)
     return _hash(call, str(call.url.parent.parent))  # without `manifests/NAME`, `blobs/DIGEST` or the like
+
+
+def _failure_key(call: Call) -> bytes:
+    """Identify the repository of a request or of its token, with or without a password."""
+    if call.for_token:
+        scope = call.form.get("scope") or call.url.query.get("scope", "")
+        path = scope.removeprefix("repository:").partition(":")[0]
+    else:
+        path = call.url.parent.parent.path.removeprefix("/v2/")
+    return hashlib.sha256(repr((call.endpoint.name, path)).encode()).digest()
 
 
 def _hash(call: Call, *parts: str) -> bytes:

@@ -123,6 +123,17 @@ async def test_a_rejection_that_turns_out_to_be_an_outage_is_not_remembered(
         assert await failure(connections, closed, "shop/web", SHOP) is None
 
 
+@pytest.mark.parametrize("extends", [False, True], ids=["replica", "operator"])
+async def test_an_outage_of_another_repository_does_not_resend_a_password(closed: FaultyRegistry, *, extends: bool) -> None:
+    closed.inject(faults.status(502), path="/proxy/", before_authentication=True)
+    async with transport(closed, limits=NO_RETRIES, extends_rejections=extends) as connections:
+        for _ in range(3):
+            assert await failure(connections, closed, "shop/web", EXPIRED)
+            outage = await failure(connections, closed, "proxy/web")
+            assert (outage and outage.code) is Code.REGISTRY_ERROR
+        assert failed_logins(closed) == 1
+
+
 async def test_the_memory_is_limited(closed: FaultyRegistry) -> None:
     async with transport(closed, limits=Limits(tokens=2)) as connections:
         for path in ("a", "b", "c", "a"):
