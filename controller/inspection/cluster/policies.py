@@ -94,7 +94,8 @@ async def _tenant_policies(client: ClusterClient, namespaces: Collection[str], l
         try:
             policies += await list_documents(client, resources.TRUST_POLICIES, name, limits)
         except Undecided as error:
-            if error.reason.has(Clue.FORBIDDEN):  # the usual cause is a kubeconfig whose namespace is `default`
+            # The usual cause is a kubeconfig whose namespace is `default`. Any other namespace was chosen on purpose.
+            if error.reason.has(Clue.FORBIDDEN) and name == client.namespace:
                 error.advising(
                     f"if {name} is not your namespace, name yours with -n; otherwise {cluster_remedy(error.reason)}"
                 )

@@ -140,6 +140,12 @@ async def test_only_rejected_credentials_need_a_login(world: QuickstartCluster, 
     assert (ran.code, f"next: {step}" in ran.err, "log in" in ran.err) == (3, True, status == 401)
 
 
+async def test_another_namespace_is_not_suggested_to_a_user_who_has_chosen_one(world: QuickstartCluster) -> None:
+    world.api.faults["trustpolicies"] = 403
+    ran = await world.ask("explain", world.name("shop/web:1"), "-n", "bank")
+    assert (ran.code, "next: ask an administrator of the cluster" in ran.err) == (3, True), ran.err
+
+
 async def test_every_page_of_policies_is_read(world: QuickstartCluster) -> None:
     world.api.largest_page = 1
     strict = gates.policy("a-first", authorities=[gates.authority("other", OTHER)])
