@@ -168,6 +168,8 @@ def _check_license_exemptions(policy: LintedPolicy, requirement: Requirement, fi
         package = DeniedPackage.parse(entry.package, entry_field)
         if license_exemptions.covers_ecosystem(package):
             yield policy.finding("ecosystem-exempted", entry_field, entry.package[:MAX_FOUND_LENGTH])
+        elif package.kind == "golang" and entry_mistakes.lacks_namespace(package):
+            continue  # a program's own module needs no host in its name, and often states no license
         elif corrected := entry_mistakes.corrected_name(package):
             yield policy.finding("exemption-without-effect", entry_field, _instead_of(entry.package, corrected))
 

@@ -204,6 +204,7 @@ CASES: list[tuple[str, Documents, Documents]] = [
      require(denying("GPL-*", "GPL-3.0-only"))),
     ("license-without-version-passes", require(denying("AGPL-3.0-only")), require(denying("AGPL-3.0-or-later", "MIT"))),
     ("exemption-without-effect", require(exempting("pkg:pypi/jinja2==3.1.6")), require(exempting("pkg:pypi/jinja2@3.1.6"))),
+    ("exemption-without-effect", require(exempting("pkg:maven/mytool")), require(exempting("pkg:golang/mytool"))),
     ("exemption-without-effect", require(exempting("pkg:npm/a", has_rules=False)), require(exempting("pkg:npm/a"))),
     ("ecosystem-exempted", require(exempting("pkg:npm/*")), require(exempting("pkg:npm/@acme/*"))),
     ("ecosystem-exempted", require(exempting("pkg:maven/*/*@<9")), require(exempting("pkg:maven/*/guava"))),
