@@ -6,11 +6,13 @@ workload is its team, taken from a label. A result is Pass, Refused, or Undecide
 
 from collections.abc import Iterator, Sequence
 from itertools import groupby
+from typing import Final
 
 from msgspec import Struct
 
 from controller.base.errors import Code
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.gate.decision.report import Report, Verdict
 from controller.json_models import output_models
 from controller.kube.running_images import ONLY_NEW_PODS
@@ -18,13 +20,17 @@ from controller.messages import mirror_notes
 from controller.messages.causes import bare_cause, has_definite_refusal
 from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
 from controller.messages.sanitize import short_digests
+from controller.messages.step import Step
+from controller.messages.steps import steps_for
 from controller.operator.reverification.renamed_images import RenamedImage
 from controller.output import html, json, left_out
 from controller.output.junit import SKIPPED, STATUS_OF_RESULT, JunitCase
 from controller.output.tables import Table
-from controller.output.text import group
+from controller.output.text import group, step_branch
 from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.api.field_types import Mode
+
+_MAX_NAMED: Final = 10
 
 
 def _enforced_result(report: Report) -> output_models.Result:
@@ -47,6 +53,12 @@ def _failure_text(report: Report) -> str:
     if finding:
         return describe_refusal(report)
     return describe(bare_cause(report.undecided_reason)) if report.undecided_reason else ""
+
+
+def _steps_to_a_verdict(report: Report) -> list[Step]:
+    """Return what the user of the command can do about an undecided image, such as log in to its registry."""
+    cause = enforced_refusal(report) or (bare_cause(report.undecided_reason) if report.undecided_reason else None)
+    return steps_for(report, [cause], for_command=True) if cause and not cause.is_definite else []
 
 
 class EvaluatedWorkload(Struct, frozen=True):
@@ -130,7 +142,7 @@ class ClusterImpact(Struct, frozen=True):
             version=json.FORMAT_VERSION,
             result=overall,
             exit_code=json.exit_code(overall),
-            summary=json.summary(results, self._count_warned()),
+            summary=json.summary(results, len(self._warned)),
             unmatched=self._count_unmatched(),
             workloads=workloads,
             idle=[workload.document() for workload in self.idle],
@@ -196,14 +208,15 @@ class ClusterImpact(Struct, frozen=True):
     def _failing_idle(self) -> list[EvaluatedWorkload]:
         return [workload for workload in self.idle if workload.failing]
 
+    @property
+    def _warned(self) -> list[EvaluatedWorkload]:
+        """The workloads that Enforce would admit only with a warning."""
+        passing = (workload for workload in self.workloads if workload.result == "Pass")
+        return [workload for workload in passing if any(report.enforced is Verdict.WARN for report in workload.reports)]
+
     def _count_unmatched(self) -> int:
         """Count the workloads with an image that no policy matches."""
         return sum(workload.has_unmatched_image for workload in self.workloads)
-
-    def _count_warned(self) -> int:
-        """Count the workloads that Enforce would admit only with a warning."""
-        passing = (workload for workload in self.workloads if workload.result == "Pass")
-        return sum(any(report.enforced is Verdict.WARN for report in workload.reports) for workload in passing)
 
     def _remarks(self) -> Iterator[str]:
         yield from left_out.lines(self._shown_left_out)
@@ -213,8 +226,9 @@ class ClusterImpact(Struct, frozen=True):
         if count := self._count_unmatched():
             workloads_have = "workload has" if count == 1 else "workloads have"
             yield f"{count} {workloads_have} an image that no cluster policy matches"
-        if count := self._count_warned():
-            yield f"{count} {'workload is' if count == 1 else 'workloads are'} admitted only with a warning"
+        if titles := [workload.title for workload in self._warned]:
+            workloads_are = "workload is" if len(titles) == 1 else "workloads are"
+            yield f"{len(titles)} {workloads_are} admitted only with a warning: {first_few(titles, _MAX_NAMED)}"
 
     def _headline(self) -> str:
         counts = json.summary([workload.result for workload in self.workloads])
@@ -238,7 +252,8 @@ def _brief_branch(workload: EvaluatedWorkload) -> Branch:
     fields = []
     for image, why in workload.reasons:
         fields += [Field("image", image), Field("why", why)]
-    return Branch(workload.title, _failure_mark(workload), tuple(fields))
+    steps = dict.fromkeys(step for report in workload.failing for step in _steps_to_a_verdict(report))
+    return Branch(workload.title, _failure_mark(workload), tuple(fields), tuple(map(step_branch, steps)))
 
 
 def _detailed_branch(workload: EvaluatedWorkload) -> Branch:

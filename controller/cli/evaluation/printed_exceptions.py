@@ -4,8 +4,9 @@ An exception covers every combination of its images, digests, namespaces, polici
 exception only if that adds no combination. The images are evaluated again with the exceptions, and only those are printed
 that admit an image. An image that only a mode admits gets the exceptions that mode Enforce would need.
 
-After a key has leaked, an exception must not admit what the thief has pushed, or what was refused before the revocation. So
-the image of a revoked key must be named by digest, and an image with a violation in a distrusted document gets no exception.
+After a key has leaked, an exception must not admit what the attacker has pushed, or what was refused before the
+revocation. So the image of a revoked key must be named by digest, and an image with a violation in a distrusted document
+gets no exception.
 """
 
 import argparse
@@ -38,9 +39,9 @@ from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.exceptions import compile_exception
 
-_THIEF_CAUTION: Final = (
-    "a key is revoked, so a thief may have pushed this image. Apply the exception only if the records of your build system "
-    "have its digest"
+_LEAKED_KEY_CAUTION: Final = (
+    "a key is revoked, so an attacker may have pushed this image. Apply the exception only if the records of your build "
+    "system have its digest"
 )
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8
@@ -103,13 +104,13 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _check_image(report: Report) -> None:
-    """Require a namespace, and a digest if a revoked key has signed the image. The tag's digest may be the thief's."""
+    """Require a namespace, and a digest if a revoked key has signed the image. The tag's digest may be the attacker's."""
     if not report.container_image.namespace:
         raise Invalid(Code.INVALID_USAGE, "is missing", field="--namespace", expected="the namespace of the exception")
     if _is_named_by_tag(report) and _has_revoked_signer(report):
         raise Invalid(
             Code.INVALID_USAGE,
-            f"a revoked key has signed {report.container_image.image}, and a thief may have moved this tag to another image",
+            f"a revoked key has signed {report.container_image.image}, and an attacker may have moved this tag",
             field="--print-exception",
             expected="IMAGE@sha256:DIGEST, with the digest from the records of your build system, not from the registry",
         )
@@ -124,8 +125,8 @@ def _has_revoked_signer(report: Report) -> bool:
     return any(check.is_revoked or check.names_revoked_key for check in checks)
 
 
-def _may_be_from_thief(report: Report, policies: Snapshot) -> bool:
-    """Whether the digest may be a thief's. It may be copied from a refusal, and a thief can move a tag without signing."""
+def _may_be_from_attacker(report: Report, policies: Snapshot) -> bool:
+    """Whether the digest may be an attacker's. It may be copied from a refusal, and moving a tag needs no key."""
     revoking = {policy.id for policy in policies.policies if policy.revoked.signers}
     is_key_revoked = any(result.policy in revoking for result in report.policies)
     return _has_revoked_signer(report) or (is_key_revoked and _is_named_by_tag(report))
@@ -148,8 +149,8 @@ def _cautions(before: Report, after: Report, settings: Settings, policies: Snaps
                 f"{before.undecided_reason}"
             )
     yield from _unchecked_rules(before)
-    if _may_be_from_thief(before, policies):
-        yield _THIEF_CAUTION
+    if _may_be_from_attacker(before, policies):
+        yield _LEAKED_KEY_CAUTION
     if before.reference and before.reference.digest is None and (before.tag_kept_by or not settings.mutate):
         yield f"its Pods must be pinned, or they are denied despite the exception: add @{before.digest} to the image's name"
     if before.verdict is not Verdict.DENY:

@@ -180,7 +180,7 @@ async def test_the_summary_counts_workloads_that_only_get_a_warning(site: Site) 
     site.running("bare", NEW)
     site.attest(site.running("good", NEW), NEW, CLEAN)
     ran = await site.verify("--running")
-    assert (ran.code, "1 workload is admitted only with a warning" in ran.lines) == (0, True)
+    assert (ran.code, "1 workload is admitted only with a warning: Pod shop/bare" in ran.lines) == (0, True), ran.out
 
 
 @pytest.mark.slow
@@ -361,7 +361,7 @@ async def test_an_exception_for_a_revoked_signer_needs_a_digest(site: Site, keys
     ]
     assert (unsigned_tag.code, unsigned_digest.code) == (0, 0)
     cautions = [
-        "a thief may have pushed" in " ".join(each.err.split()) for each in (by_digest, unsigned_tag, unsigned_digest)
+        "an attacker may have pushed" in " ".join(each.err.split()) for each in (by_digest, unsigned_tag, unsigned_digest)
     ]
     assert cautions == [True, True, False]
 

@@ -128,6 +128,14 @@ async def test_an_outage_is_no_pass(world: World, unavailable: str) -> None:
     assert (ran.code, ran.lines[-1]) == (3, "If you enforce this, 0 of 2 workloads are refused; 2 undecided")
 
 
+@pytest.mark.parametrize("mode", ["Audit", "Warn", "Enforce"])
+@pytest.mark.parametrize("unavailable", ["Deny", "Warn"])
+async def test_a_workload_without_a_verdict_has_a_step(world: World, mode: str, unavailable: str) -> None:
+    world.registry.inject(faults.status(401))
+    ran = await world.run(*world.policy(mode=mode, onUnavailable=unavailable))
+    assert (ran.code, " ".join(ran.out.split()).count("docker login")) == (3, 2), ran.out
+
+
 @pytest.mark.parametrize("gap", ["CronJobs", "limits.scannedPods", "Pod lab/odd"])
 async def test_an_incomplete_list_is_no_pass(world: World, gap: str) -> None:
     world.api.put("pods", running_pod("odd", "" if "odd" in gap else str(world.good.reference), namespace="lab"))
