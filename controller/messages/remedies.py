@@ -158,7 +158,7 @@ _COMMAND_BY_CLUE: Final[Mapping[Clue, str]] = {
     Clue.NEEDS_NAMESPACE: "set the namespace of the workload with -n",
     Clue.NEEDS_CLUSTER_POLICY: "to try a TrustPolicy without the cluster's policies, add --unmatched allow",
     Clue.NEEDS_PERMITTED_USER: (
-        "ask {0} to run this command, ask for this right ('Access' in the manual), or pass policies that contain "
+        "ask {0} to run this command, ask for this permission ('Access' in the manual), or pass policies that contain "
         "the key itself with --policy"
     ),
 }

@@ -90,7 +90,7 @@ def add_image_checks(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--show-all",
         action="store_true",
-        help=f"show every workload and image; by default, the text for more than {many_images.MANY} is grouped by cause",
+        help=f"with -f or IMAGE: do not group the text for more than {many_images.MANY} images by cause",
     )
     parser.add_argument(
         "--print-policy", action="store_true", help="print the flags as a ClusterTrustPolicy, and do not check the images"

@@ -168,7 +168,7 @@ def add_verification(parser: argparse.ArgumentParser) -> None:
     group.add_argument(
         "--second-opinion",
         action="store_true",
-        help="count keyless evidence only if sigstore-python accepts it, too (setting secondOpinion: Require)",
+        help="accept keyless evidence only if sigstore-python does, too (setting secondOpinion: Require)",
     )
 
 

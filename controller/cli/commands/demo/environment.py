@@ -118,10 +118,7 @@ class Environment(Struct, frozen=True):
             "",
             f"  registry  {self.stage.registry.host}, plain HTTP; accepts pushes without credentials",
             f"  webhook   https://{_HOST}:{self.webhook.port}/validate",
-            (
-                f"  directory    {self.folder}: policies/ (changes apply within a second), "
-                "sigward.yaml, release.pub, audit.jsonl"
-            ),
+            f"  directory {self.folder}: policies/ (changes apply within a second), sigward.yaml, release.pub, audit.jsonl",
             "",
             "To try, in another terminal:",
             "",
