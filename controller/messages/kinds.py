@@ -557,10 +557,8 @@ class Kind(Enum):
     OTHER = Definition("{message}", Fix.CORRECTION, addition="{details}")
     """A cause that belongs to no requirement, and every warning of a pass that matches no pattern."""
 
-    @property
-    def definition(self) -> Definition:
-        """The sentence, the step, and all else that belongs to this kind."""
-        return self.value
+    def __init__(self, definition: Definition) -> None:
+        self.definition = definition  # a refusal reads it 30 times, and `value` is a slow descriptor
 
 
 REVOKED_SIGNER: Final = frozenset(kind for kind in Kind if kind.definition.fix is Fix.NEW_IMAGE_UNLESS_SIGNED)
