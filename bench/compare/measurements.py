@@ -206,7 +206,7 @@ class Comparison:
         return rounds[1:]
 
     def _add_memory(self, what: str, sides: Sequence[Running], read: Callable[[Running], float]) -> None:
-        self._add(what, [{side.name: side for side in sides}], read, budget=_MORE_MEMORY)
+        self._add(what, [{side.name: read(side) for side in sides}], float, budget=_MORE_MEMORY)
 
     def _add(
         self,
