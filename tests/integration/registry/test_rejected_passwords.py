@@ -22,6 +22,7 @@ from tests.support.drivers.clocks import set_forward
 from tests.support.servers import faults
 from tests.support.servers.authentication import SCHEMES_FOR_ONE_PATH, Account
 from tests.support.servers.registry import FaultyRegistry
+from tests.support.servers.servers import Recorder
 from tests.support.servers.zoo_failures import NO_DATABASE
 
 TTL = CacheSettings().refusal_ttl
@@ -132,6 +133,14 @@ async def test_an_outage_of_another_repository_does_not_resend_a_password(closed
             outage = await failure(connections, closed, "proxy/web")
             assert (outage and outage.code) is Code.REGISTRY_ERROR
         assert failed_logins(closed) == 1
+
+
+async def test_a_401_of_another_host_behind_a_redirect_is_not_remembered(closed: FaultyRegistry) -> None:
+    async with Recorder(status=401) as storage, transport(closed, storage, limits=NO_RETRIES) as connections:
+        on_each_password(closed, faults.redirect(storage.url))
+        assert await failure(connections, closed, "shop/web", SHOP)
+        closed.heal()
+        assert await failure(connections, closed, "shop/web", SHOP) is None
 
 
 async def test_the_memory_is_limited(closed: FaultyRegistry) -> None:
