@@ -208,7 +208,7 @@ def _repository_key(call: Call) -> bytes:
 def _failure_key(call: Call) -> bytes:
     """Identify the repository of a request or of its token, with or without a password."""
     if call.for_token:
-        scope = call.url.query.get("scope") or call.form.get("scope", "")
+        scope = call.form.get("scope", "") or call.url.query.get("scope", "")
         path = scope.removeprefix("repository:").partition(":")[0]
     else:
         path = call.url.parent.parent.path.removeprefix("/v2/")
