@@ -75,13 +75,17 @@ class SurveyedImage(Struct, frozen=True, rename="camel"):
     idle_workloads: list[str] = []  # those of `workloads` that are suspended or scaled to zero
 
 
-class SuggestedPolicy(Struct, frozen=True):
-    """A policy, with the number of images that it matches, and of those that have the required evidence."""
+class SuggestedPolicy(Struct, frozen=True, rename="camel"):
+    """A policy, with the number of images that it matches, and of those that have the required evidence.
+
+    `exactTags` are the Git tags that its identities name exactly. A release with another tag will be refused.
+    """
 
     name: str
     repositories: list[str]
     images: int
     passing: int
+    exact_tags: list[str] = []
 
 
 class OpenRepository(Struct, frozen=True):

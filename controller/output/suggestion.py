@@ -50,6 +50,8 @@ def _summary(document: Suggestion) -> str:
         parts.append(f"{total.unread} not fully read")
     if total.unverified:
         parts.append(f"{total.unverified} with evidence that does not verify (add --key or --trusted-root)")
+    if with_exact_tags := sum(1 for policy in document.policies if policy.exact_tags):
+        parts.append(f"{with_exact_tags} of the policies will refuse the next release")
     if document.unexpected_signers:
         parts.append("WARNING: images of a known publisher have another signer")
     return "; ".join(parts)
@@ -97,7 +99,7 @@ def _maturity_table(maturity: Maturity) -> Table:
 
 
 def _problem_tables(document: Suggestion) -> list[Table]:
-    """Return the tables that need the user's attention: unexpected signers, open choices and unread images."""
+    """Return the tables that need the user's attention: unexpected signers, open choices, exact tags and unread images."""
     unexpected = [
         (short_digests(_first_names(case.images)), case.signer, case.publisher, case.source)
         for case in document.unexpected_signers
@@ -105,10 +107,13 @@ def _problem_tables(document: Suggestion) -> list[Table]:
     alarm = "The publisher has changed its signer, or these images are not its releases. Compare with the source."
     open_choices = [(entry.repository, entry.why, ", ".join(entry.signers)) for entry in document.open_repositories]
     advice = "These repositories get no policy. Name the signers that you trust with --signer ID or --key FILE."
+    exact_tags = [(policy.name, _first_names(policy.exact_tags)) for policy in document.policies if policy.exact_tags]
+    widen = "These policies name exact Git tags. Use a glob for the signer's release tags in subject and claimPatterns."
     unread = [(short_digests(_first_names(failure.images)), failure.next, failure.problem) for failure in document.unread]
     return [
         Table("WARNING: unexpected signers", ("Images", "Signer", "Publisher", "Source"), unexpected, alarm, tone="bad"),
         Table("Your choice is needed", ("Repository", "Why", "Signers"), open_choices, advice, tone="warn"),
+        Table("The next release will be refused", ("Policy", "Tags"), exact_tags, widen, tone="warn"),
         Table("Not read", ("What", "Next", "Why"), unread, tone="open"),
     ]
 

@@ -8,24 +8,24 @@ A `Fact` is a verified signature or attestation. Policies are built as plain dic
 """
 
 import hashlib
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from controller.base.model.document_places import StoredAs
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.base.wording import counted
 from controller.inspection.evaluation import session
 from controller.inspection.inputs.flag_policy import SIGNED, policy_name
 from controller.inspection.suggest.documented import publisher_names_by_signer
-from controller.inspection.suggest.signers import SIGNATURE, CandidateSigner, Claims, Fact
+from controller.inspection.suggest.identities import exact_tags, identities_of
+from controller.inspection.suggest.signers import SIGNATURE, CandidateSigner, Fact
 from controller.inspection.suggest.sources import ImageSource
 from controller.output.yaml import as_comment, as_yaml
 from controller.policy.api.field_types import API_VERSION, Mode, Platforms, Select, TransparencyLog
 from controller.policy.api.files import TRUST_ROOT, Document
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX
 
-_VERSION_TAG: Final = re.compile(r"@refs/tags/v[0-9][^/@]*")
 _SHORT_NAMES: Final = {uri: name for name, uri in ALIASES.items()}
 _MAX_IDENTITIES: Final = 32
 """The maximum length of `keyless.identities`."""
@@ -99,6 +99,11 @@ def as_file(sources: Sequence[ImageSource], warnings: Iterable[str], confirmed_i
     return as_comment(warnings) + "---\n".join(parts)
 
 
+def exact_tags_of(source: ImageSource) -> list[str]:
+    """Return the Git tags that the source's policy names exactly, so that it refuses the next release."""
+    return exact_tags(_identity_facts(source))
+
+
 def _policy_comments(source: ImageSource, confirmed_ids: Collection[str]) -> Iterator[str]:
     """Yield the comments above a policy. `confirmed_ids` are the signers that the user has named with `--signer`."""
     total = len(source.images)
@@ -106,14 +111,13 @@ def _policy_comments(source: ImageSource, confirmed_ids: Collection[str]) -> Ite
     publishers = publisher_names_by_signer(source.images)
     for signer in source.signers:
         if publisher := publishers.get(signer.id):
-            yield f"The signer is documented by the publisher. `sigward publishers {publisher}` covers all its releases."
+            yield f"The signer is documented by the publisher {publisher}."
         elif not signer.is_user_key and signer.id not in confirmed_ids:
             yield "Check that you know this signer. Everybody who may push an image can sign it."
-        exact_values = []
-        for identity in _identities(signer, source):
-            exact_values += [identity["subject"].get("exact", ""), *identity.get("claims", {}).values()]
-        if any("refs/tags/" in value for value in exact_values):
-            yield "An identity names a single Git tag. Widen it, or the next release is refused."
+    if source.revoked_digests:
+        yield "The publisher has declared the revoked digests malicious. They are denied even in Audit mode."
+    if exact_tags_of(source):
+        yield "An identity names a single Git tag. Widen it, or the next release will be refused."
 
 
 def _trust_root_resources(sources: Sequence[ImageSource]) -> list[dict[str, Any]]:
@@ -148,7 +152,10 @@ def _policy_resource(source: ImageSource) -> dict[str, Any]:
     spec: dict[str, Any] = {"mode": Mode.AUDIT.value, "match": {"images": source.repositories}}
     if source.signature_repositories:
         spec["signatureRepositories"] = list(source.signature_repositories)
-    return _resource("ClusterTrustPolicy", policy_name_of(source), {**spec, "authorities": authorities, "require": require})
+    spec |= {"authorities": authorities, "require": require}
+    if source.revoked_digests:  # the identity also accepts the signatures of these releases
+        spec["revoked"] = {"digests": source.revoked_digests}
+    return _resource("ClusterTrustPolicy", policy_name_of(source), spec)
 
 
 def _requirement(evidence_type: str, authority_names: list[str], source: ImageSource) -> dict[str, Any]:
@@ -181,7 +188,7 @@ def _authorities(signer: CandidateSigner, source: ImageSource) -> Iterator[dict[
     if signer.key:
         yield {"keys": [{"pem": signer.key.pem}]}
     elif signer.root:
-        identities = _identities(signer, source)
+        identities = identities_of(fact for fact in _identity_facts(source) if fact.signer == signer)
         for start in range(0, len(identities), _MAX_IDENTITIES):
             authority: dict[str, Any] = {
                 "keyless": {"trustRoot": signer.root.name, "identities": identities[start : start + _MAX_IDENTITIES]}
@@ -191,34 +198,13 @@ def _authorities(signer: CandidateSigner, source: ImageSource) -> Iterator[dict[
             yield authority
 
 
-def _identities(signer: CandidateSigner, source: ImageSource) -> list[dict[str, Any]]:
-    """Return the entries of `keyless.identities` for a signer: the subjects and ref claims exactly as they were seen.
+def _identity_facts(source: ImageSource) -> set[Fact]:
+    """Return the facts from which the policy's identities are written.
 
-    Only several version tags of the same workflow become a pattern: `release.yml@refs/tags/v1.0` and
-    `release.yml@refs/tags/v1.1` give `release.yml@refs/tags/v*`. A name that contains `*` stays exact, because as a pattern
-    it would match additional signers.
+    A publisher's entry may accept more tags than were seen, and vouches only for its own images. So it is left out if the
+    policy also covers another repository.
     """
-    # `fact.ref` is the certificate's claim with the Git ref. It is empty if the subject already ends with that ref.
-    subjects_and_refs = {(fact.subject, fact.ref) for fact in _required_facts(source) if fact.signer == signer}
-    releases = set()
-    for subject, ref_claim in subjects_and_refs:
-        subject_suffix = subject[len(signer.name) :]  # such as `@refs/tags/v1.0`
-        if not ref_claim and _VERSION_TAG.fullmatch(subject_suffix):
-            releases.add((subject, ref_claim))
-    uses_pattern = len(releases) > 1 and "*" not in signer.name
-    if uses_pattern:
-        subjects_and_refs -= releases
-
-    identities = [_identity(signer, {"exact": subject}, ref_claim) for subject, ref_claim in sorted(subjects_and_refs)]
-    if uses_pattern:
-        identities.append(_identity(signer, {"glob": f"{signer.name}@refs/tags/v*"}, ref_claim=()))
-    return identities
-
-
-def _identity(signer: CandidateSigner, subject_pattern: dict[str, str], ref_claim: Claims) -> dict[str, Any]:
-    identity = {"issuer": {"exact": signer.issuer}, "subject": subject_pattern}
-    # Both hold pairs of claim name and value. `signer.repository` is the claim that names the Git repository of a CI run.
-    claims = dict(signer.repository) | dict(ref_claim)
-    if claims:
-        identity["claims"] = claims
-    return identity
+    facts = _required_facts(source)
+    if len({image.publisher for image in source.images}) > 1:
+        return {replace(fact, documented_identity=None) for fact in facts}
+    return facts

@@ -78,7 +78,11 @@ def suggestion(
         exit_code = exit_codes.REFUSED
     suggested_policies = [
         models.SuggestedPolicy(
-            policies.policy_name_of(source), source.repositories, len(source.images), source.covered_count
+            name=policies.policy_name_of(source),
+            repositories=source.repositories,
+            images=len(source.images),
+            passing=source.covered_count,
+            exact_tags=policies.exact_tags_of(source),
         )
         for source in sources
     ]

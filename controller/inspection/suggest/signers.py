@@ -27,7 +27,7 @@ from controller.inspection.inputs.flag_policy import FlagKey, FlagPolicy, Root, 
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.policy.api.predicate_types import matches_type
 from controller.policy.compile.compiled import CompiledPolicy
-from controller.tools.publishers.entries import Publisher
+from controller.tools.publishers.entries import DocumentedIdentity, Publisher
 from controller.verify import roots, second_opinion
 from controller.verify.authorities import identity
 from controller.verify.authorities.keyless import KeylessAuthority
@@ -97,8 +97,9 @@ class Fact(Struct, frozen=True):
         signer: The signer.
         type: The predicate type, or `SIGNATURE`.
         subject: The whole subject of an identity.
-        ref: The claim with the ref of the CI run, if the subject does not contain it.
+        ref: The claim with the Git ref that the CI run has built.
         is_documented: Whether the list of publishers names this signer, with this subject, for the image.
+        documented_identity: The identity in that list, if the signer is documented and keyless.
         stored_as: The value of `storedAs` that a policy needs to accept the document.
     """
 
@@ -107,6 +108,7 @@ class Fact(Struct, frozen=True):
     subject: str = ""
     ref: Claims = ()
     is_documented: bool = False
+    documented_identity: DocumentedIdentity | None = None
     stored_as: StoredAs = StoredAs.ATTESTATION
 
     def has_type(self, evidence_type: str) -> bool:
@@ -174,7 +176,7 @@ class SignerFinder:
         for root, parsed_root in self._roots.items():
             with suppress(Refused, Invalid):  # `Invalid`: no policy could name this identity
                 if facts := self._verify_keyless(evidence, digest, now, root, parsed_root):
-                    return {replace(fact, is_documented=_is_documented(fact, publisher)) for fact in facts}
+                    return {_with_documented_identity(fact, publisher) for fact in facts}
         return set()
 
     def _verify_with_keys(
@@ -232,11 +234,7 @@ class SignerFinder:
         signer = CandidateSigner(
             name, root=root, issuer=claimed.issuer, repository=repository_claim, is_pull_request=is_pull_request
         )
-        # A reusable workflow of another repository has that repository's ref in its subject. Then only the claim names the
-        # ref that was built, and a policy must check the claim, too.
-        subject_names_built_ref = _is_in_repository(name, repository_claim) and workflow_ref in run_refs
-        claim_to_check = () if subject_names_built_ref else ref_claim
-        return {Fact(signer, fact_type, subject, ref=claim_to_check) for fact_type in _fact_types(verified)}
+        return {Fact(signer, fact_type, subject, ref=ref_claim) for fact_type in _fact_types(verified)}
 
 
 def _split_subject(subject: str) -> tuple[str, str]:
@@ -250,22 +248,15 @@ def _split_subject(subject: str) -> tuple[str, str]:
     return workflow, subject[len(workflow) + len("@") :]
 
 
-def _is_in_repository(workflow: str, repository_claim: Claims) -> bool:
-    """Whether a workflow is in the repository that was built. The claim has a URL, or `owner/name` in older certificates."""
-    return any(
-        workflow.startswith((f"{repository}/", f"https://github.com/{repository}/")) for _, repository in repository_claim
-    )
-
-
-def _is_documented(fact: Fact, publisher: Publisher | None) -> bool:
-    """Whether the publisher names the identity of a fact. Under another trusted root, the same name is another signer."""
+def _with_documented_identity(fact: Fact, publisher: Publisher | None) -> Fact:
+    """Mark a fact if the publisher names its identity. Under another trusted root, the same name is another signer."""
     signer = fact.signer
     if publisher is None or signer.root is None or signer.root.name != publisher.trust_root:
-        return False
-    return any(
-        documented_identity.matches(signer.issuer, fact.subject, dict(signer.repository + fact.ref))
-        for documented_identity in publisher.identities
-    )
+        return fact
+    for documented in publisher.identities:
+        if documented.matches(signer.issuer, fact.subject, dict(signer.repository + fact.ref)):
+            return replace(fact, is_documented=True, documented_identity=documented)
+    return fact
 
 
 def _first_claim(claims: Mapping[str, str], names: Sequence[str]) -> Claims:

@@ -56,9 +56,15 @@ class ImageSource(Struct, frozen=True):
         return sorted({str(image.reference.repository) for image in self.images})
 
     @property
+    def revoked_digests(self) -> list[str]:
+        """The releases that the publishers of the images have declared malicious."""
+        return sorted({digest for image in self.images if image.publisher for digest in image.publisher.revoked_digests})
+
+    @property
     def covered_count(self) -> int:
-        """The number of images with all required evidence."""
-        return sum(1 for image in self.images if all(image.has(evidence_type) for evidence_type in self.required))
+        """The number of images that have all required evidence, and are not revoked."""
+        revoked = self.revoked_digests
+        return sum(1 for image in self.images if all(map(image.has, self.required)) and str(image.digest) not in revoked)
 
 
 def find_sources(

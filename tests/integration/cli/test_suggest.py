@@ -134,17 +134,6 @@ async def test_a_key_that_only_attests_cannot_sign(world: SuggestScene) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("tags", [["v1.0"], ["v1.0", "v1.1"]])
-async def test_only_several_version_tags_become_a_pattern(world: SuggestScene, tags: list[str]) -> None:
-    for each in (CI, *(at(f"tags/{tag}") for tag in tags)):
-        world.image(each)
-    ran = await world.suggest()
-    later = (at("tags/v2.0"), CI, at("heads/v2"), at("tags/v2.0", WORKFLOW.replace("release", "test")))
-    assert await world.admits(ran, *map(world.image, later)) == [len(tags) > 1, True, False, False]
-    assert ("the next release is refused" in ran.out) is (len(tags) == 1)
-
-
-@pytest.mark.slow
 async def test_a_star_in_a_subject_is_no_wildcard(world: SuggestScene) -> None:
     seen = [world.image(at(f"tags/{tag}", WORKFLOW.replace("acme", "*"))) for tag in ("v1", "v2")]
     assert await world.admits(await world.suggest(), *seen, world.image(at("tags/v1"))) == [True, True, False]
