@@ -8,6 +8,8 @@
 
 The form of a page:
 
+- The page names its roles, and marks each step that needs more (`roles.py`). Its commands run with exactly these permissions.
+  The commands of the test itself run as an administrator, unless they are in a block `with day.as_reader():`.
 - A step is a section with a heading such as `## 2. Publish the feed`. Its fenced blocks are followed in their order.
 - A block `yaml`, `json` or `sh` is a file. Its name is the last one in backticks before it, such as `feed.yaml`.
 - A block `diff` shows a change that readers make in their own files. The test supplies it in `Day.edits`.
@@ -21,6 +23,7 @@ A page shows the simplest installation. The tests follow it on a harder one (`sc
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -40,6 +43,7 @@ from tests.e2e.objects import CUSTOM, SENT, definition, named, pod, workload_obj
 from tests.e2e.operators import Operated, Operator
 from tests.e2e.processes import PATIENCE, until
 from tests.e2e.replicas import CHART, REPOSITORY, Replica
+from tests.e2e.roles import Reader
 from tests.e2e.shop import DENIED, SCOPE, Shop
 from tests.interop import tools
 from tests.interop.refusing_proxy import refusing_proxy
@@ -84,6 +88,7 @@ class Day:
     """A terminal with `sigward`, `kubectl`, `helm`, `cosign`, `oras` and `jq`, and a cluster with the namespace `shop`.
 
     Attributes:
+        reader: The user who follows the page.
         folder: The working directory.
         steps: The text of each step that is still to be followed.
         values: Replaces strings of the page, such as the example of a digest. `registry.example.com` is preset.
@@ -94,6 +99,7 @@ class Day:
     release: Operated
     replica: Replica
     operator: Operator
+    reader: Reader
     folder: Path
     steps: dict[int, str]
     values: dict[str, str]
@@ -102,6 +108,7 @@ class Day:
     _stack: ExitStack
     _arrivals: dict[str, _Arrivals] = field(default_factory=dict)
     edits: list[Callable[[], None]] = field(default_factory=list)
+    _kubeconfig: Path | None = None
 
     def step(self, number: int, *, starting: Sequence[Image | str] = (), refused: Sequence[Image | str] = ()) -> list[str]:
         """Follow the next step, and then call `expect`. Return the output of each command."""
@@ -112,7 +119,19 @@ class Day:
         return outputs
 
     def follow(self, text: str) -> list[str]:
-        """Write the files and run the commands in a part of a page. Return the output of each command."""
+        """Write the files and run the commands in a part of a page, as its reader. Return the output of each command."""
+        with self.as_reader(text):
+            return self._follow_blocks(text)
+
+    @contextmanager
+    def as_reader(self, text: str = "") -> Iterator[None]:
+        """Run the commands of the block with the roles of the page, and the permissions that `text` marks."""
+        before = self._kubeconfig
+        with self.reader.permitted(text) as self._kubeconfig:
+            yield
+        self._kubeconfig = before
+
+    def _follow_blocks(self, text: str) -> list[str]:
         outputs = []
         for prose, language, block in _BLOCK.findall(text):
             if language == "console":
@@ -166,7 +185,8 @@ class Day:
 
     def run(self, command: str) -> "subprocess.CompletedProcess[str]":
         """Run a command line, without a check of its exit status."""
-        script = f"set -aeo pipefail; . ~/variables; trap 'export -p > ~/variables' EXIT\n{self._filled(command)}"
+        user = f"KUBECONFIG={shlex.quote(str(self._kubeconfig or self.shop.cluster.kubeconfig))}"
+        script = f"set -aeo pipefail; . ~/variables; {user}; trap 'export -p > ~/variables' EXIT\n{self._filled(command)}"
         return subprocess.run(
             [str(tools.find("bash")), "-c", script],
             cwd=self.folder,
@@ -272,12 +292,12 @@ def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iter
         replica = stack.enter_context(release.replica())
         release.configure()
         until(lambda: all(release.bundles()), "every caBundle", operator.log)
+        reader = Reader(cluster, page, release.name)
         cluster.catch_up()
 
         environment = _terminal(folder / "home", registry.host, replica) | stack.enter_context(refusing_proxy())
-        environment["KUBECONFIG"] = str(cluster.kubeconfig)
         shop, values = Shop(cluster, registry, "shop"), {"registry.example.com": registry.host}
-        day = Day(shop, release, replica, operator, folder / "work", steps, values, environment, loop, stack)
+        day = Day(shop, release, replica, operator, reader, folder / "work", steps, values, environment, loop, stack)
         day.start_pods(INSTALLATION, "app.kubernetes.io/name=sigward")
         yield day
         assert not day.steps, f"steps {sorted(day.steps)} were not followed"
@@ -298,10 +318,16 @@ def _terminal(home: Path, host: str, replica: Replica) -> dict[str, str]:
         esac
         exec "{tools.find("cosign3")}" "$@"
     """
+    kubectl = f"""
+        case " $* " in *" logs "*)
+            "{tools.find("kubectl")}" "$@" && exec cat "{replica.log}"; exit 1;;  # a Pod without a node has an empty log
+        esac
+        exec "{tools.find("kubectl")}" "$@"
+    """
     scripts = {
         "sigward": sigward,
         "kubectl-sigward": sigward,
-        "kubectl": f'case " $* " in *" logs "*) exec cat "{replica.log}";; esac; exec "{tools.find("kubectl")}" "$@"',
+        "kubectl": kubectl,
         "cosign": cosign,
         "oras": f'exec "{tools.find("oras")}" "$@" --plain-http',
     }

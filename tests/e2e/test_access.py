@@ -3,10 +3,8 @@
 import json
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-import yaml
 
 from tests.e2e.cluster import Cluster
 from tests.e2e.conftest import settings
@@ -14,6 +12,7 @@ from tests.e2e.kubelet import running_checks
 from tests.e2e.operators import Operated
 from tests.e2e.processes import until
 from tests.e2e.replicas import REPOSITORY, Installation
+from tests.e2e.roles import acting_as, apply_roles
 from tests.e2e.scenes.release_changes import empty
 from tests.e2e.shop import RELEASE, SCOPE, Shop
 from tests.support.drivers.commandline import run
@@ -46,14 +45,6 @@ def release(
     made.uninstall()
 
 
-def acting_as(release: Installation, user: str, *groups: str) -> Path:
-    document = yaml.safe_load(release.cluster.kubeconfig.read_text(encoding="utf-8"))
-    document["users"][0]["user"] |= {"as": user, "as-groups": list(groups)}
-    path = release.folder / "acting.kubeconfig"
-    path.write_text(yaml.safe_dump(document), encoding="utf-8")
-    return path
-
-
 def test_the_admin_of_a_namespace_explains_a_refusal(
     empty: Cluster, release: Installation, registry: FaultyRegistry
 ) -> None:
@@ -61,12 +52,12 @@ def test_the_admin_of_a_namespace_explains_a_refusal(
     empty.kubectl("create", "rolebinding", "jane", "--clusterrole=admin", "--user=jane")
     needed = (("list", "trustpolicies"), ("get", "serviceaccounts"))
     until(lambda: all(empty.may("jane", *each) for each in needed), "the aggregated role")
-    forbidden = run("explain", shop.signed().reference, "--kubeconfig", acting_as(release, "jane"))
+    forbidden = run("explain", shop.signed().reference, "--kubeconfig", acting_as(release.cluster, "jane"))
     assert forbidden.code == 3
     error, step = forbidden.err.splitlines()
     assert ("rbac.explainers" in error, "platform team" in step, "log in" in step) == (True, True, False)
     for image, code in ((shop.signed(), 0), (shop.unsigned(), 1)):  # only the settings allow this registry
-        ran = run("explain", image.reference, "--kubeconfig", acting_as(release, "jane", "developers", "others"))
+        ran = run("explain", image.reference, "--kubeconfig", acting_as(release.cluster, "jane", "developers", "others"))
         assert ran.code == code, ran.err
 
 
@@ -82,7 +73,7 @@ def test_a_developer_explains_a_refusal_with_keys_in_a_config_map(
     empty.kubectl("create", "rolebinding", "joe", "--clusterrole=edit", "--user=joe")
     needed = (("list", "trustpolicies"), ("get", "serviceaccounts"))
     until(lambda: all(empty.may("joe", *each) for each in needed), "the aggregated role")
-    joe = ("--kubeconfig", acting_as(release, "joe", "developers"))
+    joe = ("--kubeconfig", acting_as(release.cluster, "joe", "developers"))
     ran = run("explain", shop.signed().reference, "-n", "default", *joe)
     assert ran.code == 3
     assert "may get ConfigMap trusted-keys" in " ".join(ran.out.split())
@@ -100,30 +91,33 @@ def test_a_developer_explains_a_refusal_with_keys_in_a_config_map(
 
 @pytest.fixture(scope="module")
 def roles(empty: Cluster, release: Installation) -> None:
-    """Apply the roles of the page, and give each to a user of the same name."""
-    page = (REPOSITORY / "docs/guides/operations/access.md").read_text(encoding="utf-8")
-    page = page.replace("sigward-start-open", f"{release.name}-start-open")
-    empty.kubectl("apply", "-f", "-", stdin="---\n".join(re.findall(r"(?s)```yaml\n(.*?)```", page)))
-    cluster_roles = {
-        **{user: [f"sigward-{user}"] for user in ("auditor", "policy-author", "on-call")},
-        "ops": ["view", "sigward-auditor", "sigward-status"],
-        "viewer": ["view"],
-    }
-    for user, names in cluster_roles.items():
-        for name in names:
-            empty.kubectl("create", "clusterrolebinding", f"{user}-{name}", f"--clusterrole={name}", f"--user={user}")
-    empty.kubectl("-n", release.name, "create", "rolebinding", "ops", "--role=sigward-status", "--user=ops")
+    """Apply the roles of the page, and two that it only mentions."""
+    apply_roles(empty, release.name)
+    empty.kubectl("create", "clusterrolebinding", "viewer", "--clusterrole=view", "--user=viewer")
     lease = ("--verb=get,patch", "--resource=leases", f"--resource-name={release.name}-operator")
     empty.kubectl("-n", release.name, "create", "role", "recheck", *lease)
     empty.kubectl("-n", release.name, "create", "rolebinding", "recheck", "--role=recheck", "--user=rechecker")
     empty.catch_up()
-    until(lambda: empty.may("ops", "list", "pods") and empty.may("viewer", "list", "ctp"), "the aggregated role")
+    until(lambda: empty.may("viewer", "list", "ctp"), "the aggregated role")
 
 
 @pytest.mark.usefixtures("roles")
 def test_the_example_roles_write_only_their_kinds(empty: Cluster) -> None:
-    for user, kinds in {"auditor": [], "policy-author": ["ctp", "tr"], "on-call": ["tx"], "ops": []}.items():
-        assert [kind for kind in ("ctp", "tr", "tx") if empty.may(user, "create", kind)] == kinds
+    for group, kinds in {"auditors": [], "policy-authors": ["ctp", "tr"], "on-call": ["tx"], "platform": []}.items():
+        writable = [kind for kind in ("ctp", "tr", "tx", "pods") if empty.may("jo", "create", kind, f"--as-group={group}")]
+        assert writable == kinds
+
+
+@pytest.mark.usefixtures("roles")
+@pytest.mark.parametrize("group", ["auditors", "policy-authors", "on-call", "platform"])
+def test_the_example_roles_read_no_secret(empty: Cluster, release: Installation, group: str) -> None:
+    def may(*action: str) -> bool:
+        return empty.may("jo", *action, "-n", release.name, f"--as-group={group}")
+
+    assert not may("get", "secrets/trusted-keys")
+    assert not may("get", "services", "--subresource=proxy")
+    is_platform = group == "platform"  # `status` reads the replicas' metrics, and `view` includes all ConfigMaps
+    assert (may("get", "pods", "--subresource=proxy"), may("get", "configmaps/other")) == (is_platform, is_platform)
 
 
 @pytest.fixture(scope="module")
@@ -154,6 +148,7 @@ PROMISES = {
     "ops": ["status", "status --failing ledger", "check", "report -n ledger -o markdown", "verify --running -n ledger"],
 }
 """The commands that the manual promises to each role."""
+GROUPS = {"developer": "developers", "rechecker": "developers", "auditor": "auditors", "ops": "platform"}
 
 
 @pytest.mark.parametrize(("user", "command"), [(user, each) for user, commands in PROMISES.items() for each in commands])
@@ -162,8 +157,7 @@ def test_a_role_runs_its_commands_like_an_administrator(
 ) -> None:
     words = command.format(**healthy).split()
     expected = run(*words, "--kubeconfig", empty.kubeconfig)
-    groups = ["developers"] if user in {"developer", "rechecker"} else []
-    ran = run(*words, "--kubeconfig", acting_as(release, user, *groups))
+    ran = run(*words, "--kubeconfig", acting_as(release.cluster, user, GROUPS.get(user, "others")))
     text = " ".join((ran.out + ran.err).split())
     assert ran.code == expected.code, text
     assert not re.search(r"\b403\b|forbidden", text, re.IGNORECASE), text
@@ -174,7 +168,7 @@ def test_a_role_runs_its_commands_like_an_administrator(
 
 
 def test_unread_exceptions_are_mentioned_once_beside_a_refusal(release: Installation, healthy: dict[str, str]) -> None:
-    developer = ("-n", "ledger", "--kubeconfig", acting_as(release, "developer", "developers"))
+    developer = ("-n", "ledger", "--kubeconfig", acting_as(release.cluster, "developer", "developers"))
     ran = run("verify", healthy["unsigned"], *developer)
     assert (ran.code, " ".join((ran.out + ran.err).split()).count("could not be read")) == (1, 1), ran.out + ran.err
     listed = json.loads(run("verify", healthy["image"], "-o", "json", *developer).out)["leftOut"]
@@ -183,7 +177,7 @@ def test_unread_exceptions_are_mentioned_once_beside_a_refusal(release: Installa
 
 @pytest.mark.usefixtures("healthy")
 def test_status_needs_no_other_permission_than_the_secret(empty: Cluster, release: Installation) -> None:
-    run("status", "--kubeconfig", acting_as(release, "ops"))
+    run("status", "--kubeconfig", acting_as(release.cluster, "ops", "platform"))
 
     def denied() -> set[str]:
         assert empty.own is not None

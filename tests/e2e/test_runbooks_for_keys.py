@@ -26,6 +26,11 @@ SBOM = {"name": "sbom", "sbom": {"of": ["vendor", "release"], "select": "All", "
 WITHOUT_KEY = "sigward verify --running --without-key release.pub"
 
 
+def access_to_secret(verbs: str) -> str:
+    """The mark for the key `release` in a Secret, which the pages ask for only at the top."""
+    return f"**Also needs:** {verbs} on `secrets` named `release` in `{INSTALLATION}`.\n"
+
+
 def assert_the_old_key_stays_without_a_warning(day: Day) -> None:
     """Both policies must end up with the vendor's key in one authority, and the spare, old and new key in the other."""
     vendor, *ours = (fingerprint(day, name) for name in ("vendor", "spare", "release", "next"))
@@ -141,7 +146,7 @@ def sign_old_images_again(day: Day, web: Image, running_bad: Image) -> None:
     """Follow the loops of the reference, and delete the workload that they must not sign."""
     reference = (REPOSITORY / "docs/reference/key-changes.md").read_text(encoding="utf-8")
     signing_again = reference.partition("\n## Sign old images again\n")[2].partition("\n## ")[0]
-    day.follow(signing_again)
+    day.follow(signing_again + "\n" + access_to_secret("`get`"))
     by_new_key = day.must(f"cosign verify-attestation --key next.pub --type cyclonedx {web.pinned}")
     assert len(by_new_key.splitlines()) == 1, "neither a scan nor an unverified SBOM is copied"
     assert day.run(f"sigward verify --key next.pub {running_bad.pinned}").returncode == 1
@@ -182,6 +187,9 @@ def test_a_key_is_rotated(tmp_path: Path, loop: Loop) -> None:
         day.edits += [files.add_next_key, files.retire_old_key]
         build = day.shop.unsigned("shop/web", "2")
         day.values["sha256:NEW_BUILD_DIGEST"] = str(build.digest)
+
+        for number, verbs in {1: "`get` and `patch`", 3: "`get`", 4: "`get`"}.items():
+            day.steps[number] += access_to_secret(verbs)
 
         day.step(1)
         day.step(2, starting=[str(build.pinned)])

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import shlex
 from collections.abc import Iterator
 from typing import Any
 
@@ -10,7 +11,10 @@ from tests.support.builders.policies import at
 
 
 class PolicyFiles:
-    """Writes the cluster's policies and feeds to files, and manages them with client-side `kubectl apply` from then on."""
+    """Writes the cluster's policies and feeds to files, and manages them with client-side `kubectl apply` from then on.
+
+    TrustPolicies and their keys belong to other people, who make the same changes.
+    """
 
     def __init__(self, day: Day) -> None:
         self._day = day
@@ -43,7 +47,11 @@ class PolicyFiles:
             reference = keys[index][field]
             patch = json.dumps({"data": {"next.pub": base64.b64encode(pem.encode()).decode() if is_secret else pem}})
             namespace = reference.get("namespace", place["namespace"])
-            self._day.shop.cluster.kubectl("-n", namespace, "patch", place["storedIn"], reference["name"], "-p", patch)
+            command = ["-n", namespace, "patch", place["storedIn"], reference["name"], "-p", patch]
+            if place["namespace"]:
+                self._day.shop.cluster.kubectl(*command)
+            else:
+                self._day.must(shlex.join(["kubectl", *command]))
             keys.append({**entry, field: {**reference, "key": "next.pub"}})
         self._write()
 
@@ -69,4 +77,7 @@ class PolicyFiles:
 
     def _write(self) -> None:
         for name, resource in self._resources.items():
-            (self._day.folder / "policies" / f"{name}.json").write_text(json.dumps(resource), encoding="utf-8")
+            if resource["kind"] == "TrustPolicy":
+                self._day.shop.cluster.apply(resource)
+            else:
+                (self._day.folder / "policies" / f"{name}.json").write_text(json.dumps(resource), encoding="utf-8")
