@@ -81,6 +81,16 @@
   source: https://docs.cilium.io/en/stable/configuration/verify-image-signatures/
   read: 2026-12-26
 
+- name: cloudnative-pg
+  images: [ghcr.io/cloudnative-pg/cloudnative-pg]
+  identities:
+  - subject: https://github.com/cloudnative-pg/cloudnative-pg/.github/workflows/release-publish.yml@refs/tags/v*
+    callers: [cloudnative-pg/cloudnative-pg]
+  companions: [ghcr.io/cloudnative-pg/postgresql]
+  note: The operator, not the database images.
+  source: https://github.com/cloudnative-pg/cloudnative-pg/blob/HEAD/docs/src/security.md
+  read: 2026-12-31
+
 - name: cloudnative-pg-postgresql
   images: [ghcr.io/cloudnative-pg/postgresql]
   samples: [ghcr.io/cloudnative-pg/postgresql:17-minimal-trixie]
@@ -202,6 +212,20 @@
   source: https://github.com/kubernetes-sigs/headlamp/blob/HEAD/.github/workflows/container-publish.yml
   read: 2026-12-26
 
+- name: istio
+  images: [docker.io/istio/install-cni, docker.io/istio/pilot, docker.io/istio/proxyv2, docker.io/istio/ztunnel]
+  keys:
+  - |
+    -----BEGIN PUBLIC KEY-----
+    MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEj6YdFZi8UFCfLNzpID7wMjGWRJZl
+    AkGSsA6FLpfpMG0dkkYqmQbIuJYTeBM0P6s+mPW7b6M1XpYadZLU4+o21g==
+    -----END PUBLIC KEY-----
+  note: >-
+    This is https://istio.io/misc/istio-key-v2.pub, which signs version 1.31.1 and later. Earlier releases do not pass,
+    unless you add https://istio.io/misc/istio-key.pub to the keys.
+  source: https://istio.io/latest/docs/ops/best-practices/image-signing-validation/
+  read: 2026-12-31
+
 - name: karpenter
   images: [public.ecr.aws/karpenter/controller]
   identities:
@@ -239,11 +263,37 @@
     issuer: https://accounts.google.com
   companions: [registry.k8s.io/coredns/coredns, registry.k8s.io/etcd]
   note: >-
-    The documentation covers the images of a Kubernetes release. Before you widen the patterns to registry.k8s.io/**,
-    run `sigward suggest` on the other images. In Google Cloud outside us-central1, registry.k8s.io may not serve the
-    signatures of new releases, which are then refused: https://github.com/kubernetes-sigs/promo-tools/issues/1949
+    The documentation covers the images of a Kubernetes release. The entry kubernetes-addons has common add-ons. In
+    Google Cloud outside us-central1, registry.k8s.io may not serve the signatures of new releases, which are then
+    refused: https://github.com/kubernetes-sigs/promo-tools/issues/1949
   source: https://kubernetes.io/docs/tasks/administer-cluster/verify-signed-artifacts/
   read: 2026-12-26
+
+- name: kubernetes-addons
+  images:
+  - registry.k8s.io/autoscaling/cluster-autoscaler
+  - registry.k8s.io/coredns/coredns
+  - registry.k8s.io/external-dns/external-dns
+  - registry.k8s.io/ingress-nginx/controller
+  - registry.k8s.io/ingress-nginx/kube-webhook-certgen
+  - registry.k8s.io/kube-state-metrics/kube-state-metrics
+  - registry.k8s.io/metrics-server/metrics-server
+  - registry.k8s.io/sig-storage/csi-attacher
+  - registry.k8s.io/sig-storage/csi-node-driver-registrar
+  - registry.k8s.io/sig-storage/csi-provisioner
+  - registry.k8s.io/sig-storage/csi-resizer
+  - registry.k8s.io/sig-storage/csi-snapshotter
+  - registry.k8s.io/sig-storage/livenessprobe
+  - registry.k8s.io/sig-storage/snapshot-controller
+  identities:
+  - subject: krel-trust@k8s-releng-prod.iam.gserviceaccount.com
+    issuer: https://accounts.google.com
+  note: >-
+    The project's image promoter signs what it copies to registry.k8s.io, but old images may be unsigned. In Google
+    Cloud outside us-central1, registry.k8s.io may not serve the signatures of new releases, which are then refused:
+    https://github.com/kubernetes-sigs/promo-tools/issues/1949
+  source: https://github.com/kubernetes-sigs/promo-tools/blob/HEAD/promoter/image/options/options.go
+  read: 2026-12-31
 
 - name: kyverno
   images:
@@ -276,6 +326,23 @@
   companions: [quay.io/metallb/frr-k8s, quay.io/frrouting/frr]
   source: https://github.com/metallb/metallb/blob/HEAD/.github/workflows/publish.yaml
   read: 2026-12-26
+
+- name: opentelemetry-collector
+  images:
+  - docker.io/otel/opentelemetry-collector
+  - docker.io/otel/opentelemetry-collector-contrib
+  - docker.io/otel/opentelemetry-collector-k8s
+  - ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector
+  - ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-contrib
+  - ghcr.io/open-telemetry/opentelemetry-collector-releases/opentelemetry-collector-k8s
+  identities:
+  - subject: https://github.com/open-telemetry/opentelemetry-collector-releases/.github/workflows/base-release.yaml@refs/tags/v*
+    callers: [open-telemetry/opentelemetry-collector-releases]
+  note: >-
+    The documentation names the first two images. The same workflow releases the k8s distribution, and nightly builds,
+    whose tags also begin with v.
+  source: https://github.com/open-telemetry/opentelemetry-collector#verifying-the-images-signatures
+  read: 2026-12-31
 
 - name: podinfo
   images: [ghcr.io/stefanprodan/podinfo, docker.io/stefanprodan/podinfo]

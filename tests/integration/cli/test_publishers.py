@@ -12,7 +12,7 @@ from controller.base.settings import Limits
 from controller.policy import lint
 from controller.policy.api.field_types import Mode
 from controller.policy.api.files import Document
-from controller.tools.publishers.entries import read_publishers
+from controller.tools.publishers.entries import publisher_of, read_publishers
 from controller.tools.publishers.policy import policy_of
 from controller.verify.keys import parse
 from tests.support.drivers.commandline import sigward
@@ -87,11 +87,34 @@ async def test_the_other_images_of_an_installation_are_named_with_their_entry() 
         assert not any(publisher.publishes(Repository.parse(image)) for image in publisher.companions)
 
 
+@pytest.mark.parametrize(
+    ("image", "name"),
+    [
+        ("registry.k8s.io/kube-proxy", "kubernetes"),
+        ("registry.k8s.io/metrics-server/metrics-server", "kubernetes-addons"),
+        ("registry.k8s.io/sig-storage/csi-provisioner", "kubernetes-addons"),
+        ("registry.k8s.io/e2e-test-images/agnhost", None),
+        ("ghcr.io/cloudnative-pg/cloudnative-pg", "cloudnative-pg"),
+        ("istio/proxyv2", "istio"),
+        ("otel/opentelemetry-collector-contrib", "opentelemetry-collector"),
+    ],
+)
+def test_common_add_ons_have_an_entry(image: str, name: str | None) -> None:
+    publisher = publisher_of(Reference.parse(image).repository, KNOWN.values())
+    assert (publisher.name if publisher else None) == name
+
+
+@pytest.mark.parametrize("name", ["kubernetes", "kubernetes-addons"])
+async def test_the_policies_for_kubernetes_warn_of_missing_signatures(name: str) -> None:
+    assert "promo-tools/issues/1949" in (await sigward("publishers", name)).out
+
+
 def test_the_keys_have_not_changed() -> None:
     """A reviewer can compare these digests of the SubjectPublicKeyInfo with the publisher's file."""
     found = {name: parse(pem.encode()).spki_sha256 for name, publisher in KNOWN.items() for pem in publisher.keys}
     assert found == {
         "cert-manager": "20a9d8524b982644a958d6a301dcc9296671bc76e924334f28cd7231d8f2e8fa",
+        "istio": "3ca12dbb6fddae7effe372a6248dbf68b7b7dc8ad0c58c3281203c546dde5c46",
         "sealed-secrets": "f0e0d65781a374c1a511734e97b1be45411b7382ae5d3e8c72cac085115ec496",
     }
 
