@@ -1,6 +1,7 @@
 """Imported policies of Kyverno, with evidence and workloads that the cases in tests/data/migration cannot describe."""
 
 import json
+import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 import yaml
 
 from controller.base.model.reference import Reference
+from controller.base.model.validity import format_time
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.matching import PolicyIndex, PolicySelector
@@ -105,6 +107,7 @@ async def migration(tmp_path: Path) -> AsyncIterator[Migration]:
         f"{_ATTESTED} && {_PREDICATE}.team == predicate.team",
         f"{_ATTESTED} && size(extractPayload(x, attestations.review)) > 0",
         f"{_SIGNED} && http.Get('https://a.example').ok",
+        f"{_SIGNED} && time.toCron(time.now()) == ''",
         f"{_SIGNED} && variables.loop",
         f"{_SIGNED} && variables.wide8 == []",
         f"{_SIGNED} &&",
@@ -197,6 +200,32 @@ async def test_a_rule_about_the_age_of_a_scan_gets_a_note(migration: Migration) 
         _classic(attestations=[{"type": REVIEW, "attestors": _BY_ALICE, "conditions": [{"all": [age]}]}])
     )
     assert "vulnerabilities with maxAge and select: Newest" in " ".join(ran.err.split())
+
+
+async def test_the_current_time_in_a_rule_about_a_scan(migration: Migration) -> None:
+    ran = await migration.load(_each(f"{_ATTESTED} && time.now() - timestamp({_PREDICATE}.finishedOn) < duration('168h')"))
+    assert "vulnerabilities with maxAge and select: Newest" in " ".join(ran.err.split())
+    assert await migration.admits_predicate({"finishedOn": format_time(time.time() - 167 * 3600)})
+    assert not await migration.admits_predicate({"finishedOn": format_time(time.time() - 169 * 3600)})
+
+
+@pytest.mark.parametrize(("start", "admits_unsigned"), [("2020", False), ("2200", True)])
+async def test_the_current_time_in_a_condition(migration: Migration, start: str, *, admits_unsigned: bool) -> None:
+    check = f"time.now() < timestamp('{start}-01-01T00:00:00Z') || {_SIGNED}"
+    ran = await migration.load(_each(check, validationConfigurations=_NOT_REQUIRED))
+    assert "maxAge" not in ran.err
+    assert await migration.admits(migration.image()[1]) is admits_unsigned
+
+
+@pytest.mark.parametrize("is_alone", [True, False])
+async def test_the_note_for_another_classic_rule_names_the_version_that_drops_it(
+    migration: Migration, *, is_alone: bool
+) -> None:
+    document = _classic(attestors=_BY_ALICE)
+    other = {"name": "labels", "match": {"resources": {"kinds": ["Pod"]}}, "validate": {"message": "add a label"}}
+    rules = [other] if is_alone else [other, *document["spec"]["rules"]]
+    ran = await sigward("import", *migration.signers.write([_policy("kyverno", rules=rules)]))
+    assert "from Kyverno 1.20 on, it runs only if you rewrite it" in " ".join(ran.err.split())
 
 
 async def test_the_type_of_cosign_1(migration: Migration) -> None:

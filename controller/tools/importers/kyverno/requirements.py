@@ -244,6 +244,8 @@ class Requirements:
         else:
             condition = rewrite(condition, lambda term: self._statement_value(node, term, payload))
         rule = self._rule(validation, condition, variables.VALIDATION)
+        if values.NOW in walk(condition):
+            kyverno_attestations.report_age_rule(self._run, node)
         self._payload_rules.append(_PayloadRule(node, guards, attestation=name, validation=rule))
 
     def _statement_value(self, node: Node, term: Term, payload: Term) -> Term | None:

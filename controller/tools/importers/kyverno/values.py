@@ -6,6 +6,7 @@ Expressions are trees of `syntax.Term`. `sigward_cel(text)` is a leaf with CEL t
     object.metadata.namespace          namespace.name
     namespaceObject.metadata.labels    namespace.labels
     image(NAME).tag()                  image.tag
+    time.now()                         now
 
 NAME is the name of the image that is checked (`IMAGE`). *Pinning* means that a mutating webhook adds the digest to this
 name. Sigward pins `nginx` as `nginx@DIGEST`, and Kyverno as `docker.io/nginx:latest@DIGEST`.
@@ -45,6 +46,8 @@ LABELS: Final = (
     Term("optional", "labels", (Term("optional", "metadata", (_OBJECT,)),)),
 )
 """The ways to read the labels of the workload, or to test for their presence."""
+NOW: Final = call("now", Term("name", "time"))
+"""Kyverno's `time.now()`."""
 _SHARED_NAMES: Final = frozenset({"object", "request", "sets", "optional", "string", "int", "double", "bool", "list", "map"})
 """The variables, libraries and types that mean the same in both tools."""
 _HUB_PREFIX: Final = "(image.registry == 'docker.io' && !image.name.contains('docker.io/') ? 'docker.io/' : '')"
@@ -226,7 +229,9 @@ def _is_parsed_name(term: Term) -> bool:
 
 
 def _request_value(term: Term) -> Term | None:
-    """Translate a term that reads the namespace or a part of the image's name; otherwise return None."""
+    """Translate a term that reads the time, the namespace or a part of the image's name; otherwise return None."""
+    if term == NOW:
+        return sigward_cel("now")
     if term in NAMESPACES:
         return sigward_cel("namespace.name")
     match term:

@@ -34,6 +34,7 @@ from controller.tools.importers.translation import (
 )
 
 _NAMING: Final = scopes.Naming(short_library=True)
+_KEEP_IN_KYVERNO: Final = "keep it in Kyverno; from Kyverno 1.20 on, it runs only if you rewrite it as a CEL policy"
 _WITHOUT_EFFECT: Final = (
     "background",
     "generateExisting",
@@ -51,7 +52,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
         with run.blocking_unread_fields([document]):
             name, spec = object_name(document), document["spec"]
             if not any(rule["verifyImages"].value for rule in spec["rules"].required()):
-                run.note(document.mark_read(), "this policy has no verifyImages", "keep it in Kyverno")
+                run.note(document.mark_read(), "this policy has no verifyImages", _KEEP_IN_KYVERNO)
                 continue
             for field in _WITHOUT_EFFECT:
                 spec[field].mark_read()
@@ -62,7 +63,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                 if rule["verifyImages"].value:
                     _translate_rule(run, document, rule, (name, rule["name"].text()))
                 else:
-                    run.note(rule.mark_read(), "this rule has no verifyImages", "keep it in Kyverno")
+                    run.note(rule.mark_read(), "this rule has no verifyImages", _KEEP_IN_KYVERNO)
             report_webhook_options(run, spec, is_enforced=any("Enforce" in draft.modes for draft in run.drafts[first:]))
 
 
@@ -152,7 +153,7 @@ def _translate_rule(run: Translation, document: Node, rule: Node, names: tuple[s
         rule[field].mark_read()
     for other in ("mutate", "validate", "generate"):
         if rule[other].value:
-            run.leave_out(rule, [other], "keep it in Kyverno")
+            run.leave_out(rule, [other], _KEEP_IN_KYVERNO)
     if rule["imageExtractors"]:
         run.untranslated(
             rule["imageExtractors"].mark_read(), "Sigward does not see these images", matching.IMAGE_PATHS_ADVICE
@@ -295,8 +296,7 @@ def _require_attestation(
     if validations := _validations(run, draft, node["conditions"], variables):
         fields |= {"select": "All", "validations": validations}  # Kyverno checks every statement of the type
         if any("now - " in validation["expression"] for validation in validations):
-            problem = "each old attestation of this type still applies, so a new scan does not admit an image again"
-            run.note(node["conditions"], problem, "for scans, use vulnerabilities with maxAge and select: Newest instead")
+            attestations.report_age_rule(run, node["conditions"])
     quorums = list(deprecated_signers)
     for attestors in node["attestors"]:
         quorums += kyverno_attestors.quorums(run, draft, check, attestors, context, for_attestation=True)
