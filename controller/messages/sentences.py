@@ -69,6 +69,8 @@ def _facts(cause: Cause) -> dict[str, str]:
     has_own_type = result.kind == "attestation"  # the other requirements are named after their type
     other_types = root.value_of(Clue.OTHER_TYPES) if has_own_type else ""
     names_identity = [each.kind for each in signers] == [SignerKind.IDENTITY] and not other_types
+    # The platforms follow the signer's name, so "which" would refer to a platform.
+    identity_is = f"; {quoted(each.authority for each in signers)} is" if cause.platforms else ", which is"
     subject, trusted_subject = root.value_of(Clue.SUBJECT), root.value_of(Clue.TRUSTED_SUBJECT)
     ages = [
         float(each.value_of(Clue.AGE))
@@ -92,7 +94,7 @@ def _facts(cause: Cause) -> dict[str, str]:
         "it": f"its {evidence}" if result.kind in EVIDENCE else "it",
         "signed": "attested" if result.kind in EVIDENCE else "signed",
         "signers": " and ".join(map(named, missing_signers(result))) or "a trusted signer",
-        "identity": f", which is the {signers[0].trusts}" if names_identity else "",
+        "identity": f"{identity_is} the {signers[0].trusts}" if names_identity else "",
         "platforms": joined(cause.platforms),
         "for_platforms": f" for {joined(cause.platforms)}" if cause.platforms else "",
         "signed_by": quoted(cause.signed_by, "and"),

@@ -219,7 +219,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "any-subject": LintRule(
             _WARNING,
-            "insecureAnySubject trusts every user of the issuer",
+            "insecureAnySubject trusts every user of the issuer, unless a claim excludes them",
             "remove it, and name the trusted subjects",
         ),
         "wide-subject": LintRule(

@@ -183,6 +183,8 @@ class KeylessAuthority:
         warnings: tuple[Reason, ...] = ()
         if matched_identity.matches_any_subject:
             message = "insecureAnySubject trusts every user who can get a token of the issuer"
+            if matched_identity.claims or matched_identity.claim_patterns:
+                message = "insecureAnySubject trusts every subject whose certificate has the required claims"
             warnings = (Reason(Code.ANY_SUBJECT, message, found=certified.name.value[:200]),)
         # Checks at a proven time hold forever. Checks at `now` hold until the first certificate, CA or log expires.
         valid_until = float("inf") if verified_proofs.times else validity.earliest_end(trusted_chain.periods)

@@ -160,3 +160,21 @@ def test_an_identity_that_matches_any_subject_warns() -> None:
     for who, codes in ((trusted(), []), (anybody, [Code.ANY_SUBJECT])):
         (fact,) = SIGSTORE.authority(who).verify(bundle_evidence(SIGSTORE.sign_statement()), IMAGE, NOW)
         assert [warning.code for warning in fact.warnings] == codes
+
+
+@pytest.mark.parametrize(
+    ("claims", "patterns", "names_every_user"),
+    [
+        ({}, (), True),
+        ({"sourceRepositoryURI": "https://github.com/acme/shop"}, (), False),
+        ({}, (("sourceRepositoryURI", IdentityPattern("glob", "https://github.com/acme/*")),), False),
+    ],
+)
+def test_the_warning_of_any_subject_considers_the_claims(
+    claims: dict[str, str], patterns: tuple[tuple[str, IdentityPattern], ...], *, names_every_user: bool
+) -> None:
+    issuer, subject = IdentityPattern("exact", ISSUER), IdentityPattern("regex", ".*")
+    authority = SIGSTORE.authority(TrustedIdentity(issuer, subject, claims, patterns, insecure_any_subject=True))
+    holder = SIGSTORE.holder(Identity(claims={"sourceRepositoryURI": "https://github.com/acme/shop"}))
+    (fact,) = authority.verify(bundle_evidence(SIGSTORE.sign_statement(holder=holder)), IMAGE, NOW)
+    assert ["every user" in warning.message for warning in fact.warnings] == [names_every_user]
