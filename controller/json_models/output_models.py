@@ -282,11 +282,12 @@ class Attachment(Shape, frozen=True):
     """A file that is stored with an image. Without `proofs` it is not verified.
 
     `place` is its location, and `type` its unsigned media type or artifact type. `predicateType` is the type that a
-    statement names. `about` is the platform manifest of an unsigned BuildKit attestation.
+    statement names. `about` is the platform manifest of an unsigned BuildKit attestation. A `ManifestSignature` signs the
+    manifest that holds such attestations, and not the image.
     """
 
     what: Annotated[
-        Literal["Signature", "Attestation", "UnsignedAttestation", "Other", "Unreadable"],
+        Literal["Signature", "Attestation", "UnsignedAttestation", "ManifestSignature", "Other", "Unreadable"],
         Meta(description="The kind of attachment, according to its content."),
     ]
     format: str

@@ -16,7 +16,9 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
+from controller.base.model import media_types
 from controller.base.model.attachments import Discovery
+from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Manifest
 from controller.base.settings import Settings
@@ -142,6 +144,7 @@ class Survey:
                 image = await self._verify(reference, manifest, discovery)
                 if manifest.is_index:
                     image = await self._add_platform_facts(image, manifest)
+                    image = await self._add_signed_documents(image, manifest)
                 self._observed_images[key] = image
         return replace(self._observed_images[key], reference=reference)
 
@@ -219,6 +222,53 @@ class Survey:
                 break
         return platforms
 
+    async def _add_signed_documents(self, image: ObservedImage, index: Manifest) -> ObservedImage:
+        """Add the SBOMs and provenance that all platforms have in signed attestation manifests.
+
+        Docker's reusable workflows sign only these manifests. Signers of the image itself are left out, because
+        `stored_documents.py` finds their documents.
+        """
+        if not buildkit.attestations(index):
+            return image
+        try:
+            platforms = await self._observe_attestation_manifests(image.reference, index)
+        except (Refused, Undecided) as error:
+            self._record_rate_limit(image.reference.repository.registry, [error.reason])
+            platforms = [ObservedImage(image.reference, problem=error.reason, undecided=isinstance(error, Undecided))]
+        if not platforms:
+            return image
+        image_signers = {fact.signer for fact in image.facts if fact.type == SIGNATURE}
+        documents = {fact for fact in _shared_facts(platforms, SBOM + PROVENANCE) if fact.signer not in image_signers}
+        facts = image.facts | documents
+        manifest_signers = {fact.signer for platform in platforms for fact in platform.facts}
+        has_other_signer = not manifest_signers.issubset(fact.signer for fact in facts)
+        image = replace(image, facts=facts, has_other_platform_signer=image.has_other_platform_signer or has_other_signer)
+        return image if image_signers else _with_platform_problems(image, platforms)
+
+    async def _observe_attestation_manifests(self, reference: Reference, index: Manifest) -> list[ObservedImage]:
+        """Read the attestation manifest of each platform, up to the first without a signed SBOM or provenance.
+
+        Each result has a fact for every signer of the manifest and every type of document in it.
+        """
+        platform_entries = buildkit.platforms(index.manifests)
+        has_nested_index = any(entry.media_type in media_types.INDEXES for entry in index.manifests)
+        if has_nested_index or len(platform_entries) > self._settings.limits.platforms_per_index:
+            return []
+        manifest_digests = {buildkit.platform_digest(entry): entry.digest for entry in buildkit.attestations(index)}
+        platforms: list[ObservedImage] = []
+        for _, platform_digest in platform_entries:
+            observed = ObservedImage(reference)
+            if digest := manifest_digests.get(platform_digest):
+                discovery = await self._discover(reference, digest)
+                if discovery.attachments or discovery.gaps:
+                    manifest = await self._session.source.resolve(Reference(reference.repository, digest=digest))
+                    observed = await self._verify(reference, manifest, discovery)
+                    observed = replace(observed, facts=_document_facts(observed.facts, manifest, platform_digest))
+            platforms.append(observed)
+            if not _shared_facts(platforms, SBOM + PROVENANCE):
+                break
+        return platforms
+
     def _record_rate_limit(self, registry: str, reasons: Iterable[Reason]) -> None:
         """If a reason is a rate limit, note that additional images of this registry are to be skipped.
 
@@ -254,6 +304,19 @@ class Survey:
             undecided=any(not gap.is_final for gap in discovery.gaps),
             is_index=manifest.is_index,
         )
+
+
+def _document_facts(manifest_facts: Iterable[Fact], manifest: Manifest, platform_digest: Digest) -> frozenset[Fact]:
+    """Turn the signatures of an attestation manifest into facts about its documents, if it is about this platform."""
+    if manifest.subject is None or manifest.subject.digest != platform_digest:  # anyone can copy it from another image
+        return frozenset()
+    document_types = {layer.annotations.get(buildkit.PREDICATE_TYPE, "") for layer in manifest.layers} - {""}
+    return frozenset(
+        replace(fact, type=document_type, stored_as=StoredAs.SIGNED_MANIFEST)
+        for fact in manifest_facts
+        if fact.type == SIGNATURE
+        for document_type in document_types
+    )
 
 
 def _with_platform_problems(index: ObservedImage, platforms: Sequence[ObservedImage]) -> ObservedImage:

@@ -15,9 +15,10 @@ from msgspec import Struct
 from controller.base.errors import Reason, Refused, SigwardError, Undecided
 from controller.base.model.attachments import Attachment, Gap
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Envelope, Evidence
-from controller.base.model.reference import Digest, Reference
+from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, Source
 from controller.base.settings import Limits, SecondName
+from controller.base.structs import replace
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.findings import Findings, VerificationResult, VerifiedPiece, authority_results
 from controller.gate.decision.matching import match_policies
@@ -25,13 +26,14 @@ from controller.gate.decision.revoked_signers import revoked_by
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.registry.cosign_tags import cosign_tag
+from controller.registry.gaps import gap_for_error
 from controller.registry.mirrors import referrers_or_mirrored
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import discover_all
 from controller.verify import formats, second_opinion
 from controller.verify.formats import buildkit, statement
 
-AttachmentKind = Literal["Signature", "Attestation", "UnsignedAttestation", "Other", "Unreadable"]
+AttachmentKind = Literal["Signature", "Attestation", "UnsignedAttestation", "ManifestSignature", "Other", "Unreadable"]
 
 
 class AttachmentResult(Struct, frozen=True):
@@ -53,7 +55,7 @@ class AttachedArtifact(Struct, frozen=True):
         type: Its media type or artifact type, not verified.
         format: Its signature format.
         predicate_type: Predicate type of an attestation, not verified.
-        platform_digest: Digest of the platform that an unsigned attestation of BuildKit describes.
+        platform_digest: Digest of the platform that an attestation manifest of BuildKit describes.
         results: The results of the authorities.
         reason: Why it cannot be read.
     """
@@ -126,8 +128,9 @@ async def list_attachments(
     signature_repositories = dict.fromkeys(
         repository for policy in policies for repository in policy.repositories if repository != origin.repository
     )
+    repositories = [origin.repository, *signature_repositories]
     discovered, referrers, sbom, unsigned = await asyncio.gather(
-        discover_all(source, [origin.repository, *signature_repositories], image.digest, limits),
+        discover_all(source, repositories, image.digest, limits),
         _referrers(source, reference, image),
         _attached_sbom(source, reference, image),
         _unsigned_attestations(source, reference, image),
@@ -137,13 +140,14 @@ async def list_attachments(
     verifier = _Verifier(image, origin, policies, now, limits, needs_second_opinion)
     evidence = await asyncio.to_thread(verifier.read_all, discovered.attachments)
     other_referrers = _other_referrers(referrers, discovered.attachments, discovered.gaps)
+    manifest_signatures, manifest_gaps = await _manifest_signatures(source, reference, repositories, verifier)
     return Inventory(
         reference,
         image.digest,
         image.media_type,
         platforms=tuple(name for name, _ in buildkit.platforms(entries)),
-        attachments=(*evidence, *sbom, *other_referrers, *unsigned),
-        gaps=discovered.gaps,
+        attachments=(*evidence, *sbom, *other_referrers, *unsigned, *manifest_signatures),
+        gaps=(*discovered.gaps, *manifest_gaps),
         has_policies=bool(policies),
     )
 
@@ -280,10 +284,38 @@ async def _attached_sbom(source: Source, reference: Reference, image: Manifest) 
 
 
 async def _unsigned_attestations(source: Source, reference: Reference, image: Manifest) -> tuple[AttachedArtifact, ...]:
-    """Return BuildKit's attestations in an index. Only a signature on the index protects them."""
+    """Return BuildKit's attestations in an index. Only a signature on the index or their manifest protects them."""
     entries = buildkit.attestations(image)
     artifacts_by_entry = await asyncio.gather(*(_read_buildkit_entry(source, reference, entry) for entry in entries))
     return tuple(artifact for artifacts in artifacts_by_entry for artifact in artifacts)
+
+
+async def _manifest_signatures(
+    source: Source, reference: Reference, repositories: Sequence[Repository], verifier: _Verifier
+) -> tuple[list[AttachedArtifact], list[Gap]]:
+    """Return the signatures of the attestation manifests in the index of `verifier`, and what could not be read.
+
+    Docker's reusable workflows sign only these manifests. Such a signature is not a signature of the image.
+    """
+    signatures: list[AttachedArtifact] = []
+    gaps: list[Gap] = []
+    for entry in buildkit.attestations(verifier.image):
+        discovered = await discover_all(source, repositories, entry.digest, verifier.limits)
+        gaps += discovered.gaps
+        if not discovered.attachments:
+            continue
+        name = f"manifest {entry.digest.short} of the index"
+        try:
+            manifest = await source.resolve(Reference(reference.repository, digest=entry.digest))
+        except SigwardError as error:
+            gaps.append(gap_for_error(name, error, hides_attestations=False))
+            continue
+        for artifact in await asyncio.to_thread(replace(verifier, image=manifest).read_all, discovered.attachments):
+            if artifact.kind in {"Signature", "Unreadable"}:
+                kind: AttachmentKind = "ManifestSignature" if artifact.kind == "Signature" else artifact.kind
+                location, about = f"{artifact.location} of {name}", buildkit.subject_digest(entry)
+                signatures.append(replace(artifact, kind=kind, location=location, platform_digest=about))
+    return signatures, gaps
 
 
 async def _read_buildkit_entry(source: Source, reference: Reference, entry: Descriptor) -> tuple[AttachedArtifact, ...]:

@@ -40,6 +40,7 @@ _TITLES: Final = {
     "Signature": "signature",
     "Attestation": "attestation",
     "UnsignedAttestation": "unsigned attestation",
+    "ManifestSignature": "signature of attestations",
     "Other": "other",
     "Unreadable": "unreadable",
 }
@@ -165,7 +166,7 @@ def _attachment_branch(attachment: AttachedArtifact, digest: Digest) -> Branch:
     if attachment.platform_digest:
         fields.append(Field("about", attachment.platform_digest))
     if attachment.kind == "UnsignedAttestation":
-        fields.append(Field("trust", f"only with a signature on {digest.short}… itself"))
+        fields.append(Field("trust", f"only with a signature on {digest.short}… itself, or on this manifest"))
     if attachment.reason:
         fields.append(Field("why", str(attachment.reason)))
 
