@@ -251,7 +251,8 @@ _GRAPHS: Final = (
         "Admitted images that Enforce would deny, in the last hour",
         (_events("sigward_unenforced_denials_total", "policy", "policy", 60),),
         "None",
-        text="Enforce a policy only after this has stayed at zero. `kubectl sigward status --failing` lists the workloads.",
+        text="Enforce a policy only after its series has stayed at zero. `kubectl sigward status --failing` lists the "
+        "workloads. The series unmatchedImages counts the images that unmatchedImages: Deny would refuse.",
     ),
     Panel(
         "Exceptions used, in the last hour",

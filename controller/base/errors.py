@@ -230,6 +230,12 @@ class Clue(Enum):
     CONNECTION_REFUSED = auto()
     DENIES_UNMATCHED = auto()
     """The setting `unmatchedImages` denies the image, whatever the results of its policies are."""
+    WARNS_UNMATCHED = auto()
+    """The setting `unmatchedImages` is Warn, and would deny the image if it were Deny."""
+    NEEDS_CLUSTER_POLICY = auto()
+    """A TrustPolicy requires something of the image, but no cluster policy does."""
+    MATCH_FIELD = auto()
+    """`expected` names the field of a cluster policy that nearly matches the image."""
     REVOKED_BY = auto()
     """The value names the policy that revokes the signer."""
     DISTRUSTED_KEY = auto()
@@ -257,7 +263,6 @@ class Clue(Enum):
     OTHER_INSTANCE = auto()
     """The certificate is from another known Sigstore instance, which the value describes."""
     # Input that a command was not given
-    NEEDS_CLUSTER_POLICY = auto()
     NEEDS_NAMESPACE = auto()
     NEEDS_NAMESPACE_LABELS = auto()
     """The value is the namespace."""

@@ -86,7 +86,8 @@ class Telemetry:
         )
         self.unenforced = Counter(
             "sigward_unenforced_denials",
-            "Admitted images that would be denied if every mode were Enforce, by policy.",
+            "Admitted images that would be denied if every mode were Enforce, by policy. With unmatchedImages: Warn, "
+            'policy="unmatchedImages" counts those that Deny would refuse.',
             ("policy",),
             registry=registry,
         )

@@ -126,9 +126,13 @@ def refusals(report: Report) -> tuple[Cause, ...]:
 
 
 def warning_causes(report: Report) -> tuple[Cause, ...]:
-    """Return the causes of warnings. If no policy warns, it is about the image itself, such as that no policy matches."""
+    """Return the causes of warnings. If no policy warns, it is about the image itself, such as that no policy matches.
+
+    No warning of a policy conceals that `unmatchedImages: Deny` would refuse the image.
+    """
+    of_policies = causes(report, Effect.WARN)
     of_image = (bare_cause(report.reason),) if report.verdict is Verdict.WARN and report.reason else ()
-    return causes(report, Effect.WARN) or of_image
+    return (*of_image, *of_policies) if report.warns_unmatched else of_policies or of_image
 
 
 def deciding_causes(report: Report) -> tuple[Cause, ...]:

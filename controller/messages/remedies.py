@@ -10,6 +10,12 @@ from controller.messages.kinds import clue_values
 
 _TRY_AGAIN: Final = "try again; if it fails again, contact the operators of"
 _LOOPBACK: Final = re.compile(r"(?:localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?")
+UNSIGNED_VENDORS: Final = "\"Images of vendors that do not sign\" ('From no policy to Enforce' in the manual)"
+COVER_IMAGE: Final = (
+    "have the platform team cover this repository with a ClusterTrustPolicy: `sigward suggest` writes one if it finds "
+    f"signatures. Only if the repository has no signed image, see {UNSIGNED_VENDORS}"
+)
+"""The step for an image that no policy covers. Its registry was not read, so it is unknown whether it is signed."""
 
 BY_CODE: Final[Mapping[Code, str]] = {
     Code.INVALID_USAGE: "correct the command line; see --help",
@@ -66,6 +72,9 @@ _BY_CLUE: Final[Mapping[Clue, str]] = {
     Clue.NEEDS_TOKEN_REALM: "if it is the registry's token service, have it added to tokenRealms{need}",
     Clue.API_SERVER_FAILED: BY_CODE[Code.CLUSTER_ERROR],
     Clue.NEEDS_CHART_VALUE: "ask the platform team to let Sigward read it (chart value {0})",
+    Clue.NEEDS_CLUSTER_POLICY: (
+        "ask the platform team for a ClusterTrustPolicy for this repository, because a TrustPolicy only adds requirements"
+    ),
 }
 """`{0}` is the value of the clue, and `{need}` is what Sigward needs."""
 
@@ -139,7 +148,7 @@ _FOR_OWNER: Final[Mapping[Remedy, str]] = {
 }
 
 _COMMAND_BY_CODE: Final[Mapping[Code, str]] = {
-    Code.UNMATCHED: "correct match.images or the other match fields of the policy, or write a policy for this image",
+    Code.UNMATCHED: COVER_IMAGE,
     Code.UNAUTHORIZED: "log in to this registry with an account that may pull the image: docker login",
     Code.RATE_LIMITED: "try again later, or log in with an account that has a higher rate limit",
     Code.DEADLINE: "raise --timeout, or check that the registry responds",
@@ -156,7 +165,11 @@ _COMMAND_BY_CLUE: Final[Mapping[Clue, str]] = {
     Clue.NEEDS_PRIVATE_ADDRESS: "if {0} is an internal registry, add --private-registry {0}",
     Clue.NEEDS_NAMESPACE_LABELS: "add a v1 Namespace `{0}` with its labels to the policy files",
     Clue.NEEDS_NAMESPACE: "set the namespace of the workload with -n",
-    Clue.NEEDS_CLUSTER_POLICY: "to try a TrustPolicy without the cluster's policies, add --unmatched allow",
+    Clue.NEEDS_CLUSTER_POLICY: (
+        "to try a TrustPolicy without the cluster's policies, add --unmatched allow. In a cluster with unmatchedImages: "
+        "Deny, the image also needs a ClusterTrustPolicy"
+    ),
+    Clue.MATCH_FIELD: f"correct match.images or the other match fields of the policy, or {COVER_IMAGE}",
     Clue.NEEDS_PERMITTED_USER: (
         "ask {0} to run this command, ask for this permission ('Access' in the manual), or pass policies that contain "
         "the key itself with --policy"
@@ -168,9 +181,12 @@ _COMMAND_BY_VARIABLE: Final = {
     "request": "the rule reads the admission request: check the workload with kubectl apply --dry-run=server",
 }
 FOR_REPORT: Final[Mapping[str, str]] = {
-    Code.UNMATCHED: "the command 'sigward suggest' drafts the missing policies",
+    Code.UNMATCHED: (
+        "the command 'sigward suggest' drafts policies for the repositories that have signed images. Only for the others, "
+        f"see {UNSIGNED_VENDORS}"
+    ),
     Code.EXCEPTED: "correct these images before their exceptions expire",
-    Code.UNSIGNED_ALLOWED: "use signed images, then remove unsafeAllowUnsigned",
+    Code.UNSIGNED_ALLOWED: f"use signed images, then remove unsafeAllowUnsigned; see {UNSIGNED_VENDORS}",
     Code.OUTVOTED: "rebuild these images, and set select to All or Newest",
 }
 """What the platform team can do about all images that are admitted with one of these codes."""

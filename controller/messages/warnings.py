@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Code
 from controller.gate.admission.review import MAX_WARNING, MAX_WARNINGS
 from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import (
@@ -79,6 +79,8 @@ def _step_lines(report: Report) -> Iterator[str]:
 
 
 def _consequence(cause: Cause) -> str:
+    if cause.reason.has(Clue.WARNS_UNMATCHED):
+        return "It will be refused once unmatchedImages is Deny."
     if cause.denies:
         return f"It {'will' if cause.is_definite else 'may'} be refused once the policy is enforced."
     has_end = cause.kind is Kind.EXCEPTED or cause.kind is Kind.IN_GRACE

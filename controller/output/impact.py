@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Code
 from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.gate.decision.report import Report, Verdict
@@ -19,6 +19,7 @@ from controller.kube.running_images import ONLY_NEW_PODS
 from controller.messages import mirror_notes
 from controller.messages.causes import bare_cause, has_definite_refusal
 from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
+from controller.messages.remedies import FOR_REPORT
 from controller.messages.sanitize import short_digests
 from controller.messages.step import Step
 from controller.messages.steps import steps_for
@@ -31,6 +32,7 @@ from controller.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.policy.api.field_types import Mode
 
 _MAX_NAMED: Final = 10
+_UNMATCHED_HEADING: Final = "Would be refused by unmatchedImages: Deny"
 
 
 def _enforced_result(report: Report) -> output_models.Result:
@@ -114,6 +116,12 @@ class EvaluatedWorkload(Struct, frozen=True):
         """Whether it has an image that no cluster policy matches."""
         return any(report.reason and report.reason.code is Code.UNMATCHED for report in self.reports)
 
+    @property
+    def warned_unmatched_images(self) -> list[str]:
+        """The images that `unmatchedImages: Warn` admits, and that `Deny` would refuse."""
+        images = (short_digests(report.container_image.image) for report in self.reports if report.warns_unmatched)
+        return list(dict.fromkeys(images))
+
     def document(self) -> output_models.RunningWorkload:
         """Return the workload for `--output json`."""
         return output_models.RunningWorkload(self.object, self.owner, self.result, list(map(json.image, self.reports)))
@@ -123,6 +131,7 @@ class ClusterImpact(Struct, frozen=True):
     """The evaluated workloads of a cluster. The `idle` ones are shown, and have no part in the result.
 
     `are_policies_applied` is false if the policies come from files or flags, so that their modes refuse nothing yet.
+    `is_preview` says the same of the settings.
     """
 
     cluster: output_models.Cluster
@@ -130,6 +139,7 @@ class ClusterImpact(Struct, frozen=True):
     left_out: Sequence[output_models.LeftOut]
     idle: Sequence[EvaluatedWorkload] = ()
     are_policies_applied: bool = False
+    is_preview: bool = False
 
     def document(self) -> output_models.Impact:
         """Return the result for `--output json`."""
@@ -157,6 +167,11 @@ class ClusterImpact(Struct, frozen=True):
         for owner, workloads in self._failing_by_owner():
             children = (_brief_branch(workload) if brief else _detailed_branch(workload) for workload in workloads)
             parts.append(draw(Branch(owner, children=tuple(children)), style))
+        if unmatched := self._warned_unmatched():
+            branches = (
+                Branch(title, Mark.WARN, tuple(Field("image", image) for image in images)) for title, images in unmatched
+            )
+            parts.append(draw(Branch(_UNMATCHED_HEADING, children=tuple(branches)), style))
         closing_lines = map(style.wrap, [*self._remarks(), self._headline()])
         parts.append("\n".join(closing_lines))
         return "\n\n".join(parts)
@@ -183,6 +198,8 @@ class ClusterImpact(Struct, frozen=True):
                 (workload.title, workload.result, image, why) for workload in workloads for image, why in workload.reasons
             ]
             tables.append(Table(owner, ("Workload", "Result", "Image", "Why"), rows, tone="bad"))
+        if images := [(title, image) for title, images in self._warned_unmatched() for image in images]:
+            tables.append(Table(_UNMATCHED_HEADING, ("Workload", "Image"), images, tone="warn"))
         return html.tables_page(self._headline(), tables, now, self._cluster_phrase(), remarks=list(self._remarks()))
 
     def _cluster_phrase(self) -> str:
@@ -214,6 +231,15 @@ class ClusterImpact(Struct, frozen=True):
         passing = (workload for workload in self.workloads if workload.result == "Pass")
         return [workload for workload in passing if any(report.enforced is Verdict.WARN for report in workload.reports)]
 
+    def _warned_unmatched(self) -> list[tuple[str, list[str]]]:
+        """Return the titles and images of the workloads that `unmatchedImages: Deny` would refuse, the idle ones last."""
+        return [
+            (workload.title + remark, images)
+            for workloads, remark in ((self.workloads, ""), (self.idle, " (idle)"))
+            for workload in workloads
+            if (images := workload.warned_unmatched_images)
+        ]
+
     def _count_unmatched(self) -> int:
         """Count the workloads with an image that no policy matches."""
         return sum(workload.has_unmatched_image for workload in self.workloads)
@@ -229,22 +255,30 @@ class ClusterImpact(Struct, frozen=True):
         if titles := [workload.title for workload in self._warned]:
             workloads_are = "workload is" if len(titles) == 1 else "workloads are"
             yield f"{len(titles)} {workloads_are} admitted only with a warning: {first_few(titles, _MAX_NAMED)}"
+        reasons = (report.reason for workload in (*self.workloads, *self.idle) for report in workload.reports)
+        if any(reason and (reason.has(Clue.WARNS_UNMATCHED) or reason.has(Clue.DENIES_UNMATCHED)) for reason in reasons):
+            yield f"For the images without a cluster policy, {FOR_REPORT[Code.UNMATCHED]}"
 
     def _headline(self) -> str:
         counts = json.summary([workload.result for workload in self.workloads])
         verb = "is" if counts.refused == 1 else "are"
         line = f"{counts.refused} of {counts.total} workloads {verb} refused"
         denied = sum(workload.is_denied for workload in self.workloads) if self.are_policies_applied else 0
-        if denied:
-            line = f"{denied} of {counts.total} workloads cannot restart"
-            if counts.refused > denied:
-                line += f"; {counts.refused - denied} more would be refused in mode Enforce"
-        elif not (self.are_policies_applied and all(workload.is_enforced for workload in self.workloads)):
+        if not denied and not (self.are_policies_applied and all(workload.is_enforced for workload in self.workloads)):
             line = f"If you enforce this, {line}"
+        elif self.is_preview:
+            line = f"With these settings, {denied} of {counts.total} workloads would be refused"
+        elif denied:
+            line = f"{denied} of {counts.total} workloads cannot restart"
+        if 0 < denied < counts.refused:
+            line += f"; {counts.refused - denied} more would be refused in mode Enforce"
         if counts.undecided:
             line += f"; {counts.undecided} undecided"
         if self._failing_idle:
             line += f"; {len(self._failing_idle)} of {len(self.idle)} idle workloads would not pass"
+        running, idle = (sum(bool(each.warned_unmatched_images) for each in group) for group in (self.workloads, self.idle))
+        if running or idle:
+            line += f"; {running}{f' running and {idle} idle' if idle else ''} would be refused by unmatchedImages: Deny"
         return line
 
 

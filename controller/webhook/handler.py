@@ -364,7 +364,7 @@ class AdmissionHandler:
             self._on_verdict(call.review, call.reports, line)
 
     def _count_image(self, report: Report, request_verdict: Verdict) -> None:
-        """Count undecided images, used exceptions, and denials that only a mode prevented."""
+        """Count undecided images, used exceptions, and denials that only a mode or `unmatchedImages: Warn` prevented."""
         if report.verdict is not Verdict.ALLOW and report.undecided:
             reason = report.undecided_reason
             self._telemetry.undecided.labels(reason.code if reason else Code.INTERNAL).inc()
@@ -378,6 +378,8 @@ class AdmissionHandler:
             # Count it only if Enforce would change the image's verdict, so not if the image is denied anyway.
             if would_deny_if_enforced and report.enforced is not report.verdict:
                 self._telemetry.unenforced.labels(str(policy.policy)).inc()
+        if report.warns_unmatched:  # no policy can have this name, because names of resources are lowercase
+            self._telemetry.unenforced.labels("unmatchedImages").inc()
 
 
 def _busy_if_slow(error: BaseException, call: _Call) -> BaseException:

@@ -82,5 +82,10 @@ def _evaluate(sources: Sources, time_limit: float, parallel: int) -> impact.Clus
         omissions = left_out.as_incomplete(omissions, "Settings")
     cluster = cast("output_models.Cluster", inventory.cluster)  # the sources name no workloads
     return impact.ClusterImpact(
-        cluster, evaluated, left_out.in_order(omissions), idle, are_policies_applied=not sources.names_policies
+        cluster,
+        evaluated,
+        left_out.in_order(omissions),
+        idle,
+        are_policies_applied=not sources.names_policies,
+        is_preview=inventory.is_preview,
     )

@@ -447,6 +447,11 @@ class Report(Struct, frozen=True, gc=False):
         return max(self.verdict, VERDICTS[strictest], key=STRICTNESS.index)
 
     @property
+    def warns_unmatched(self) -> bool:
+        """Whether `unmatchedImages: Warn` admits the image, and `Deny` would refuse it."""
+        return self.verdict is Verdict.WARN and self.reason is not None and self.reason.has(Clue.WARNS_UNMATCHED)
+
+    @property
     def undecided(self) -> bool:
         """Whether any part is undecided. Such a report is never cached."""
         return any(policy.is_undecided for policy in self.policies)

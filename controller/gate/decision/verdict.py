@@ -34,6 +34,7 @@ _UNMATCHED_EFFECTS: Final[Mapping[Unmatched, Effect]] = {
     Unmatched.WARN: Effect.WARN,
     Unmatched.DENY: Effect.DENY,
 }
+_UNMATCHED_CLUES: Final = {Unmatched.WARN: Clue.WARNS_UNMATCHED, Unmatched.DENY: Clue.DENIES_UNMATCHED}
 _NEVER_CACHED: Final = 0.0
 """The value of `Report.cached_until` for a report that must not be reused."""
 
@@ -128,11 +129,12 @@ class Decision:
         effect = max([result.effect for result in ordered], default=Effect.IGNORE)
         unmatched_reason = None
         if not policies.is_covered:  # no cluster policy with requirements is known to match this image
-            unmatched_effect = _UNMATCHED_EFFECTS[self._unmatched]
-            unmatched_reason = _unmatched_reason(self._reference, policies, is_stricter=unmatched_effect > effect)
-            if unmatched_reason and unmatched_effect is Effect.DENY:
-                unmatched_reason = unmatched_reason.noting(Clue.DENIES_UNMATCHED)
-            effect = max(effect, unmatched_effect)
+            clue = _UNMATCHED_CLUES.get(self._unmatched)
+            is_stricter = clue is not None and effect is not Effect.DENY
+            unmatched_reason = _unmatched_reason(self._reference, policies, is_stricter=is_stricter)
+            if unmatched_reason and clue:
+                unmatched_reason = unmatched_reason.noting(clue)
+            effect = max(effect, _UNMATCHED_EFFECTS[self._unmatched])
         # Without the manifest, not all digests of the image were compared with `revoked.digests`. An admission warns.
         is_revocation_unchecked = manifest_error is not None and any(result.revokes for result in ordered)
         return Report(
@@ -215,7 +217,8 @@ def _unmatched_reason(reference: Reference, policies: MatchedPolicies, *, is_str
     """Return the reason to show for an image to which the setting `unmatchedImages` applies.
 
     The setting applies in two cases: a cluster policy might match the image, but that is uncertain; or no cluster policy
-    requires anything of the image. `is_stricter` says that the setting has a stricter effect than all policies.
+    requires anything of the image. `is_stricter` says that the setting denies the image, or warns that it would, and
+    that no policy denies it.
     """
     for policy, uncertain_reason in policies.uncertain:
         # Only a policy that would replace `unmatchedImages` if it matched is relevant. A namespaced policy never does.
@@ -226,7 +229,9 @@ def _unmatched_reason(reference: Reference, policies: MatchedPolicies, *, is_str
         return Reason(
             Code.UNMATCHED, "it is unknown whether a cluster policy matches this image", found=str(uncertain_reason)
         )
-    return Reason(Code.UNMATCHED, "no cluster policy covers this image", found=str(reference.repository))
+    reason = Reason(Code.UNMATCHED, "no cluster policy covers this image", found=str(reference.repository))
+    has_trust_policy = any(policy.requirements and not policy.is_cluster for policy in policies.all)
+    return reason.noting(Clue.NEEDS_CLUSTER_POLICY) if has_trust_policy else reason
 
 
 def deny_unpinned(report: Report) -> Report:

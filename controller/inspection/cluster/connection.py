@@ -14,7 +14,7 @@ from msgspec import Struct, field
 from controller.base import file_status
 from controller.base.errors import API_SERVER, Code, Invalid, Reason, SigwardError, Undecided
 from controller.base.extras import install_command
-from controller.base.settings import Limits, Settings
+from controller.base.settings import Limits, SecondOpinion, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.inspection.inputs import left_out, settings_file
 from controller.inspection.inputs.compilation import compile_fetching
@@ -115,6 +115,7 @@ class LiveCluster(Struct, frozen=True):
         client: The client.
         settings: The settings of the command line and of the installation.
         has_settings: Whether the settings of the installation could be read.
+        is_preview: Whether flags replace settings that decide verdicts, so that the cluster may decide differently.
         left_out: The parts of the settings and the policies that could not be read so far.
         namespaces: The Namespaces that were read so far, by name.
         documents: The objects from which `policies` has compiled its result.
@@ -123,6 +124,7 @@ class LiveCluster(Struct, frozen=True):
     client: "ClusterClient"
     settings: Settings
     has_settings: bool
+    is_preview: bool = False
     left_out: list[LeftOut] = field(default_factory=list)
     namespaces: dict[str, Document] = field(default_factory=dict)
     documents: list[Document] = field(default_factory=list)
@@ -204,11 +206,22 @@ async def open_configured(environment: Environment, *, shows_left_out: bool = Fa
             # The file of `--config` replaces the settings of the installation, so these are not read then.
             installed = None if environment.has_settings_file else await _installed_settings(client)
         if not isinstance(installed, Reason):
-            yield LiveCluster(client, environment.settings(installed), has_settings=installed is not None)
+            settings = environment.settings(installed)
+            is_preview = installed is None or _changes_verdicts(settings, installed)
+            yield LiveCluster(client, settings, has_settings=installed is not None, is_preview=is_preview)
             return
         unknown = left_out.settings(str(installed), may_exist=installed is not _NO_INSTALLATION)
         with _noting_default_settings(installed, only_on_error=shows_left_out):
-            yield LiveCluster(client, environment.settings(None), has_settings=False, left_out=[unknown])
+            settings = environment.settings(None)
+            yield LiveCluster(
+                client, settings, has_settings=False, is_preview=environment.sets_unmatched, left_out=[unknown]
+            )
+
+
+def _changes_verdicts(settings: Settings, installed: Settings) -> bool:
+    """Whether `--unmatched` or `--second-opinion` asks for something else than the installation has."""
+    adds_opinion = settings.second_opinion is SecondOpinion.REQUIRE and installed.second_opinion is not SecondOpinion.REQUIRE
+    return adds_opinion or settings.unmatched_images is not installed.unmatched_images
 
 
 async def _installed_settings(client: "ClusterClient") -> Settings | Reason:

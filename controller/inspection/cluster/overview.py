@@ -66,7 +66,7 @@ class ResourceState(Struct, frozen=True):
     """A policy, exception, trusted root or feed with its condition `Ready`. `mode` is empty for kinds without a mode.
 
     `ready`, `reason` and `message` come from that condition. The reason is "NotSeenYet" if the operator has not checked
-    the current version of the resource.
+    the current version of the resource. `names_repositories` says that `match.images` is set, and has no wildcard.
     """
 
     kind: str
@@ -78,6 +78,7 @@ class ResourceState(Struct, frozen=True):
     message: str
     status: Mapping[str, Any]
     only_revokes: bool = False
+    names_repositories: bool = False
 
     @property
     def evaluated(self) -> bool:
@@ -344,6 +345,7 @@ def _resource_state(resource: ApiResource, value: Mapping[str, Any]) -> Resource
     else:
         ready_status, reason = "Unknown", "NotSeenYet"
     default_mode = "Enforce" if "Policy" in resource.kind else ""
+    patterns = (spec.get("match") or {}).get("images") or ()
     return ResourceState(
         kind=resource.kind,
         namespace=str(metadata.get("namespace") or ""),
@@ -354,6 +356,7 @@ def _resource_state(resource: ApiResource, value: Mapping[str, Any]) -> Resource
         message=str(ready.get("message") or ""),
         status=status,
         only_revokes=_only_revokes(spec),
+        names_repositories=bool(patterns) and not any("*" in pattern for pattern in patterns),
     )
 
 

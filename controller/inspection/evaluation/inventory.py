@@ -104,6 +104,7 @@ class Inventory(Struct, frozen=True):
         cluster: None if files supply workloads and policies.
         enforcement: Where the policies are enforced; None if they come from files.
         has_settings: Whether the settings come from a file or an installation, and not from defaults.
+        is_preview: Whether flags replace settings of the cluster that decide verdicts.
         documents: The objects behind `policies`, if these are the policies of the cluster.
     """
 
@@ -115,6 +116,7 @@ class Inventory(Struct, frozen=True):
     cluster: output_models.Cluster | None = None
     enforcement: "Enforcement | None" = None
     has_settings: bool = False
+    is_preview: bool = False
     documents: Sequence[Document] = ()
 
 
@@ -167,6 +169,8 @@ async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_polici
         if policies is not None and not sources.names_policies:
             enforcement = await cluster.enforcement(policies)
             omissions += enforcement.left_out(workloads.subjects)
+            if purpose is Purpose.REPORT and cluster.is_preview:
+                omissions.append(left_out.OTHER_SETTINGS)
         elif sources.names_policies and purpose is not Purpose.RUNNING:
             omissions.append(left_out.POLICIES_FROM_FILES)
         described = cluster.document(workloads.namespace_names)
@@ -175,6 +179,7 @@ async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_polici
             left_out=left_out.in_order(omissions),
             cluster=described,
             enforcement=enforcement,
+            is_preview=cluster.is_preview,
             documents=cluster.documents,
         )
 

@@ -33,6 +33,7 @@ def entry(what: LeftOutKind, message: str, advice: str = "", *, file: str = "", 
 POLICIES_FROM_FILES: Final = entry(
     "Policies", "the policies come from files, so the cluster may have other policies, or none"
 )
+OTHER_SETTINGS: Final = entry("Settings", "flags replace the settings of the cluster, so it may decide differently")
 
 
 def in_order(omissions: Iterable[LeftOut]) -> tuple[LeftOut, ...]:

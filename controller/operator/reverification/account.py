@@ -31,12 +31,15 @@ class Account:
     Attributes:
         by_namespace: The number of workloads by state. An update replaces the entry of a namespace, and never changes it.
         total: Their sum.
+        warned_unmatched: The number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse, by namespace.
+            The state `NotCovered` misses those that also have an image in a worse state.
     """
 
     def __init__(self) -> None:
         self.by_namespace: dict[str, dict[str, int]] = {}
         self.total: Counter[str] = Counter()
-        # These two have only the namespaces with such a problem.
+        # These three have only the namespaces with such a problem.
+        self.warned_unmatched: dict[str, int] = {}
         self._left_out: dict[str, list[LeftOutObjects]] = {}
         self._missing_feeds: dict[str, set[str]] = {}
         self._logged_causes: set[str] = set()
@@ -47,6 +50,9 @@ class Account:
         if counts := Counter(workload_states(part, failures, forbidden).values()):
             self.by_namespace[name] = dict(counts)
             self.total.update(counts)
+        self.warned_unmatched.pop(name, None)
+        if warned := _count_warned_unmatched(part):
+            self.warned_unmatched[name] = warned
         self._left_out.pop(name, None)
         if part.left_out:
             self._left_out[name] = list(_left_out_objects(name, part))
@@ -121,6 +127,12 @@ def _state(results: Collection[Result | None], *, is_partly_read: bool) -> str:
     if is_partly_read:
         return worst(image_state(unconfirmed(report, _PARTLY_READ)) for result in known for report in result.reports)
     return worst(result.state for result in known)
+
+
+def _count_warned_unmatched(part: NamespaceRows) -> int:
+    rows = {(row.owner, result) for row, result in part.judged.values()}
+    owners = (owner for owner, result in rows if any(report.warns_unmatched for report in result.reports))
+    return len({(workload.kind, workload.name) for workload in map(part.workload_of, owners)})
 
 
 def _left_out_objects(namespace: str, part: NamespaceRows) -> Iterator[LeftOutObjects]:

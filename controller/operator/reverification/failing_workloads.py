@@ -60,7 +60,7 @@ class Basis(msgspec.Struct, frozen=True):
 class WorkloadList(msgspec.Struct, frozen=True):
     """The stored list. Versions up to 0.3.0 neither write nor read the attributes after `outages`.
 
-    Version 0.4.0 neither writes nor reads those after `is_cut_off`.
+    Version 0.4.0 neither writes nor reads those after `is_cut_off`, and versions up to 0.7.0 not `warned_unmatched`.
 
     Attributes:
         complete: Whether all workloads were evaluated with the policies in force.
@@ -78,6 +78,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
         left_out: The objects that have no result, and why.
         missing_inputs: The inputs that the operator is missing.
         excluded_namespaces: The setting `reverification.excludeNamespaces`.
+        warned_unmatched: The number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse, by namespace.
     """
 
     complete: bool
@@ -95,6 +96,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
     left_out: tuple[LeftOutObjects, ...] = ()
     missing_inputs: tuple[MissingInput, ...] = ()
     excluded_namespaces: tuple[str, ...] = ()
+    warned_unmatched: dict[str, int] = {}
 
     @property
     def has_all_failures(self) -> bool:

@@ -153,6 +153,7 @@ class Summaries:
             incomplete_namespaces=account.incomplete_namespaces,
             unfinished=frozenset(self.unfinished),
             accounts=dict(account.by_namespace),
+            warned_unmatched=dict(account.warned_unmatched),
             left_out=account.left_out(),
             missing_inputs=tuple(account.missing_feeds(snapshot)),
         )

@@ -81,7 +81,7 @@ class WorkloadPublisher:
         self._has_read = False
         self._old: WorkloadList | None = None  # the list of the previous leader
         self._namespace_versions: dict[str, tuple[Namespace, str]] = {}
-        self._written_accounts: Mapping[str, dict[str, int]] = {}
+        self._written_accounts: object = None
         self._written: tuple[object, ...] = ()  # everything else that the last written list was made from
         self._written_at = self._write_due = 0.0  # monotonic seconds
         self.changed = asyncio.Event()
@@ -132,7 +132,7 @@ class WorkloadPublisher:
             current and (current.fingerprint, current.namespaces, self._policies.documents),
             self.outages,
         )
-        accounts = running.accounts if running else {}
+        accounts = running and (running.accounts, running.warned_unmatched)
         if accounts != self._written_accounts:
             self._write_due = min(self._write_due, self._written_at + _ACCOUNT_PAUSE_FACTOR * self._reverification.follow)
         if inputs == self._written and time.monotonic() < self._write_due:
@@ -166,6 +166,7 @@ class WorkloadPublisher:
             accounts=dict(running.accounts),
             left_out=running.left_out,
             missing_inputs=running.missing_inputs,
+            warned_unmatched=dict(running.warned_unmatched),
         )
 
     def _with_old_entries(self, new: WorkloadList, running: RunningCounts | None) -> WorkloadList:
@@ -186,6 +187,7 @@ class WorkloadPublisher:
             notices=new.notices or old.notices,
             counts_all=old.has_all_failures and (running is None or running.is_complete),
             accounts=accounts,
+            warned_unmatched=new.warned_unmatched | {name: n for name, n in old.warned_unmatched.items() if name in kept},
             is_old=True,
             old_at=old.old_at if old.is_old else old.written_at,
         )

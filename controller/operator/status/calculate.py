@@ -81,6 +81,7 @@ class RunningCounts(Struct, frozen=True):
         incomplete_namespaces: Where objects were left out; empty if that is nowhere, or may be anywhere.
         unfinished: The namespaces that the first round has not finished.
         accounts: The number of workloads by namespace and state.
+        warned_unmatched: The number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse, by namespace.
         left_out: The objects that were left out, and why.
         missing_inputs: The inputs that the operator is missing.
     """
@@ -99,6 +100,7 @@ class RunningCounts(Struct, frozen=True):
     incomplete_namespaces: frozenset[str] = frozenset()
     unfinished: frozenset[str] = frozenset()
     accounts: Mapping[str, dict[str, int]] = _EMPTY
+    warned_unmatched: Mapping[str, int] = _EMPTY
     left_out: tuple[LeftOutObjects, ...] = ()
     missing_inputs: tuple[MissingInput, ...] = ()
 

@@ -9,6 +9,7 @@ from controller.operator.reverification import failing_workloads
 from tests.support.builders.policies import config_map, exception
 from tests.support.drivers.cluster import CTP, condition, operating, put_installation
 from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import policy
 from tests.support.drivers.webhook_in_cluster import named, put, until, webhook_in_cluster
 from tests.support.scenes.lint_in_cluster import SETTINGS, rules, warnings
 from tests.support.servers.apiserver import ApiServer, cut_off
@@ -112,3 +113,28 @@ async def test_the_status_command_shows_the_findings(api: ApiServer, tmp_path: P
         shown = await sigward(*command)
     assert "spec.match.images[0]" in shown.out
     assert shown.lines[-1].startswith("warnings (2), resources with likely mistakes (1)")
+
+
+@pytest.mark.parametrize(
+    ("images", "beside", "is_mistake"),
+    [
+        (["registry.example.com/vendor/db", "registry.example.com/vendor/cache"], [], False),
+        pytest.param(["registry.example.com/vendor/db", "registry.example.com/other/**"], [], True, marks=pytest.mark.slow),
+        pytest.param(["registry.example.com/vendor/db"], [corp()], True, marks=pytest.mark.slow),
+    ],
+    ids=["exact names", "a wildcard", "another finding"],
+)
+async def test_unsigned_images_of_named_repositories_are_not_a_likely_mistake(
+    api: ApiServer, tmp_path: Path, images: list[str], beside: Documents, is_mistake: bool
+) -> None:
+    put_installation(api)
+    allowed = [{"name": "unsigned", "unsafeAllowUnsigned": {"reason": "the vendor does not sign\n"}}]
+    put(api, policy("vendors", match={"images": images}, require=allowed), *beside)
+    async with operating(api, tmp_path):
+        await until(lambda: all(condition(api, CTP, each["metadata"]["name"], "Warning") for each in api.all(CTP)))
+        await until(lambda: all(failing_workloads.decode(each).complete for each in api.all("configmaps")))
+        shown = await sigward("status", "--kubeconfig", str(api.kubeconfig(tmp_path)))
+    assert condition(api, CTP, "vendors", "LintPassed")["status"] == "False"
+    assert "[allows-unsigned]" in shown.out
+    assert "no problem found" in shown.lines[-1].replace("no other", "no")
+    assert ("likely mistakes (1)" in shown.lines[-1]) is is_mistake

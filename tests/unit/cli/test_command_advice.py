@@ -43,7 +43,52 @@ class TestUnmatched:
         )
         assert "expected registry.example.org/shop/* (match.images of policy corp, the most similar of 3 patterns)" in output
         assert "correct match.images" in output
-        assert "platform team" not in output
+        assert "ask the platform team" not in output
+
+    @pytest.mark.parametrize(
+        ("pattern", "is_near"),
+        [
+            ("registry.example.com/shop/wbe", True),
+            ("registry.example.com/shops/**", True),
+            ("registry.example.com/shp/web", True),
+            ("registry.example.com/shap/web", True),
+            ("registry.exampel.com/**", True),
+            ("registry.example.com:5000/**", True),
+            ("registry.example.com/*", True),
+            ("ghcr.io/shop/web", True),
+            ("registry.example.com/shop/api", False),
+            ("registry.example.com/shop/web-admin", False),
+            ("registry.example.com/search/**", False),
+            ("registry.example.com/shops/wbe", False),
+            ("registry.k8s.io/**", False),
+            ("ghcr.io/kedacore/keda", False),
+        ],
+    )
+    def test_a_pattern_is_proposed_only_for_a_near_miss(self, verify_output: Any, pattern: str, is_near: bool) -> None:
+        output = verify_output(corp("corp", pattern))
+        assert [text in output for text in (pattern, "correct match.images")] == [is_near] * 2
+        assert 'Only if the repository has no signed image, see "Images of vendors that do not sign"' in output
+
+    @pytest.mark.parametrize("command", ["verify", "explain"])
+    @pytest.mark.parametrize(
+        "match",
+        [
+            {"images": ["*/**"]},
+            {"images": ["registry.example.com/shop/wbe"]},
+            {"images": ["*/**"], "excludeImages": ["*/shop/*"]},
+        ],
+    )
+    @pytest.mark.parametrize("others", [[corp("other", "quay.io/**")], []])
+    def test_a_policy_that_only_revokes_changes_no_word(
+        self, tmp_path: Path, command: str, match: dict[str, Any], others: list[dict[str, Any]]
+    ) -> None:
+        revocation = policy("revoked", match=match, mode="Audit", revoked={"keys": [f"sha256:{'ab' * 32}"]})
+        team = policy("team", kind="TrustPolicy", namespace="other", authorities=[KEY])
+        without, beside = (
+            run(command, IMAGE, "--policy", written(tmp_path, team, *others, *more)) for more in ((), (revocation,))
+        )
+        assert "no cluster policy covers this image" in without.out
+        assert (beside.code, beside.out) == (1, without.out)
 
     def test_an_excluded_image(self, verify_output: Any) -> None:
         assert "match.excludeImages" in verify_output(corp(excludeImages=["registry.example.com/shop/*"]))
@@ -147,7 +192,7 @@ class TestArguments:
     def test_a_name_without_a_tag_means_latest(self, tmp_path: Path) -> None:
         path = written(tmp_path, corp("corp", "quay.io/**"))
         repository = IMAGE.removesuffix(":1")
-        assert f"means     {repository}:latest\n" in run("verify", repository, "--policy", path).out
+        assert f"means    {repository}:latest\n" in run("verify", repository, "--policy", path).out
         assert "means     docker.io/library/nginx:latest\n" in run("verify", "nginx", "--policy", path).out
         assert "means" not in run("verify", IMAGE, "--policy", path).out
         assert "means" not in run("verify", f"{repository}@sha256:{'a' * 64}", "--policy", path).out

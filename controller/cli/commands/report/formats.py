@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from controller.base.structs import replace
 from controller.cli.commands.report.topics import topics_of_workloads
-from controller.inspection.inputs.left_out import is_usual
+from controller.inspection.inputs.left_out import OTHER_SETTINGS, is_usual
 from controller.json_models.cluster_report_models import ClusterReport, ReportState
 from controller.output import json, left_out, templating
 from controller.output.csv import csv_text
@@ -117,7 +117,7 @@ def _look_of_refused(report: ClusterReport) -> StateLook:
     """Use the words of `status`, in which a workload that "would be refused" is still admitted."""
     look = LOOKS["Refused"]
     denied = sum(1 for each in report.workloads if each.state == "Refused" and each.denied and each.enforced)
-    if not denied:
+    if not denied or OTHER_SETTINGS in report.left_out:
         return look
     if admitted := report.total.states["Refused"] - denied:
         return replace(look, label="Refused", meaning=f"{denied:,} cannot restart, {admitted:,} would be refused")
@@ -145,8 +145,11 @@ def _consequences(report: ClusterReport) -> str:
     if decided:
         denied = sum(1 for workload in decided if workload.denied)
         counts = f"admit {len(decided) - denied:,} and deny {denied:,} in their current modes"
-        is_enforced = all(workload.enforced for workload in decided)
-        parts.append(f"the policies {counts}" if is_enforced else f"the policies would {counts}, if they are enforced")
+        if not all(workload.enforced for workload in decided):
+            counts = f"would {counts}, if they are enforced"
+        elif OTHER_SETTINGS in report.left_out:
+            counts = f"would {counts}, with these settings"
+        parts.append(f"the policies {counts}")
     if unchecked:
         parts.append(f"{unchecked:,} can start without a check by the webhook")
     if undecided := len(checked) - len(decided):

@@ -16,6 +16,7 @@ from controller.cli.cluster import connection as live_cluster
 from controller.cli.commands.status import workloads as status_workloads
 from controller.cli.commands.status import workloads_text
 from controller.cli.commands.status.document import build_status
+from controller.cli.commands.status.mistakes import count_with_mistakes
 from controller.cli.commands.status.text import as_text
 from controller.cli.inputs import options
 from controller.cli.messages import print_result, style
@@ -84,12 +85,14 @@ def run(arguments: argparse.Namespace) -> int:
         if arguments.failing and overview.namespaces == {}:
             message = "--failing: the namespace does not exist"
             raise Invalid(Code.NOT_FOUND, message, expected="a name from `kubectl get namespaces`", found=arguments.failing)
-        print_result(workloads, workloads_text.as_text(workloads, style()), arguments)
+        warned_unmatched = status_workloads.count_warned_unmatched(overview, arguments.failing)
+        print_result(workloads, workloads_text.as_text(workloads, warned_unmatched, style()), arguments)
         return workloads.exit_code
 
     document = build_status(overview, _kubectl_prefix(arguments), workloads)
     may_be_installed = overview.is_installed is not False  # None means that it is not known
-    text = as_text(document, workloads, _cluster_flags(arguments), may_be_installed=may_be_installed)
+    with_mistakes = count_with_mistakes(document, overview)
+    text = as_text(document, workloads, _cluster_flags(arguments), with_mistakes, may_be_installed=may_be_installed)
     print_result(document, text, arguments)
     return document.exit_code
 

@@ -69,10 +69,11 @@ def not_installed(document: Status) -> list[Line]:
     ]
 
 
-def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: str) -> list[Line]:
+def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: str, with_mistakes: int) -> list[Line]:
     """Return the findings, the worst first, and then the next steps. The first line can stand alone.
 
     `workloads` is None if the operator's list could not be read. `cluster_flags` is empty or like ` --context prod`.
+    `with_mistakes` is the number of resources with likely mistakes.
     """
     stopped = caveats.stopped_operator(workloads)
     findings, steps = [], [_CHECK_OPERATOR] if stopped else []
@@ -104,7 +105,7 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
         steps += _steps_for_unknown(document, workloads)
     is_denial_certain = workloads and workloads.complete and workloads.counts.failing > workloads.counts.would_be_refused
     findings += [*failing, *unknown] if is_denial_certain else [*unknown, *failing]
-    findings = _with_gaps_of_enforcement(findings or [_without_problems(document)], document)
+    findings = _with_gaps_of_enforcement(findings or [_without_problems(document, with_mistakes)], document)
     if pods := first_few(_other_unready_pods(document), _MAX_NAMES):
         findings.append(Line(Mark.WARN, f"Pods of Sigward that are not ready: {pods}"))
         steps.append("follow the steps below for the Pods that are not ready")
@@ -205,12 +206,11 @@ def _problems(document: Status, workloads: FailingWorkloads | None, cluster_flag
         yield _Problem(text, number, "see the signing service below")
 
 
-def _without_problems(document: Status) -> Line:
+def _without_problems(document: Status, with_mistakes: int) -> Line:
     """Return the line for exit status 0. It still mentions lint findings, warnings and unread parts."""
-    with_mistakes = [resource for resource in document.resources if resource.mistakes and not is_unused(resource)]
     text = "no problem found"
     if with_mistakes:
-        text = f"resources with likely mistakes ({len(with_mistakes)}), no other problem found"
+        text = f"resources with likely mistakes ({with_mistakes}), no other problem found"
     if document.missing:
         text += " in the parts that could be read"
     warnings = len(document.warnings) + sum(bool(resource.warning) for resource in document.resources)

@@ -31,16 +31,21 @@ def as_text(
     document: status_models.Status,
     workloads: status_models.FailingWorkloads | None,
     cluster_flags: str,
+    with_mistakes: int,
     *,
     may_be_installed: bool,
 ) -> str:
     """Return the whole output.
 
     `workloads` is None if the operator's list of failing workloads could not be read. `cluster_flags` is added to suggested
-    commands. `may_be_installed` is False only if Sigward is certainly not installed.
+    commands. `with_mistakes` is the number of resources with likely mistakes. `may_be_installed` is False only if Sigward
+    is certainly not installed.
     """
     terminal = style()
-    lines = headline.lines(document, workloads, cluster_flags) if may_be_installed else headline.not_installed(document)
+    if may_be_installed:
+        lines = headline.lines(document, workloads, cluster_flags, with_mistakes)
+    else:
+        lines = headline.not_installed(document)
     first_lines = "\n".join(terminal.sign(mark) + terminal.wrap(text) for mark, text in lines)
     details = "\n".join(draw(branch, terminal) for branch in _branches(document, workloads))
     account = [draw(account_text.branch(document, workloads), terminal)] if may_be_installed else []

@@ -81,6 +81,12 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     )
 
 
+def count_warned_unmatched(overview: "Overview", namespace: str) -> int:
+    """Count the workloads that `unmatchedImages: Warn` admits and `Deny` would refuse; without a namespace, in all."""
+    by_namespace = overview.workloads.warned_unmatched if overview.workloads else {}
+    return sum(number for name, number in by_namespace.items() if namespace in {"", name})
+
+
 def _why_unknown(state: Freshness, overview: "Overview", published: WorkloadList, namespace: str) -> str:
     if state is Freshness.NOT_COMPARED:
         name, reason = freshness.failed_comparisons(overview)[0]

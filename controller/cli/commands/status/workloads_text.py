@@ -11,10 +11,16 @@ from controller.output.tree import TerminalStyle
 _HEADINGS: Final = ("Namespace", "Workload", "State", "Owner", "Image", "Reason")
 
 
-def as_text(workloads: FailingWorkloads, style: TerminalStyle) -> str:
-    """Return a row per failing image, everything that the list leaves out, its time, and the totals."""
-    closing = [*left_out.lines(workloads.left_out), f"As of {workloads.as_of or 'an unknown time'}", _summary(workloads)]
-    closing_text = "\n".join(map(style.wrap, closing))
+def as_text(workloads: FailingWorkloads, warned_unmatched: int, style: TerminalStyle) -> str:
+    """Return a row per failing image, everything that the list leaves out, its time, and the totals.
+
+    `warned_unmatched` is the number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse.
+    """
+    remarks, summary = left_out.lines(workloads.left_out), _summary(workloads)
+    if warned_unmatched:
+        remarks.append("Left out: images that no cluster policy covers: run `sigward verify --running`")
+        summary += f"; {warned_unmatched} would be refused by unmatchedImages: Deny"
+    closing_text = "\n".join(map(style.wrap, [*remarks, f"As of {workloads.as_of or 'an unknown time'}", summary]))
     if not workloads.images:
         return closing_text
     rows = [
