@@ -145,3 +145,4 @@ class Suggestion(Struct, frozen=True, rename="camel", tag_field="kind", tag="Sug
     unexpected_signers: list[UnexpectedSigner]
     unread: list[UnreadImages]
     left_out: list[LeftOut]
+    unsigned_repositories: list[str]  # fully read, without any evidence, and not of a known publisher

@@ -7,8 +7,10 @@ lays out its result, a `Suggestion`, as tables. Tables without rows are left out
 from collections.abc import Sequence
 from typing import Final
 
+from controller.base.model.reference import Reference
 from controller.base.wording import counted, first_few
 from controller.json_models.suggestion_models import Maturity, Share, Suggestion, SurveyedImage
+from controller.messages.remedies import UNSIGNED_VENDORS
 from controller.messages.sanitize import short_digests
 from controller.output import html, left_out
 from controller.output.tables import Table
@@ -24,6 +26,7 @@ def text(document: Suggestion, style: TerminalStyle) -> str:
     summary = [*left_out.lines(document.left_out), _summary(document)]
     if document.policies:
         summary.append("next: review the signers, then run `sigward verify --running --policy FILE`")
+    summary += _steps_for_unsigned(document)
     return "\n\n".join([*tables, "\n".join(map(style.wrap, summary))])
 
 
@@ -31,7 +34,15 @@ def page(document: Suggestion, now: float) -> str:
     """Return the report with the policies. `now` is in POSIX seconds."""
     tables = [table for table in (*_problem_tables(document), *_state_tables(document)) if table.rows]
     policies = document.yaml if document.policies else ""
-    return html.tables_page(_summary(document), tables, now, remarks=left_out.lines(document.left_out), policies=policies)
+    remarks = [*left_out.lines(document.left_out), *_steps_for_unsigned(document)]
+    return html.tables_page(_summary(document), tables, now, remarks=remarks, policies=policies)
+
+
+def _steps_for_unsigned(document: Suggestion) -> list[str]:
+    if not document.unsigned_repositories:
+        return []
+    names = _first_names(document.unsigned_repositories)
+    return [f"next: no signature was found in {names}. Sign the images that you build. For others, see {UNSIGNED_VENDORS}"]
 
 
 def _summary(document: Suggestion) -> str:
@@ -76,9 +87,30 @@ def _state_tables(document: Suggestion) -> list[Table]:
         Table("Next steps for the images that were read", ("Goal", "Images to go", "Step"), steps),
         Table("Signers", ("ID", "Images", "Suggested", "Signer"), signers, warning),
         Table("Suggested policies", ("Name", "Images that pass", "Repositories"), policies, tone="good"),
-        _image_table(document, "Unsigned"),
+        *_image_tables(document),
+    ]
+
+
+def _image_tables(document: Suggestion) -> list[Table]:
+    """Return the images without a verified signature. Those that may be admitted as unsigned have a table of their own."""
+    repositories = set(document.unsigned_repositories)
+    unsigned: list[SurveyedImage] = []
+    suspect: list[SurveyedImage] = []
+    for image in document.images:
+        if image.state == "Unsigned":
+            (unsigned if str(Reference.parse(image.image).repository) in repositories else suspect).append(image)
+    unverified = [image for image in document.images if image.state == "Unverified"]
+    return [
+        _image_table("Unsigned images", unsigned),
         _image_table(
-            document, "Unverified", "Their evidence does not verify. If you know the signer, add --key or --trusted-root."
+            "Unsigned images in repositories that may have signed ones",
+            suspect,
+            "Do not admit these without a signature. Find out who pushed them, and use a signed release.",
+        ),
+        _image_table(
+            "Unverified images",
+            unverified,
+            "Their evidence does not verify. If you know the signer, add --key or --trusted-root.",
         ),
     ]
 
@@ -140,11 +172,10 @@ def _count_with_percentage(count: int, share: Share) -> str:
     return f"{count} ({bound}{100 * count // share.images}%)"
 
 
-def _image_table(document: Suggestion, state: str, remark: str = "") -> Table:
-    """Return a table of the images in this state, sorted by owner."""
-    images = (image for image in document.images if image.state == state)
+def _image_table(title: str, images: Sequence[SurveyedImage], remark: str = "") -> Table:
+    """Return a table of the images, sorted by owner."""
     rows = sorted((", ".join(image.owners), short_digests(image.image), _workload_names(image)) for image in images)
-    return Table(f"{state} images", ("Owner", "Image", "Used by"), rows, remark, tone="bad")
+    return Table(title, ("Owner", "Image", "Used by"), rows, remark, tone="bad")
 
 
 def _workload_names(image: SurveyedImage) -> str:

@@ -25,7 +25,8 @@ from tests.e2e.conftest import settings
 from tests.e2e.objects import Document, named, workload_object
 from tests.e2e.operators import Operated, Operator
 from tests.e2e.processes import PATIENCE, until
-from tests.e2e.replicas import MUTATING, REPOSITORY, VALIDATING, Replica
+from tests.e2e.replicas import MUTATING, VALIDATING, Replica
+from tests.e2e.runbook import steps_of
 from tests.e2e.shop import RELEASE, SCOPE, Shop
 from tests.interop import tools
 from tests.support.builders import policies
@@ -49,10 +50,10 @@ def deployment(team: str, name: str, image: Image) -> Document:
 
 
 def going_live() -> Iterator[tuple[str, str]]:
-    """The commands with their outputs. `…` stands for any text."""
-    page = (REPOSITORY / "docs/guides/operations/going-live.md").read_text(encoding="utf-8")
-    section = page.partition("## Steps")[2].partition("\n## ")[0]
-    return iter(re.findall(r"^ +\$ (.+)\n((?: +[^$ ].*\n)+)", section, re.MULTILINE))
+    """The commands of the steps for a policy, with their outputs. `…` stands for any text."""
+    steps = steps_of("guides/operations/going-live.md")
+    text = "".join(steps[number] for number in range(4, 8))
+    return iter(re.findall(r"^\$ (.+)\n((?:[^$`].*\n)+)", text, re.MULTILINE))
 
 
 @dataclass

@@ -106,7 +106,21 @@ def suggestion(
         unexpected_signers=unexpected,
         unread=_group_unread_images(images),
         left_out=list(context.left_out),
+        unsigned_repositories=_unsigned_repositories(images),
     )
+
+
+def _unsigned_repositories(images: Sequence[ObservedImage]) -> list[str]:
+    """Return the repositories in which nothing suggests that any image is signed.
+
+    Only these may be offered for a policy that needs no signature. Elsewhere, an unsigned image may be an attacker's.
+    """
+    may_be_signed = {
+        image.reference.repository
+        for image in images
+        if image.facts or image.unverified or image.problem or image.publisher or image.has_other_platform_signer
+    }
+    return sorted(map(str, {image.reference.repository for image in images} - may_be_signed))
 
 
 def _warnings(
@@ -216,7 +230,7 @@ def _levels(images: Sequence[ObservedImage]) -> list[models.Level]:
     total = len(images)
     signed = _count_having(images, SIGNATURE)
     sign_first = "sign an image: cosign sign --key KEY"
-    sign_all = "sign in every build pipeline, and sign copies of vendors' images"
+    sign_all = "sign in every build pipeline, and use signed releases of vendors, or sign their digests yourself"
     if _count_unverified(images):  # these images may be signed already
         sign_first, sign_all = _NAME_SIGNER, f"{_NAME_SIGNER}; then {sign_all}"
     return [

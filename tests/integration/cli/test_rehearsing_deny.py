@@ -79,10 +79,10 @@ async def test_the_refusal_says_that_a_trust_policy_admits_nothing(
     settings = local(registry.host, unmatched_images=Unmatched.DENY, limits=Limits(lame_duck=0))
     async with Webhook(tmp_path, {"team": team}, settings) as webhook:
         response = await webhook.validate(review(pod(f"{image.repository}@{image.digest}")))
+    step = "ask the platform team for a ClusterTrustPolicy for this repository"
     assert response.message.splitlines()[1:] == [
         f"- no cluster policy covers this image ({image.repository})",
-        "Next: ask the platform team for a ClusterTrustPolicy for this repository, because a TrustPolicy only adds "
-        "requirements",
+        f"Next: {step}, because a TrustPolicy only adds requirements",
     ]
 
 

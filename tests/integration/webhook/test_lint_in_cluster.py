@@ -125,7 +125,7 @@ async def test_the_status_command_shows_the_findings(api: ApiServer, tmp_path: P
     ids=["exact names", "a wildcard", "another finding"],
 )
 async def test_unsigned_images_of_named_repositories_are_not_a_likely_mistake(
-    api: ApiServer, tmp_path: Path, images: list[str], beside: Documents, is_mistake: bool
+    api: ApiServer, tmp_path: Path, images: list[str], beside: Documents, *, is_mistake: bool
 ) -> None:
     put_installation(api)
     allowed = [{"name": "unsigned", "unsafeAllowUnsigned": {"reason": "the vendor does not sign\n"}}]

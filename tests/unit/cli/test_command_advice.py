@@ -64,7 +64,7 @@ class TestUnmatched:
             ("ghcr.io/kedacore/keda", False),
         ],
     )
-    def test_a_pattern_is_proposed_only_for_a_near_miss(self, verify_output: Any, pattern: str, is_near: bool) -> None:
+    def test_a_pattern_is_proposed_only_for_a_near_miss(self, verify_output: Any, pattern: str, *, is_near: bool) -> None:
         output = verify_output(corp("corp", pattern))
         assert [text in output for text in (pattern, "correct match.images")] == [is_near] * 2
         assert 'Only if the repository has no signed image, see "Images of vendors that do not sign"' in output
