@@ -231,7 +231,7 @@ def cover_the_vendors(company: Company) -> None:
     day.follow(section("Allow named repositories"))
     day.step(9)
     with day.as_reader():
-        assert "mistakes" not in day.check("kubectl sigward status", "… no problem found")
+        assert "mistakes" not in day.check("kubectl sigward status", "… no problem found …")
         day.check("kubectl sigward status --failing", "… no failing workload found")
 
 
