@@ -166,8 +166,8 @@ _COMMAND_BY_CLUE: Final[Mapping[Clue, str]] = {
     Clue.NEEDS_NAMESPACE_LABELS: "add a v1 Namespace `{0}` with its labels to the policy files",
     Clue.NEEDS_NAMESPACE: "set the namespace of the workload with -n",
     Clue.NEEDS_CLUSTER_POLICY: (
-        "to try a TrustPolicy without the cluster's policies, add --unmatched allow. In a cluster with unmatchedImages: "
-        "Deny, the image also needs a ClusterTrustPolicy"
+        "in a cluster with unmatchedImages: Deny, the image also needs a ClusterTrustPolicy. To try a TrustPolicy without "
+        "the cluster's policies, add --unmatched allow"
     ),
     Clue.MATCH_FIELD: f"correct match.images or the other match fields of the policy, or {COVER_IMAGE}",
     Clue.NEEDS_PERMITTED_USER: (

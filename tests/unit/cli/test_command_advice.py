@@ -193,6 +193,6 @@ class TestArguments:
         path = written(tmp_path, corp("corp", "quay.io/**"))
         repository = IMAGE.removesuffix(":1")
         assert f"means    {repository}:latest\n" in run("verify", repository, "--policy", path).out
-        assert "means     docker.io/library/nginx:latest\n" in run("verify", "nginx", "--policy", path).out
+        assert "means    docker.io/library/nginx:latest\n" in run("verify", "nginx", "--policy", path).out
         assert "means" not in run("verify", IMAGE, "--policy", path).out
         assert "means" not in run("verify", f"{repository}@sha256:{'a' * 64}", "--policy", path).out
