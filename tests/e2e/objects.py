@@ -79,9 +79,9 @@ def custom(kind: str, namespace: str, spec: Document, name: str = "") -> Documen
     return {"apiVersion": f"{CUSTOM[kind]}/v1", "kind": kind, "metadata": metadata, "spec": {"template": template}}
 
 
-def definition(kind: str) -> Document:
+def definition(kind: str, group: str = "") -> Document:
     """The CustomResourceDefinition of a custom kind, with a schema that accepts all fields."""
-    group, plural = CUSTOM[kind], f"{kind.lower()}s"
+    group, plural = group or CUSTOM[kind], f"{kind.lower()}s"
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}
     spec = {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural, "singular": kind.lower()}}

@@ -17,6 +17,8 @@ import yaml
 
 BUILT: Final = Path(__file__).parents[2] / ".build" / "tools"
 """The directory with the programs that `make tools` builds."""
+USES_NEWEST: Final = os.environ.get("SIGWARD_NEWEST") == "1"
+"""Whether the tests run the newest Kubernetes and cosign."""
 
 _START_SECONDS: Final = 120.0
 _STOP_SECONDS: Final = 10.0
@@ -27,10 +29,10 @@ class ToolMissingError(Exception):
 
 
 def find(name: str) -> Path:
-    """Return the program built by `make tools`, else the program on PATH."""
-    built = BUILT / name
-    if os.access(built, os.X_OK):
-        return built
+    """Return the program built by `make tools`, else the program on PATH. `make test-newest` prefers its own versions."""
+    for directory in (BUILT / "newest", BUILT) if USES_NEWEST else (BUILT,):
+        if os.access(directory / name, os.X_OK):
+            return directory / name
     on_path = shutil.which(name)
     if on_path is None:
         raise ToolMissingError(f"{name} is neither in {BUILT.parent.name}/{BUILT.name} nor on PATH: run `make tools`")

@@ -18,7 +18,7 @@ ON_REQUEST := policy-controller
 
 .DEFAULT_GOAL := all
 .NOTPARALLEL:
-.PHONY: all clean conda sigstore-js $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) $(ON_REQUEST)
+.PHONY: all clean conda newest sigstore-js $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) $(ON_REQUEST)
 
 all: conda $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) sigstore-js
 
@@ -26,12 +26,14 @@ all: conda $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) sigstore-js
 main_PACKAGES  := kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 cosign=3.0.4 \
   syft=1.44.0 trivy=0.70.0 crane=0.21.6 buildah=1.43.0 runc=1.4.1 coredns=1.8.4 vault=1.21.4 oras=1.2.3 valkey-server=9.0.3
 older_PACKAGES := kubernetes-server=1.29.4 kubernetes-helm=3.19.0 cosign=2.6.0
+oldest_PACKAGES := kubernetes-server=1.25.3
 # PROGRAM, or PROGRAM:NAME if the tests know it by another name. Valkey has one, so that `make interop` still tests Redis.
 main_PROGRAMS  := kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl helm cosign:cosign3 \
   syft trivy crane buildah runc coredns vault oras valkey-server:valkey
 older_PROGRAMS := kube-apiserver:older-kube-apiserver helm:helm3 cosign:cosign2
+oldest_PROGRAMS := kube-apiserver:oldest-kube-apiserver
 
-conda: $(BUILD)/conda/main.done $(BUILD)/conda/older.done
+conda: $(BUILD)/conda/main.done $(BUILD)/conda/older.done $(BUILD)/conda/oldest.done
 
 $(BUILD)/conda/%.done: Makefile
 	@command -v $(MAMBA) >/dev/null 2>&1 || { echo "make tools: '$(MAMBA)' is not on PATH. It installs $($*_PACKAGES)." >&2; exit 1; }
@@ -60,9 +62,9 @@ define go_build
   echo "make tools: '$(GO)' is not on PATH, so $(@F) cannot be built. Install Go 1.26 or newer," >&2; \
   echo "  or put ready binaries named $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) into $(OUT) or on PATH." >&2; \
   exit 1; }
-@mkdir -p $(OUT)
+@mkdir -p $(@D)
 @echo "building $(@F)"
-@cd $(<D) && CGO_ENABLED=0 $(NICE) $(GO) build -mod=readonly -trimpath -buildvcs=false -ldflags='-s -w' -p $(JOBS) $(1) \
+@cd $(<D) && CGO_ENABLED=0 $(NICE) $(GO) build -mod=readonly -trimpath -buildvcs=false -ldflags='-s -w $(LINKED)' -p $(JOBS) $(1) \
   -o $@.new $(or $($(@F)_PACKAGE),./) && mv $@.new $@
 endef
 
@@ -76,6 +78,24 @@ $(addprefix $(OUT)/,$(SIGSTORE)): sigstore/go.mod sigstore/go.sum
 	$(call go_build,$(UNOPTIMIZED))
 
 $(addprefix $(OUT)/,$(BUILDKIT)): buildkit/go.mod buildkit/go.sum
+	$(call go_build,$(UNOPTIMIZED))
+
+# The newest Kubernetes and cosign, for `make test-newest`. The builds take 18 minutes of CPU time, so `all` leaves them out.
+NEWEST_KUBERNETES := $(OUT)/newest/kube-apiserver $(OUT)/newest/kube-controller-manager
+kube-apiserver_PACKAGE          := k8s.io/kubernetes/cmd/kube-apiserver
+kube-controller-manager_PACKAGE := k8s.io/kubernetes/cmd/kube-controller-manager
+cosign3_PACKAGE                 := github.com/sigstore/cosign/v3/cmd/cosign
+
+newest: $(NEWEST_KUBERNETES) $(OUT)/newest/cosign3
+
+# Kubernetes knows its version only from the linker, and the chart asks for it.
+$(NEWEST_KUBERNETES): LINKED = -X k8s.io/component-base/version.gitVersion=$(shell awk '$$1 == "k8s.io/kubernetes" { print $$2 }' $<)
+$(NEWEST_KUBERNETES): newest-kubernetes/go.mod newest-kubernetes/go.sum
+	$(call go_build,-gcflags='all=-dwarf=false')
+
+# cosign needs a newer Go than the other programs. The go command downloads this version like a module.
+$(OUT)/newest/cosign3: export GOTOOLCHAIN := go1.27.3
+$(OUT)/newest/cosign3: newest-cosign/go.mod newest-cosign/go.sum
 	$(call go_build,$(UNOPTIMIZED))
 
 $(OUT)/referrers-registry: referrers-registry/main.go

@@ -1,7 +1,8 @@
 """Validation rules in CEL, with which the API server refuses most invalid policies before they reach Sigward's webhook.
 
 A rule never refuses a resource that Sigward accepts. Sigward's webhook checks what these rules cannot read, such as
-`metadata.namespace` and the content of a PEM text. All rules work on API servers from 1.28 on.
+`metadata.namespace` and the content of a PEM text. API servers know `reason` and `fieldPath` from 1.28 on, so the chart
+omits them for older ones.
 
 An API server estimates the cost of a rule from the maximum sizes in the schema, and refuses a CRD above its cost limit
 (k8s.io/apiserver, pkg/apis/cel: StaticEstimatedCostLimit). All rules stay below that limit.
