@@ -20,8 +20,8 @@ from tests.nodes.cluster import CLIENTS, PUBLIC_BUSYBOX, ROOT, Cluster, Registry
 from tests.nodes.commands import CommandError, Shell, program, wait_until
 from tests.nodes.publisher import Publisher, is_cosign_usable
 
-IMAGE: Final = f"sigward:{__version__}"
-"""The chart's default image."""
+IMAGE: Final = f"docker.io/library/sigward:{__version__}"
+"""The chart's default image, as a node completes its name. Podman would complete the short name with `localhost/`."""
 PROGRAMS: Final = ("docker", "kind", "make", *CLIENTS)
 CONFIG: Final = ROOT / "kind-config.yaml"
 _REGISTRY_IMAGE: Final = "docker.io/library/registry:3"
@@ -97,7 +97,11 @@ def main() -> int:
         if not is_cosign_usable(shell):
             _say(f"This command needs cosign 3, and {program('cosign')} is older. Nothing was created.")
             return 2
-        if name in shell.run("kind", "get", "clusters").split():
+        clusters = shell.attempt("kind", "get", "clusters")
+        if clusters.returncode != 0:  # Docker is stopped, or this user may not use it
+            _say(f"{clusters.stderr.strip()}\nNothing was created.")
+            return 1
+        if name in clusters.stdout.split():
             raise CommandError(f"The kind cluster {name} exists already.")  # noqa: TRY301 - reported like a failed step
         folder.mkdir(parents=True, exist_ok=True)
         _say(f"Creating the kind cluster {name} and its registry.")

@@ -72,5 +72,5 @@ def _failure(pod: Object) -> str:
 
 
 def _events(cluster: Cluster, namespace: str) -> str:
-    done = cluster.attempt("events", f"--namespace={namespace}")
+    done = cluster.attempt("events", "--types=Warning", f"--namespace={namespace}")
     return f"The events in {namespace}:\n{done.stdout}{done.stderr}"

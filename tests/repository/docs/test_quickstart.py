@@ -71,6 +71,11 @@ def test_an_old_cosign_is_named_before_anything_is_created(tmp_path: Path) -> No
     assert (done.returncode, f"needs cosign 3, and {tmp_path / 'cosign'} is older" in done.stdout) == (2, True)
 
 
+def test_a_stopped_docker_is_named_without_advice_to_delete_anything(tmp_path: Path) -> None:
+    done = run_with_programs(tmp_path, cosign="exit 0", kind="echo Cannot connect to the Docker daemon >&2; exit 1")
+    assert (done.returncode, done.stdout) == (1, "Cannot connect to the Docker daemon\nNothing was created.\n")
+
+
 def test_ctrl_c_prints_the_cleanup_command(tmp_path: Path) -> None:
     done = run_with_programs(tmp_path, cosign="exit 0", kind="kill -INT $PPID")
     (command,) = re.findall(r"`(kind delete .*?)`", GUIDE)
@@ -107,7 +112,7 @@ async def test_the_guide_shows_the_real_refusal(tmp_path: Path, registry: Embedd
 
 def test_the_command_builds_the_image_that_the_chart_runs() -> None:
     (container,) = chart.one("Deployment")["spec"]["template"]["spec"]["containers"]
-    assert container["image"] == kind.IMAGE
+    assert f"docker.io/library/{container['image']}" == kind.IMAGE
     assert container["imagePullPolicy"] == "IfNotPresent"
 
 
