@@ -28,6 +28,7 @@ __all__ = ["Lines", "Parsed", "YamlReader", "read"]
 
 _LOADER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _MAX_DEPTH: Final = 64
+_DEPTH_EXPECTED: Final = f"at most {_MAX_DEPTH} levels"
 _TEXT_TAGS: Final = frozenset({"!", "tag:yaml.org,2002:str"})
 """The tags that force a scalar to be text, as in `! 12` and `!!str 12`."""
 _FREE_TEXT_FIELDS: Final = frozenset({"annotations", "data", "stringData", "status", "message", "owner", "reason", "ticket"})
@@ -76,6 +77,8 @@ def read(raw: bytes, name: str, limits: Limits, *, reader: "type[YamlReader] | N
 def _syntax_error(error: yaml.MarkedYAMLError, text: str, name: str) -> Invalid:
     """Return the parser's error with its line and its likely cause."""
     problem = str(error.problem or error.context)[:120]
+    if problem == "exceeded maximum nesting depth":  # from 6.0.5 on, PyYAML's scanner has a limit of its own
+        return Invalid(Code.LIMIT_EXCEEDED, f"{name}: the document is nested too deeply", expected=_DEPTH_EXPECTED)
     # PyYAML gives up to two positions: where it noticed the problem, and where the enclosing construct (the context) starts.
     problem_mark = error.problem_mark or error.context_mark
     if problem_mark is None:
@@ -165,8 +168,9 @@ class YamlReader:
         self._value_count += values
         self._deepest_level = max(self._deepest_level, depth)
         if depth > _MAX_DEPTH:
-            expected = f"at most {_MAX_DEPTH} levels"
-            raise self.error_at(event, "the document is nested too deeply", expected=expected, code=Code.LIMIT_EXCEEDED)
+            raise self.error_at(
+                event, "the document is nested too deeply", expected=_DEPTH_EXPECTED, code=Code.LIMIT_EXCEEDED
+            )
         if self._value_count > self._max_values:
             expected = f"at most {self._max_values}"
             raise self.error_at(event, "the document has too many values", expected=expected, code=Code.LIMIT_EXCEEDED)
