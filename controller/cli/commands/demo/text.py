@@ -47,10 +47,8 @@ def as_text(
     parts.append(_closing_line(outcomes, release_outcome))
     if brief and all(each.as_expected for each in (*outcomes, release_outcome) if each):
         program = shlex.join(program_words())
-        parts.append(
-            f"Next, see them all, or keep the registry running and try commands yourself:\n"
-            f"  {program} demo --all\n  {program} demo --keep"
-        )
+        invitation = _wrap("Next, see them all, or keep the registry running and try commands yourself:", style, indent="")
+        parts.append("\n".join((*invitation, f"  {program} demo --all", f"  {program} demo --keep")))
     return "\n\n".join(parts)
 
 
