@@ -1,5 +1,5 @@
 # Checks every pull request. This workflow has never run on GitHub. `.ci/run` runs the same targets, apart from the real base
-# image, Docker and kind, and adds the suites `interop` and `e2e`.
+# image, Docker, kind and `test-newest`, and adds the suites `interop` and `e2e`.
 name: pull-request
 on:
   pull_request:
@@ -57,6 +57,28 @@ jobs:
           GOBIN=$RUNNER_TEMP/bin go install "sigs.k8s.io/kind@$VERSION"
           echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
       - run: make cluster
+
+  # The end-to-end tests and cosign's interop tests, with the newest Kubernetes and cosign. They need root and Debian.
+  newest:
+    runs-on: ubuntu-24.04
+    container: golang:1.26-bookworm
+    timeout-minutes: 120
+    env:
+      SIGWARD_OFFLINE: "1"
+    steps:
+      - run: apt-get update && apt-get install --yes --no-install-recommends bzip2 iproute2 npm python3-venv
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests start the released commits
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "20"
+      - uses: mamba-org/setup-micromamba@v3
+      - run: make tools
+      - run: .ci/debian-tools .build/tools
+      - run: make test-newest
 
   # Builds the image on its real base, and installs it in a kind cluster.
   nodes:
