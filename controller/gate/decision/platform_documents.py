@@ -94,7 +94,7 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
         explained_at = Depth.DIGEST
     else:
         explained_at = Depth.MANIFEST  # the advice in a refusal is different for an index
-    # The result also is based on the evidence that made each group pass.
+    # The result is also based on the evidence that made each group pass.
     deciding_evidence = combine_results([result, *group_results]).deciding_evidence
     result = _withhold_pass_if_unread(replace(result, deciding_evidence=deciding_evidence), unread_result)
     return with_coverage(result, explained_at=explained_at)

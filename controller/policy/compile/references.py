@@ -75,11 +75,11 @@ def find_references(documents: Iterable[Document], limits: Limits, cache: Refere
     References of cluster-scoped resources come first. Then the namespaces take turns, and a namespace gets at most
     `referenced_objects_per_namespace`. So a tenant cannot use up the limit for all namespaces.
 
-    A TrustPolicy can only refer to objects in its own namespace; all additional references are ignored (CVE-2026-22039). If
+    A TrustPolicy can only refer to objects in its own namespace; all other references are ignored (CVE-2026-22039). If
     it is too long to be compiled, its references do not count.
 
     Args:
-        documents: Policies, TrustRoots and AdvisoryFeeds. All additional documents are ignored.
+        documents: Policies, TrustRoots and AdvisoryFeeds. All other documents are ignored.
         limits: The limits above.
         cache: References from the last call, so that only changed documents are searched. It is updated.
     """

@@ -18,7 +18,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing.text_files import as_utf8
 
 HASHES: Final = ("sha256", "sha384", "sha512")
-"""The strong hash algorithms. A line with any additional algorithm, such as MD5, proves nothing."""
+"""The strong hash algorithms. A line with any other algorithm, such as MD5, proves nothing."""
 _ALGORITHM_BY_HEX_LENGTH: Final = {32: "md5", 40: "sha1", 56: "sha224", 64: "sha256", 96: "sha384", 128: "sha512"}
 _HEX: Final = "(?P<hash>[0-9a-fA-F]{32,128})"
 _ONLY_HASH: Final = re.compile(_HEX)

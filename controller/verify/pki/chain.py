@@ -190,7 +190,7 @@ def check(chain: Chain, purpose: str, what: str, *, checks_revocation: bool = Fa
         what: The expected kind of the leaf for messages, such as `a signing certificate`.
         checks_revocation: Whether the chain is also checked for revocation. If the extension CRLDistributionPoints is
             critical, the certificate must not be used without a revocation check (X.509 section 9.6.2.1).
-        purpose_optional: Whether the leaf may not have the extension for extended key usages. RFC 5280 then allows every use
+        purpose_optional: Whether the leaf may omit the extension for extended key usages. RFC 5280 then allows every use
             (section 4.2.1.12), but Fulcio and RFC 3161 demand the extension.
 
     Raises:
