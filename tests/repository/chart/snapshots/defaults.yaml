@@ -139,7 +139,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-73b01b0a
+  name: sigward-check-8e84d68e
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-9f37c7ff
+  name: gate-check-721d4166
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

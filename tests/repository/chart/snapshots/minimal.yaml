@@ -100,7 +100,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-716903c8
+  name: sigward-check-4ef23285
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward
