@@ -380,3 +380,9 @@
   test: tests/integration/cli/test_next_steps.py::test_all_commands_find_the_same_installation
 - reason: Of the workloads that wait for registry credentials, only a Deployment was listed as CannotStart.
   test: tests/integration/operator/test_failing_workloads.py::test_every_kind_that_waits_for_credentials_cannot_start
+- reason: With other settings than the cluster's, verify --running and report said that workloads cannot restart, although they could.
+  test: tests/integration/cli/test_rehearsing_deny.py::test_a_preview_never_says_that_a_workload_cannot_restart
+- reason: Under unmatchedImages Warn, the warning of a TrustPolicy, or of a policy with a failing match condition, hid that Deny would refuse the image.
+  test: tests/integration/cli/test_rehearsing_deny.py::test_warn_counts_and_announces_exactly_what_deny_refuses
+- reason: For an uncovered image, the commands advised a requirement in a policy that only revokes, which would have admitted all unknown images.
+  test: tests/unit/cli/test_command_advice.py::TestUnmatched::test_a_policy_that_only_revokes_changes_no_word

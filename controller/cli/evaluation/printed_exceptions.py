@@ -29,6 +29,7 @@ from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResul
 from controller.messages.causes import Cause, causes_without_exceptions, in_full, refusals
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.messages.kinds import DENIED_CONTENT
+from controller.messages.remedies import COVER_IMAGE
 from controller.output import exit_codes, left_out
 from controller.output.notes import note
 from controller.output.yaml import as_yaml
@@ -92,6 +93,8 @@ def run(arguments: argparse.Namespace) -> int:
         elif (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
             cause = enforced_refusal(after) or refusals(after)[0]
             notes.append(f"no exception for a digest admits {image}: {describe(cause)}")
+            if cause.reason.code is Code.UNMATCHED:
+                notes.append(COVER_IMAGE)
         elif before.enforced is Verdict.DENY and not after.passed:  # a registry may have recovered meanwhile
             admitted.append(before)
             notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings, request.policies)]

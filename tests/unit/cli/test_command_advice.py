@@ -90,6 +90,13 @@ class TestUnmatched:
         assert "no cluster policy covers this image" in without.out
         assert (beside.code, beside.out) == (1, without.out)
 
+    def test_no_exception_is_printed_but_the_way_to_a_policy(self, verify_output: Any) -> None:
+        revocation = policy("revoked", mode="Audit", revoked={"keys": [f"sha256:{'ab' * 32}"]})
+        flags = ("-n", "shop", "--print-exception", "--reason", "urgent", "--owner", "platform", "--duration", "1h")
+        output = verify_output(corp("other", "quay.io/**"), revocation, more=flags)
+        assert "Images of vendors that do not sign" in output
+        assert "policy revoked" not in output
+
     def test_an_excluded_image(self, verify_output: Any) -> None:
         assert "match.excludeImages" in verify_output(corp(excludeImages=["registry.example.com/shop/*"]))
 
