@@ -91,10 +91,7 @@ def run(arguments: argparse.Namespace) -> int:
         if before in violating:
             notes += [f"no exception is printed for {image}: {describe(cause)}" for cause in _distrusted_violations(before)]
         elif (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
-            cause = enforced_refusal(after) or refusals(after)[0]
-            notes.append(f"no exception for a digest admits {image}: {describe(cause)}")
-            if cause.reason.code is Code.UNMATCHED:
-                notes.append(COVER_IMAGE)
+            notes += _why_still_refused(after)
         elif before.enforced is Verdict.DENY and not after.passed:  # a registry may have recovered meanwhile
             admitted.append(before)
             notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings, request.policies)]
@@ -104,6 +101,13 @@ def run(arguments: argparse.Namespace) -> int:
         note(text)
     evaluation.print_notes()
     return exit_codes.REFUSED if violating else evaluation.document().exit_code
+
+
+def _why_still_refused(report: Report) -> Iterator[str]:
+    cause = enforced_refusal(report) or refusals(report)[0]
+    yield f"no exception for a digest admits {report.container_image.image}: {describe(cause)}"
+    if cause.reason.code is Code.UNMATCHED:
+        yield COVER_IMAGE
 
 
 def _check_image(report: Report) -> None:
