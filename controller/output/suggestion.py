@@ -96,11 +96,19 @@ def _image_tables(document: Suggestion) -> list[Table]:
     repositories = set(document.unsigned_repositories)
     unsigned: list[SurveyedImage] = []
     suspect: list[SurveyedImage] = []
+    attested: list[SurveyedImage] = []
     for image in document.images:
-        if image.state == "Unsigned":
+        if image.state == "Unsigned" and image.signers:
+            attested.append(image)
+        elif image.state == "Unsigned":
             (unsigned if str(Reference.parse(image.image).repository) in repositories else suspect).append(image)
     unverified = [image for image in document.images if image.state == "Unverified"]
     return [
+        _image_table(
+            "Images of which only attestations are signed",
+            attested,
+            "If you know the signer, a policy can require these attestations instead of a signature.",
+        ),
         _image_table("Unsigned images", unsigned),
         _image_table(
             "Unsigned images in repositories that may have signed ones",
