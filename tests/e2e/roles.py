@@ -6,7 +6,7 @@ Before its first heading, a page links to its roles:
 
 A step that needs more has a mark on a line of its own. `named` and `in` are optional, and other words are ignored:
 
-    **Also needs:** `get` and `patch` on `leases` named `sigward-operator` in `sigward-system`, and the role `edit` in `shop`.
+    **Also needs:** `get` and `patch` on `leases` named `sigward-operator` in `sigward-system`, and the role `view`.
 """
 
 import re

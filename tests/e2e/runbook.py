@@ -8,7 +8,7 @@
 
 The form of a page:
 
-- The page names its roles, and marks each step that needs more (`roles.py`). Its commands run with exactly these permissions.
+- The page names its roles, and marks each step that needs more (`roles.py`). Its commands get exactly these permissions.
   The commands of the test itself run as an administrator, unless they are in a block `with day.as_reader():`.
 - A step is a section with a heading such as `## 2. Publish the feed`. Its fenced blocks are followed in their order.
 - A block `yaml`, `json` or `sh` is a file. Its name is the last one in backticks before it, such as `feed.yaml`.
@@ -255,6 +255,13 @@ class Day:
 def steps_of(page: str) -> dict[int, str]:
     """Return the text of each step of a page below `docs`."""
     return {int(number): text for number, text in _STEP.findall((REPOSITORY / "docs" / page).read_text(encoding="utf-8"))}
+
+
+def section_of(page: str, heading: str) -> str:
+    """Return the text of a page below `docs`, from the heading that starts with these words to the next heading."""
+    text = (REPOSITORY / "docs" / page).read_text(encoding="utf-8")
+    (section,) = (each for each in re.split(r"\n#{2,3} ", text) if each.startswith(heading))
+    return f"{section}\n"
 
 
 @contextmanager

@@ -1,6 +1,7 @@
 """The runbooks for a leaked key, a rotation and break-glass, followed while Pods keep arriving."""
 
 import json
+from functools import partial
 from pathlib import Path
 
 import yaml
@@ -9,20 +10,31 @@ from controller.policy.advisories.file_format import ARTIFACT_TYPE
 from controller.tools.demo.images import Image, ImageBuilder
 from tests.e2e.background import Loop
 from tests.e2e.replicas import CHART, REPOSITORY, VALIDATING
-from tests.e2e.runbook import EXCLUDED, INSTALLATION, Day, following
+from tests.e2e.runbook import EXCLUDED, INSTALLATION, Day, following, section_of
 from tests.e2e.scenes.policy_files import PolicyFiles
-from tests.e2e.scenes.runbooks import inline, released, require_signatures, trust_release_elsewhere, write_sbom
+from tests.e2e.scenes.runbooks import (
+    CLEAN,
+    DENIED,
+    LEAK,
+    ROTATION,
+    SBOM,
+    attest,
+    fingerprint,
+    inline,
+    refused_only_by_the_old_key,
+    released,
+    require_signatures,
+    trust_release_elsewhere,
+    write_sbom,
+)
 from tests.support.advisories import osv_record
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import at, exception
 from tests.support.drivers.gates import policy
 from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_feed
 
-ROTATION = "guides/operations/key-rotation.md"
-LEAK = "guides/operations/leaked-key.md"
-CLEAN, DENIED = "koa@2.0.0", "event-stream@3.3.6"
-SBOM = {"name": "sbom", "sbom": {"of": ["vendor", "release"], "select": "All", "packages": {"deny": [f"pkg:npm/{DENIED}"]}}}
-"""It leaves `onMissing` at its default, so an image is admitted if its SBOM is missing."""
+BREAK_GLASS = "guides/operations/break-glass.md"
+PRINT_EXCEPTION = "-n shop --print-exception --reason r --owner o --duration 1h"
 WITHOUT_KEY = "sigward verify --running --without-key release.pub"
 
 
@@ -47,26 +59,28 @@ def assert_the_feed_depends_on_the_key(day: Day) -> str:
     return done.stdout
 
 
-def refused_only_by_the_old_key(day: Day) -> Image:
-    """An image with the vendor's signature. Its only SBOM is by the key `release`, and lists a denied package."""
-    image = day.signed("shop/bad", "vendor")
-    attest(day, image, "release", syft_cyclonedx(DENIED))
-    return image
-
-
 def assert_the_files_can_be_applied(day: Day, files: PolicyFiles) -> None:
     files.spec("corp")["match"]["images"].append(f"{day.shop.registry.host}/new/**")
     files.apply()
     day.must("kubectl diff -f policies/")
 
 
-def attest(day: Day, image: Image, key: str, document: object) -> None:
-    (day.folder / "document.json").write_text(json.dumps(document), encoding="utf-8")
-    day.must(f"cosign attest --key {key}.key --type cyclonedx --predicate document.json {image.pinned}")
+def assert_no_exception(day: Day, image: object, status: int, words: str) -> None:
+    with day.as_reader():
+        done = day.run(f"sigward verify {image} {PRINT_EXCEPTION}")
+    assert (done.returncode, done.stdout, words in " ".join(done.stderr.split())) == (status, "", True), done.stderr
 
 
-def fingerprint(day: Day, key: str) -> str:
-    return day.must(f"openssl pkey -pubin -in {key}.pub -outform DER | sha256sum")[:64]
+def assert_a_digest_in_the_revocation_gets_a_warning(day: Day, image: Image) -> None:
+    misplaced = f"sed '/revoked:/a\\    digests: [{image.digest}]' policies/revoked-*.yaml"
+    day.check(f"{misplaced} | kubectl apply --dry-run=server -f -", "…every image that Sigward cannot read…")
+
+
+def write_advisories(day: Day) -> None:
+    """Write the sources of the true feed, and of the thief's."""
+    (day.folder / "advisories").mkdir()
+    for file, package in (("advisories/own.json", "malware"), ("harmless.json", "other")):
+        (day.folder / file).write_text(json.dumps(osv_record("MAL-2026-1", "npm", package)), encoding="utf-8")
 
 
 def of_vendor(day: Day, package: str) -> Image:
@@ -88,9 +102,7 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
             day.must("sigward advisories --osv harmless.json -o forged.feed")
             day.must(f"oras push --artifact-type {ARTIFACT_TYPE} {feed} forged.feed; cosign sign --key release.key {feed}")
 
-        (day.folder / "advisories").mkdir()
-        for file, package in (("advisories/own.json", "malware"), ("harmless.json", "other")):
-            (day.folder / file).write_text(json.dumps(osv_record("MAL-2026-1", "npm", package)), encoding="utf-8")
+        write_advisories(day)
         thief_publishes_feed()
         web, legacy = (str(released(day, f"shop/{name}", CLEAN).pinned) for name in ("web", "legacy"))
         moved_to_unsigned, moved_to_signed = (
@@ -99,7 +111,7 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         day.must(f"cosign sign --key release.key {moved_to_signed.pinned}")
         bought = day.signed("shop/web", "vendor", tag="bought")
         attest(day, bought, "vendor", syft_cyclonedx(CLEAN))
-        bad = refused_only_by_the_old_key(day)
+        bad, planted = refused_only_by_the_old_key(day), day.signed("shop/planted", "vendor")
         clean, malware, unmatched = of_vendor(day, "clean"), of_vendor(day, "malware"), shop.unsigned("other/tool")
         require = [{"name": "sbom", "onMissing": "Deny", "sbom": {"advisories": ["daily"]}}]
         match = {"images": [f"{shop.registry.host}/vendor/**"]}
@@ -112,10 +124,14 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         leaked = fingerprint(day, "release")
         day.values |= {"5f" * 32: leaked, "5f" * 6: leaked[:12]}
         day.values |= {"sha256:WEB_DIGEST": web.partition("@")[2], "sha256:LEGACY_DIGEST": legacy.partition("@")[2]}
-        day.expect(starting=[web, legacy, moved_to_signed, bought, clean, malware, unmatched])
+        # No policy covers it, and Sigward may not read it, because the settings do not name this host.
+        private = str(unmatched.reference).replace("127.0.0.1", "localhost")
+        day.values["sha256:ATTACKER_DIGEST"] = str(planted.digest)
+        day.expect(starting=[web, legacy, moved_to_signed, bought, clean, malware, unmatched, private, planted])
         day.expect(refused=[moved_to_unsigned, bad])
         files = PolicyFiles(day)
-        day.edits += [files.add_next_key, files.remove_old_key_from_feeds]
+        revoke_digest = partial(files.change, "corp", revoked={"digests": [str(planted.digest)]})
+        day.edits += [files.add_next_key, revoke_digest, files.remove_old_key_from_feeds]
 
         day.step(1, refused=[malware])
         day.step(2, refused=[web, legacy, moved_to_signed])
@@ -124,17 +140,14 @@ def test_a_key_has_leaked(tmp_path: Path, loop: Loop) -> None:
         thief_publishes_feed()
         day.run("kubectl sigward recheck")
         day.check("kubectl get advisoryfeed daily -o json", '…"reason": "Revoked"…')
-        day.step(3)
+        day.step(3, refused=[planted])
+        assert_a_digest_in_the_revocation_gets_a_warning(day, planted)
         write_sbom(day, CLEAN)
         day.step(4, starting=[web])
         day.check("kubectl sigward status --failing shop > /dev/null; echo $?", "0")
         assert "were not checked" in " ".join(day.step(5, starting=[legacy])[0].split())
-        for image, status, words in (
-            (moved_to_signed.reference, 2, "moved this tag"),
-            (bad.pinned, 1, "no exception is printed"),
-        ):
-            done = day.run(f"sigward verify {image} -n shop --print-exception --reason r --owner o --duration 1h")
-            assert (done.returncode, done.stdout, words in " ".join(done.stderr.split())) == (status, "", True), done.stderr
+        assert_no_exception(day, moved_to_signed.reference, 2, "moved this tag")
+        assert_no_exception(day, bad.pinned, 1, "no exception is printed")
         assert_the_feed_depends_on_the_key(day)
         day.must("oras tag $FEED@$DIGEST latest")
         day.step(6)
@@ -218,9 +231,39 @@ def excluded_namespaces(day: Day) -> set[str]:
     return {name for each in selector["matchExpressions"] if each["operator"] == "NotIn" for name in each["values"]}
 
 
+def admit_without_access_to_the_key(day: Day) -> None:
+    """The on-call role gets no exception for a key in a Secret, but may write one. With access, it sees the violation."""
+    secret = {"namespace": INSTALLATION, "name": "release"}
+    (pem,) = (entry["pem"] for entry in inline(day, "release"))
+    authorities = [{"name": "vendor", "keys": inline(day, "vendor")}]
+    authorities += [{"name": "release", "keys": [{"secretKeyRef": {**secret, "key": "cosign.pub"}}]}]
+    spec = day.shop.cluster.get("ctp", "corp")["spec"]
+    spec |= {"authorities": authorities, "require": [*spec["require"], SBOM]}
+    bad, urgent = day.shop.unsigned("shop/bad"), day.shop.unsigned("shop/urgent")
+    attest(day, bad, "release", syft_cyclonedx(DENIED))
+    attest(day, urgent, "release", syft_cyclonedx(CLEAN))
+    day.shop.cluster.apply(
+        {"apiVersion": "v1", "kind": "Secret", "metadata": secret, "stringData": {"cosign.pub": pem}}, policy("corp", **spec)
+    )
+    day.shop.settles(bad, admitted=False, saying=DENIED)
+    day.shop.settles(urgent, admitted=False, saying='requirement "signed"')
+
+    for image in (bad, urgent):
+        assert_no_exception(day, image.pinned, 3, f"may get Secret release in namespace {INSTALLATION}")
+    with day.as_reader(access_to_secret("`get`")):
+        day.check(f"sigward verify {bad.pinned} {PRINT_EXCEPTION} > /dev/null", f"…the exception waives…{DENIED}…")
+
+    before = dict(day.values)
+    day.values = {"shop/web:hotfix": "shop/urgent:1", "shop/web": "shop/urgent", **before}
+    day.values |= {"sha256:" + "3f" * 32: str(urgent.digest), "2026-11-24T06:00:00Z": at(3600)}
+    day.follow(section_of("guides/policies/exceptions.md", "Write an exception by hand"))
+    day.follow(section_of(BREAK_GLASS, "2."))
+    day.shop.settles(urgent, admitted=True)
+    day.values = before
+
+
 def test_break_glass(tmp_path: Path, loop: Loop) -> None:
-    page = "guides/operations/break-glass.md"
-    with following(page, tmp_path, loop, limits={"exceptions": 2}) as day:
+    with following(BREAK_GLASS, tmp_path, loop, limits={"exceptions": 2}) as day:
         shop = day.shop
         require_signatures(day)
         hotfix, other = shop.unsigned("shop/web", "hotfix"), shop.unsigned("shop/api")
@@ -245,10 +288,9 @@ def test_break_glass(tmp_path: Path, loop: Loop) -> None:
         assert (status, "limits.exceptions" in message) == (1, True), message
         day.step(3)
         day.step(4)
+        admit_without_access_to_the_key(day)
 
-        sections = (REPOSITORY / "docs" / page).read_text(encoding="utf-8").partition("\n## Flux")[0].split("\n### ")
-        measures = {section.partition("\n")[0]: section for section in sections}
-        day.follow(measures["Let a policy warn"])
+        day.follow(section_of(BREAK_GLASS, "Let a policy warn"))
         day.expect(starting=[other])
         shop.cluster.kubectl("patch", "clustertrustpolicy", "corp", "--type=merge", "-p", '{"spec": {"mode": "Enforce"}}')
         day.expect(refused=[other])
@@ -259,12 +301,12 @@ def test_break_glass(tmp_path: Path, loop: Loop) -> None:
         day.values["--no-hooks"] = (
             "--no-hooks --force-conflicts"  # Helm's library has installed it, as another field manager
         )
-        day.change_scope(measures["Exclude a namespace"])
+        day.change_scope(section_of(BREAK_GLASS, "Exclude a namespace"))
         day.expect(starting=[other])
         assert excluded_namespaces(day) == {INSTALLATION, *EXCLUDED, "shop"}
         day.values |= {'+ ["shop"]': '- ["shop"]', ',…"shop"]': ",…]"}
-        day.change_scope(measures["Exclude a namespace"].partition("$ kubectl -n shop run")[0] + "```\n")
+        day.change_scope(section_of(BREAK_GLASS, "Exclude a namespace").partition("$ kubectl -n shop run")[0] + "```\n")
         assert excluded_namespaces(day) == {INSTALLATION, *EXCLUDED}
         day.expect(refused=[other])
-        day.follow(measures["Turn Sigward off"])
+        day.follow(section_of(BREAK_GLASS, "Turn Sigward off"))
         day.expect(starting=[other])

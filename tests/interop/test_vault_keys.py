@@ -2,91 +2,31 @@
 
 import base64
 import json
-import ssl
-import time
 from collections.abc import Iterator
-from contextlib import closing
-from dataclasses import dataclass
-from http.client import HTTPSConnection
 from pathlib import Path
-from typing import Any, cast
+from typing import cast
 
 import pytest
 
 from controller.base.errors import Reason, Undecided
-from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName
-from controller.base.settings import parse
+from controller.base.model.kms import DisabledKey
 from controller.policy.api.signing import VaultKey
-from controller.registry.kms.client import KmsClient
-from controller.tools.demo.signing_keys import KeyType
 from controller.tools.signing.keys.base import KeyAccess
 from controller.tools.signing.keys.vault import open_vault
 from controller.verify import keys
-from tests.e2e.processes import free_port, running, until
-from tests.interop import tools
 from tests.interop.cosign import Cosign, KeyFiles, Storage
 from tests.interop.registry_client import Repository, push_image
 from tests.interop.tools import Product, RunningRegistry
+from tests.interop.vault import RunningVault, running_vault
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import policy
-from tests.support.signers.keys import signing_key
-from tests.support.signers.notation import url64
 
 pytestmark = pytest.mark.interop
 
 
-@dataclass
-class RunningVault:
-    address: str
-    folder: Path
-
-    @property
-    def ca(self) -> Path:
-        return self.folder / "vault-ca.pem"
-
-    def call(self, path: str, method: str = "POST", **body: Any) -> Any:
-        headers = {"X-Vault-Token": "root"}
-        context = ssl.create_default_context(cafile=self.ca)
-        with closing(HTTPSConnection(self.address.removeprefix("https://"), timeout=60, context=context)) as connection:
-            connection.request(method, f"/v1/{path}", json.dumps(body), headers)
-            answer = connection.getresponse()
-            text = answer.read()
-        assert answer.status in {200, 204}, text
-        return json.loads(text or "{}")
-
-    def tokens(self) -> int:
-        return len(self.call("auth/token/accessors", "LIST")["data"]["keys"])
-
-    async def fetch(self, name: str, role: str = "sigward") -> KmsAnswer:
-        """Fetch a key as a replica does, with the ServiceAccount's token."""
-        login = {"role": role, "authMount": "cluster", "tokenFile": str(self.folder / "vault")}
-        client = KmsClient(parse({"kms": {"vault": {"address": self.address, "caBundle": self.ca.read_text(), **login}}}))
-        try:
-            return await client.fetch(KmsKeyName.parse(f"hashivault://{name}"))
-        finally:
-            await client.close()
-
-
 @pytest.fixture(scope="module")
 def vault(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningVault]:
-    folder, address = tmp_path_factory.mktemp("vault"), f"127.0.0.1:{free_port()}"
-    command = [str(tools.find("vault")), "server", "-dev-tls", f"-dev-tls-cert-dir={folder}", "-dev-no-store-token"]
-    command += ["-dev-root-token-id=root", f"-dev-listen-address={address}"]
-    server, log, issuer = RunningVault(f"https://{address}", folder), folder / "log", signing_key("jwt", KeyType.ED25519)
-    now = int(time.time())
-    claims = {"sub": "system:serviceaccount:sigward-system:sigward", "aud": "vault", "iat": now, "exp": now + 3600}
-    content = ".".join(url64(json.dumps(part).encode()) for part in ({"alg": "EdDSA"}, claims))
-    (folder / "vault").write_text(f"{content}.{url64(issuer.sign(content.encode()))}")
-    with running(command, log, env={"HOME": str(folder), "DBUS_SESSION_BUS_ADDRESS": "disabled:"}):
-        until(lambda: "Root Token" in log.read_text(), "Vault", log)
-        server.call("sys/mounts/transit", type="transit")
-        paths = {"transit/keys/*": {"capabilities": ["read"]}, "transit/sign/*": {"capabilities": ["update"]}}
-        server.call("sys/policies/acl/keys", policy=json.dumps({"path": paths}))
-        server.call("sys/auth/cluster", type="jwt")
-        server.call("auth/cluster/config", jwt_validation_pubkeys=[issuer.public_pem], jwt_supported_algs=["EdDSA"])
-        bound: dict[str, Any] = {"role_type": "jwt", "user_claim": "sub", "bound_audiences": ["vault"]}
-        server.call("auth/cluster/role/sigward", **bound, token_policies="keys")
-        server.call("auth/cluster/role/nothing", **bound)
+    with running_vault(tmp_path_factory.mktemp("vault")) as server:
         yield server
 
 

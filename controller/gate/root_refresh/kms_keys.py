@@ -126,7 +126,7 @@ class RefreshedKmsKeys:
 
 def _log_change(name: KmsKeyName, answer: KmsAnswer, *, is_first: bool) -> None:
     if isinstance(answer, DisabledKey):
-        _LOG.warning("key %s is disabled, and its signatures are not accepted", name)
+        _LOG.warning("key %s is disabled, so its signatures are not accepted, and its documents are not checked", name)
     elif isinstance(answer, Reason):
         _LOG.error("key %s cannot be used: %s", name, answer)
     elif is_first:

@@ -15,7 +15,10 @@ from controller.base.structs import replace
 from controller.policy.api.files import Document
 from controller.policy.compile.kms import kms_documents, kms_key_names
 
-_ADVICE: Final = "run the command with an identity that may read this key, or put its `cosign public-key` into the policy"
+_ADVICE: Final = (
+    "run the command with an identity that may read this key, or put its `cosign public-key` into the policy, "
+    "where only notAfter or a revocation retires it"
+)
 
 
 class CommandKmsKeys:

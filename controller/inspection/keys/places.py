@@ -23,6 +23,7 @@ from controller.output import exit_codes
 from controller.policy.api.authorities import Key
 from controller.policy.api.files import ADVISORY_FEED, CONFIG_MAP, POLICY_KINDS, SECRET, Document
 from controller.policy.compile.references import ReferencedObjects, without_content
+from controller.policy.compile.warnings import DISABLED_KEY_STEP
 from controller.verify.keys import parse
 
 _SIGNER: Final = "Signer"
@@ -167,7 +168,8 @@ def _read_key(key: Key, namespace: str, stores: ReferencedObjects) -> bytes | Re
     if key.kms:
         answer = stores.find_kms_key(KmsKeyName.parse(key.kms))
         if isinstance(answer, DisabledKey):
-            return Reason(Code.KEY_UNAVAILABLE, f"{key.kms} is disabled, so its public key is unknown")
+            problem = f"{key.kms} is disabled, so its public key is unknown, and its documents are not checked"
+            return Reason(Code.KEY_UNAVAILABLE, f"{problem}: {DISABLED_KEY_STEP}")
         return answer.encode() if isinstance(answer, str) else answer
     if key.secret_key_ref:
         return stores.find(SECRET, key.secret_key_ref, namespace)

@@ -4,6 +4,7 @@ from msgspec import Struct
 
 from controller.base.model.verified import Incomplete
 from controller.policy.compile.compiled import CompiledPolicy
+from controller.policy.compile.warnings import DISABLED_KEY_STEP
 from controller.verify.authorities.unavailable import DisabledAuthority
 
 
@@ -29,5 +30,6 @@ def first_fault(policy: CompiledPolicy) -> PolicyFault | None:
             return PolicyFault(str(feed.unavailable_reason.code), str(feed.unavailable_reason))
     for verifier in verifiers:
         if isinstance(verifier, DisabledAuthority):
-            return PolicyFault("KeyDisabled", f"authority {verifier.name} trusts only {verifier.description}")
+            problem = f"authority {verifier.name} trusts only {verifier.description}"
+            return PolicyFault("KeyDisabled", f"{problem}. Its SBOMs and scans are no longer checked: {DISABLED_KEY_STEP}")
     return None

@@ -38,6 +38,10 @@ UNUSED: Final = "unused-authority"
 SHARED_KEY: Final = "shared-key"
 SHARED_IDENTITY: Final = "shared-identity"
 DISABLED_KEY: Final = "kms-key-disabled"
+DISABLED_KEY_STEP: Final = (
+    "list its public key as pem, with notAfter or a revocation, because disabling has no effect on a pem key"
+)
+"""How the documents of a disabled key can refuse an image again."""
 WHY: Final = {
     UNUSED: "no requirement uses this authority, so its signatures have no effect",
     SHARED_KEY: "two authorities trust the same key, which counts as a single signer for both",
@@ -105,7 +109,10 @@ def disabled_key_warnings(spec: Spec, data: ReferencedObjects) -> Iterator[Polic
         for number, key in enumerate(authority.keys or ()):
             if key.kms and isinstance(data.find_kms_key(KmsKeyName.parse(key.kms)), DisabledKey):
                 field = f"spec.authorities[{index}].keys[{number}].kms"
-                yield PolicyWarning(DISABLED_KEY, "the key is disabled, so its signatures are not accepted", field, key.kms)
+                why = (
+                    "the key is disabled, so its signatures are not accepted, and its SBOMs and scans are no longer checked"
+                )
+                yield PolicyWarning(DISABLED_KEY, f"{why}: {DISABLED_KEY_STEP}", field, key.kms)
 
 
 def _find_used_authorities(requirements: Sequence[CompiledRequirement]) -> set[int]:

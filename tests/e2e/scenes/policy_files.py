@@ -25,7 +25,7 @@ class PolicyFiles:
             }
             for item in day.shop.cluster.get("ctp,trustpolicies,advisoryfeeds", "-A")["items"]
         }
-        (day.folder / "policies").mkdir()
+        (day.folder / "policies").mkdir(exist_ok=True)
         self.apply()
 
     def spec(self, name: str) -> Any:
@@ -41,6 +41,9 @@ class PolicyFiles:
             entry = {limit: place[limit] for limit in ("notBefore", "notAfter") if place[limit]}
             if place["storedIn"] == "Inline":
                 keys.append({**entry, "pem": pem})
+                continue
+            if place["storedIn"] == "KMS":
+                keys.append({**entry, "kms": place["source"].removesuffix("/1") + "/2"})
                 continue
             is_secret = place["storedIn"] == "Secret"
             field = "secretKeyRef" if is_secret else "configMapKeyRef"
@@ -58,6 +61,16 @@ class PolicyFiles:
     def retire_old_key(self) -> None:
         for place, keys, index in self._places_of_old_key():
             keys[index]["notAfter"] = min(at(0), place["notAfter"] or at(0))
+        self._write()
+
+    def list_old_key_as_pem(self) -> None:
+        for _, keys, index in self._places_of_old_key():
+            del keys[index]["kms"]
+            keys[index]["pem"] = (self._day.folder / "release.pub").read_text(encoding="utf-8")
+        self._write()
+
+    def change(self, name: str, **spec: Any) -> None:
+        self.spec(name).update(spec)
         self._write()
 
     def remove_old_key_from_feeds(self) -> None:

@@ -14,6 +14,12 @@ from tests.support.builders.policies import at
 from tests.support.drivers.gates import policy
 from tests.support.scenes.feeds import advisory_feed, naming, push_feed
 
+ROTATION = "guides/operations/key-rotation.md"
+LEAK = "guides/operations/leaked-key.md"
+CLEAN, DENIED = "koa@2.0.0", "event-stream@3.3.6"
+SBOM = {"name": "sbom", "sbom": {"of": ["vendor", "release"], "select": "All", "packages": {"deny": [f"pkg:npm/{DENIED}"]}}}
+"""It leaves `onMissing` at its default, so an image is admitted if its SBOM is missing."""
+
 
 def trusted_keys(day: Day) -> list[dict[str, Any]]:
     """Create the keys `vendor`, `spare` and `release`, and their ConfigMap. Return authorities that refer to it."""
@@ -105,4 +111,20 @@ def released(day: Day, path: str, *packages: str) -> Image:
     image = day.signed(path, "release")
     write_sbom(day, *packages)
     day.must(f"cosign attest --key release.key --type cyclonedx --predicate sbom.cdx.json {image.pinned}")
+    return image
+
+
+def attest(day: Day, image: Image, key: str, document: object) -> None:
+    (day.folder / "document.json").write_text(json.dumps(document), encoding="utf-8")
+    day.must(f"cosign attest --key {key}.key --type cyclonedx --predicate document.json {image.pinned}")
+
+
+def fingerprint(day: Day, key: str) -> str:
+    return day.must(f"openssl pkey -pubin -in {key}.pub -outform DER | sha256sum")[:64]
+
+
+def refused_only_by_the_old_key(day: Day) -> Image:
+    """An image with the vendor's signature. Its only SBOM is by the key `release`, and lists a denied package."""
+    image = day.signed("shop/bad", "vendor")
+    attest(day, image, "release", syft_cyclonedx(DENIED))
     return image

@@ -13,9 +13,11 @@ from controller.gate.root_refresh.kms_keys import RefreshedKmsKeys
 from controller.gate.root_refresh.refreshed_roots import RefreshedRoots
 from controller.kube.client import ClusterClient
 from controller.policy.api.files import Document
+from controller.policy.compile.kms import kms_documents
 from controller.tools.demo.images import Image
 from controller.tools.demo.signing_keys import KeyType
 from controller.tools.signing.cluster import ApiCluster
+from tests.support.builders.policies import snapshot_of
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.cluster import operating
 from tests.support.drivers.gates import Clock, policy
@@ -27,6 +29,7 @@ from tests.support.servers.key_services import AWS_KEY, AZURE_VAULT, GOOGLE_KEY
 from tests.support.signers.keys import signing_key
 
 AWS, GOOGLE, AZURE = f"awskms:///{AWS_KEY}", f"gcpkms://{GOOGLE_KEY}", f"azurekms://{AZURE_VAULT}/release"
+KEEP_LISTED = "SBOMs and scans are no longer checked: list its public key as pem, with notAfter or a revocation"
 URIS = (AWS, "awskms:///alias/release", GOOGLE, f"{GOOGLE}/versions/2", AZURE, f"{AZURE}/0a1b")
 
 
@@ -149,6 +152,14 @@ async def test_the_status_names_a_missing_and_a_disabled_key(scene: CloudScene, 
     async with operating(api, scene.folder, scene.settings()):
         await until(lambda: "KeyDisabled" in status("disabled") and "no such key" in status("missing"))
     assert "KeyUnavailable" in status("missing")
+    assert KEEP_LISTED in status("disabled")
+
+
+def test_the_warning_about_a_disabled_key_says_how_to_keep_its_documents() -> None:
+    document = trusting(AWS)
+    document["spec"]["authorities"][0]["keys"].append({"pem": signing_key("next").public_pem})
+    (compiled,) = snapshot_of(Document(document), *kms_documents({AWS: DisabledKey()})).policies
+    assert [(each.rule, KEEP_LISTED in str(each)) for each in compiled.warnings] == [("kms-key-disabled", True)]
 
 
 async def test_the_signing_service_gets_the_keys_of_a_signer(scene: CloudScene, api: ApiServer) -> None:
