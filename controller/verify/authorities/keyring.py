@@ -11,6 +11,7 @@ the text encoding between `-----BEGIN PGP` and `-----END PGP`.
 
 import codecs
 import hashlib
+import math
 import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
@@ -21,6 +22,7 @@ from controller.base.errors import Clue, Code, Invalid, Refused, merge_refusals
 from controller.base.model.validity import format_time
 from controller.base.parsing.text_files import as_utf8
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.verify.authorities import openpgp_certificate
 from controller.verify.authorities.openpgp_certificate import KeyState, OpenPgpCertificate, key_id, key_name
@@ -117,13 +119,14 @@ class KeyRing:
             raise Invalid(Code.INVALID_KEY, _describe_unusable(certificates), field=field)
         return cls(library, certificates, library_certificates)
 
-    def verify(self, message: bytes, now: float, skew: float) -> VerifiedMessage:
+    def verify(self, message: bytes, now: float, skew: float, *, checks_key: bool = True) -> VerifiedMessage:
         """Verify a signed message with exactly one signature (`verify/formats/simple_signing.py` has checked that).
 
         Args:
             message: The packets, uncompressed.
             now: POSIX seconds.
             skew: How far (seconds) after `now` the signature may state that it was made.
+            checks_key: False ignores that the key is revoked or has expired. The result must then admit nothing.
 
         Raises:
             Refused: `Malformed`, `WrongKey`, `SignatureInvalid`, `SignatureExpired`, `Revoked`, `OutsideValidity`.
@@ -131,7 +134,8 @@ class KeyRing:
         content, signature = self._read_message(message)
         refusal: Refused | None = None
         # Several keys may have the same key ID, and a subkey may be in several certificates. Try each of them.
-        for signer, state in self._keys_by_issuer.get(signature.issuer, ()):
+        for signer, own_state in self._keys_by_issuer.get(signature.issuer, ()):
+            state = own_state if checks_key else replace(own_state, revoked=False, expires=math.inf)
             try:
                 _check_validity(signature, signer, state, now, skew)
                 self._check_signature(message, content, signature, signer, state)

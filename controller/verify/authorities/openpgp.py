@@ -9,13 +9,14 @@ key ring, by which results are cached.
 
 import math
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 from controller.base.errors import Code, Invalid, Refused
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Claim, Evidence, OpenPgpMessage
 from controller.base.model.reference import Digest, Reference
-from controller.base.model.verified import Signer, TrustedKey, Verified, fail_closed
+from controller.base.model.verified import Signer, TrustedKey, Verified, distrusted, fail_closed
 from controller.base.parsing.strict_json import json_type, read_object, string_member
 from controller.base.settings import Limits
 from controller.base.structs import replace
@@ -77,9 +78,17 @@ class OpenPgpAuthority:
             Exactly one fact. It is accepted only for images of the signed name.
 
         Raises:
-            Refused: A check failed.
+            Refused: A check failed. It is a `DistrustedSigner` if the only fault is that the key is revoked or has expired.
         """
-        content, fact = self._verify_message(evidence, digest, now)
+        try:
+            return self._verify_claim(evidence, digest, now, checks_key=True)
+        except Refused as refusal:
+            if refusal.reason.code not in {Code.REVOKED, Code.OUTSIDE_VALIDITY}:
+                raise
+            raise distrusted(refusal, partial(self._verify_claim, evidence, digest, now, checks_key=False)) from None
+
+    def _verify_claim(self, evidence: Evidence, digest: Digest, now: float, *, checks_key: bool) -> tuple[Verified, ...]:
+        content, fact = self._verify_message(evidence, digest, now, checks_key=checks_key)
         signed_name, annotations = _read_claim(content, digest, self._limits)
         repositories = frozenset({signed_name.repository})
         return (replace(fact, annotations=annotations, signed_name=signed_name, named_repositories=repositories),)
@@ -95,13 +104,15 @@ class OpenPgpAuthority:
         digest.check(content, "signed document")
         return (fact,)
 
-    def _verify_message(self, evidence: Evidence, digest: Digest, now: float) -> tuple[bytes, Verified]:
+    def _verify_message(
+        self, evidence: Evidence, digest: Digest, now: float, *, checks_key: bool = True
+    ) -> tuple[bytes, Verified]:
         """Return the signed bytes and a fact about `digest`. The caller must still check the bytes against `digest`."""
         content = evidence.content
         if not isinstance(content, OpenPgpMessage):
             raise Refused(Code.WRONG_FORMAT, "not a format that is verified by an OpenPGP key", found=evidence.format)
 
-        verified = self._ring.verify(content.message, now, self._limits.clock_skew)
+        verified = self._ring.verify(content.message, now, self._limits.clock_skew, checks_key=checks_key)
         certificate = verified.signer
         signer = Signer(
             id=f"openpgp:{certificate.fingerprint}",
