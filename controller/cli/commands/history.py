@@ -73,14 +73,15 @@ async def _read_histories(arguments: argparse.Namespace) -> Mapping[str, History
     """Return the SignerHistory by namespace; None for an invalid history."""
     limits = load(arguments.config).limits
     async with await live_cluster.connect(limits, arguments) as client:
-        from controller.kube.histories import read_histories  # noqa: PLC0415 - an extra, which `connect` has checked
+        from controller.kube.discovery import is_not_installed  # noqa: PLC0415 - an extra, which `connect` has checked
+        from controller.kube.histories import SIGNER_HISTORIES, read_histories  # noqa: PLC0415 - the same
 
         try:
             with waiting_notice(client.server):
                 return await read_histories(client, limits, arguments.namespace)
         except Undecided as error:
-            expected = _EXPECTED_BY_ERROR.get(error.reason.code, "")
-            code = error.reason.code
+            code = Code.NOT_FOUND if await is_not_installed(client, SIGNER_HISTORIES, error.reason) else error.reason.code
+            expected = _EXPECTED_BY_ERROR.get(code, "")
             message = "Sigward was not found" if code is Code.NOT_FOUND else "the history could not be read"
             raise Undecided(code, message, source=API_SERVER, expected=expected, found=str(error)) from None
 

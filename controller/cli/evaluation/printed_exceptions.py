@@ -7,6 +7,9 @@ that admit an image. An image that only a mode admits gets the exceptions that m
 After a key has leaked, an exception must not admit what the attacker has pushed, or what was refused before the
 revocation. So the image of a revoked key must be named by digest, and an image with a violation in a distrusted document
 gets no exception.
+
+Nothing is printed if the user may not read a key, trusted root or feed that a waived requirement needs: the cluster may
+know of a violation. Any other unknown result gets an exception, because break-glass must work in an outage.
 """
 
 import argparse
@@ -18,11 +21,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
-from controller.base.errors import Code, Invalid, Trait
+from controller.base.errors import API_SERVER, Code, Invalid, Trait, Undecided
 from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.evaluation import evaluate
+from controller.cli.evaluation.forbidden_trust import missing_permissions
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResult, Report, RequirementResult, Verdict
@@ -43,6 +47,10 @@ from controller.policy.compile.exceptions import compile_exception
 _LEAKED_KEY_CAUTION: Final = (
     "a key is revoked, so an attacker may have pushed this image. Apply the exception only if the records of your build "
     "system have its digest"
+)
+_WITHOUT_PERMISSION: Final = (
+    "ask for the missing permission ('Access' in the manual), or see 'Write an exception by hand' "
+    "('Exceptions' in the manual)"
 )
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8
@@ -66,17 +74,36 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: The flags are wrong, or the images could not be checked.
     """
     _check_flags(arguments)
-    evaluation = evaluate.evaluate(arguments)
-    request, now = evaluation.request, time.time()
+    evaluation = _evaluate(arguments)
+    request = evaluation.request
     limits = request.settings.limits
     if arguments.duration > limits.exception_lifetime:
         expected = f"at most {limits.exception_lifetime / 3600:g}h (limits.exceptionLifetime)"
         raise Invalid(Code.INVALID_USAGE, "is too long", field="--duration", expected=expected)
-    reports, unread = evaluation.reports, evaluation.shown_left_out
-    denied = [report for report in reports if report.enforced is Verdict.DENY]
+    denied = [report for report in evaluation.reports if report.enforced is Verdict.DENY]
+    if forbidden := [text for report in denied for text in _unread_by_user(report, request.policies)]:
+        for text in dict.fromkeys([*forbidden, _WITHOUT_PERMISSION]):
+            note(text)
+        return exit_codes.UNDECIDED
     for report in denied:
         _check_image(report)
+    return _print_exceptions(evaluation, denied, arguments)
 
+
+def _evaluate(arguments: argparse.Namespace) -> evaluate.EvaluatedRequest:
+    try:
+        return evaluate.evaluate(arguments)
+    except Undecided as error:
+        if error.source == API_SERVER and error.reason.code is Code.UNAUTHORIZED:  # such as for the list of TrustRoots
+            error.advising("; otherwise ".join(filter(None, (error.reason.advice, _WITHOUT_PERMISSION))))
+        raise
+
+
+def _print_exceptions(evaluation: evaluate.EvaluatedRequest, denied: list[Report], arguments: argparse.Namespace) -> int:
+    """Print the exceptions that admit the `denied` images, and what they waive. Return the exit status."""
+    request, now = evaluation.request, time.time()
+    limits = request.settings.limits
+    reports, unread = evaluation.reports, evaluation.shown_left_out
     violating = [report for report in denied if _distrusted_violations(report)]
     eligible = [report for report in denied if report not in violating]
     documents = [_document(spec, arguments, now) for spec in _narrowest_specs(eligible, request.policies)]
@@ -101,6 +128,19 @@ def run(arguments: argparse.Namespace) -> int:
         note(text)
     evaluation.print_notes()
     return exit_codes.REFUSED if violating else evaluation.document().exit_code
+
+
+def _unread_by_user(report: Report, snapshot: Snapshot) -> Iterator[str]:
+    """Name each missing permission without which the user cannot see what an exception would waive."""
+    policies = {policy.id: policy for policy in snapshot.policies}
+    for result in report.policies:
+        for requirement in result.requirements:
+            if _denies(requirement, report):
+                for permission in missing_permissions(policies[result.policy], requirement):
+                    yield (
+                        f"no exception is printed, because you cannot check {report.container_image.image} against "
+                        f'policy {result.policy}, requirement "{requirement.name}": {permission}'
+                    )
 
 
 def _why_still_refused(report: Report) -> Iterator[str]:

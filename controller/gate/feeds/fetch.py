@@ -161,7 +161,7 @@ async def verify_signature(
         return
     if reason := report.undecided_reason:
         message = f"the signature of {artifact} could not be verified"
-        raise Undecided(reason.code, message, found=reason.found or reason.message)
+        raise Undecided(reason.code, message, found=reason.found or reason.message).keeping((reason.cause or reason).clues)
     revocation = report.policies[0].revoked_evidence if report.policies else None
     if revocation and not revocation.has(Clue.NAMES_REVOKED_KEY):  # an unverified hint must not choose the code
         raise Refused(

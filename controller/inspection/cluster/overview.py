@@ -31,6 +31,7 @@ from controller.inspection.cluster.revoked_keys import read_revoked_keys
 from controller.json_models.status_models import RevokedKey, SigningService
 from controller.kube import resources
 from controller.kube.client import ClusterClient
+from controller.kube.discovery import is_not_installed
 from controller.kube.paging import read_all
 from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
 from controller.kube.policies import SIGWARD_RESOURCES
@@ -315,7 +316,7 @@ async def _list_own(client: ClusterClient, resource: ApiResource, limits: Limits
     try:
         return await read_all(client, resource.path(), {}, limits)
     except SigwardError as error:
-        if resource is resources.ADVISORY_FEEDS and error.reason.code is Code.NOT_FOUND:
+        if resource is resources.ADVISORY_FEEDS and await is_not_installed(client, resource, error.reason):
             return []
         raise
 

@@ -19,6 +19,7 @@ from controller.inspection.inputs import left_out
 from controller.json_models.output_models import LeftOut, LeftOutKind
 from controller.kube import resources
 from controller.kube.client import ClusterClient
+from controller.kube.discovery import is_not_installed
 from controller.kube.object_limits import ReferencedObject
 from controller.kube.paging import read_items
 from controller.kube.referenced_objects import document_of
@@ -26,7 +27,8 @@ from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
 from controller.kube.responses import FORBIDDEN, ApiResponse, status_error, unexpected_response
 from controller.messages.remedies import cluster_remedy
-from controller.policy.api.files import SECRET, Document
+from controller.policy.api.files import ADVISORY_FEED, SECRET, Document
+from controller.policy.compile.feeds import feed_documents
 from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
 
 _SETTINGS_KEY: Final = "config.yaml"
@@ -74,11 +76,12 @@ async def read_policies(
     documents += await _tenant_policies(client, namespaces, limits)
     further, unreadable = await read_namespaces(client, set(namespaces) - known.keys(), limits)
     documents += [document for name, document in {**known, **further}.items() if name in namespaces]
-    if all_feeds or any(map(_names_feed, documents)):
-        documents += await _feeds(client, limits, unreadable)
+    if (feed_names := _named_feeds(documents)) or all_feeds:
+        documents += await _feeds(client, feed_names, limits, unreadable)
     documents += await read_referenced_objects(client, documents, limits)
     try:
-        documents += await list_documents(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
+        with suppress(Invalid):  # the cluster has no definition of the kind
+            documents += await list_documents(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
     except Undecided as error:  # an exception can only admit an image, so it is safe to continue without them
         unreadable.append(left_out.unreadable("Exceptions", "exceptions", error.reason))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
@@ -154,31 +157,44 @@ async def with_cluster_objects(client: ClusterClient, given: Sequence[Document],
         except Undecided as error:
             what: LeftOutKind = "Exceptions" if resource is resources.TRUST_EXCEPTIONS else "Policies"
             unreadable.append(left_out.unreadable(what, resource.plural, error.reason))
-    if any(map(_names_feed, documents)):
-        add_unless_in_files(await _feeds(client, limits, unreadable))
+    if feed_names := _named_feeds(documents):
+        in_cluster = {name for name in feed_names if (ADVISORY_FEED, "", name) not in in_files}
+        add_unless_in_files(await _feeds(client, in_cluster, limits, unreadable))
     add_unless_in_files(await read_referenced_objects(client, documents, limits))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
 
 
-async def _feeds(client: ClusterClient, limits: Limits, unreadable: list[LeftOut]) -> list[Document]:
-    """Return the AdvisoryFeeds. Without them, the requirements that name them are undecided."""
+async def _feeds(client: ClusterClient, names: Collection[str], limits: Limits, unreadable: list[LeftOut]) -> list[Document]:
+    """Return the AdvisoryFeeds. Without them, the requirements that name them are undecided.
+
+    If the user may not list them, the result has this reason for each of the `names`.
+    """
     try:
         return await list_documents(client, resources.ADVISORY_FEEDS, _ALL_NAMESPACES, limits)
     except Invalid:  # the cluster has no definition of the kind
         return []
     except Undecided as error:
         unreadable.append(left_out.unreadable("Policies", resources.ADVISORY_FEEDS.plural, error.reason))
-        return []
+        if error.reason.code is not Code.UNAUTHORIZED:
+            return []
+    user = f"a user who may list {resources.ADVISORY_FEEDS.plural}"
+    problem = Reason(Code.FEED_UNAVAILABLE, "it may not be read by you", user).noting(Clue.NEEDS_PERMITTED_USER, user)
+    return feed_documents(dict.fromkeys(names, problem))
 
 
-def _names_feed(document: Document) -> bool:
-    """Whether a requirement has the field `advisories`. The document is not validated yet."""
-    spec = document.value.get("spec")
-    requirements = spec.get("require") if isinstance(spec, Mapping) else None
-    if not isinstance(requirements, list):
-        return False
-    rules = (rule for requirement in requirements if isinstance(requirement, Mapping) for rule in requirement.values())
-    return any(isinstance(rule, Mapping) and rule.get("advisories") for rule in rules)
+def _named_feeds(documents: Sequence[Document]) -> set[str]:
+    """Return the names in the field `advisories` of all requirements. The documents are not validated yet."""
+    names: set[str] = set()
+    for document in documents:
+        spec = document.value.get("spec")
+        requirements = spec.get("require") if isinstance(spec, Mapping) else None
+        if not isinstance(requirements, list):
+            continue
+        rules = (rule for requirement in requirements if isinstance(requirement, Mapping) for rule in requirement.values())
+        for rule in rules:
+            if isinstance(rule, Mapping) and isinstance(listed := rule.get("advisories"), list):
+                names.update(map(str, listed))
+    return names
 
 
 async def read_settings(client: ClusterClient, limits: Limits) -> str:
@@ -200,12 +216,14 @@ async def read_settings(client: ClusterClient, limits: Limits) -> str:
 
 
 async def list_documents(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
-    """Return all objects of a resource, page by page."""
+    """Return all objects of a resource, page by page.
+
+    Raises:
+        Invalid: The cluster has no definition of the kind.
+        Undecided: The objects could not be read.
+    """
 
     def parse(response: ApiResponse) -> Mapping[str, Any]:
-        if response.status == _NOT_FOUND:
-            problem = f"Sigward is not installed in the cluster at {client.server}"
-            raise Invalid(Code.INVALID_POLICY, problem, found=f"no resource {resource.plural}")
         if response.status == FORBIDDEN and resource in {resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS}:
             reason = status_error(response.what, response.status, response.message()).reason
             expected = "the role sigward-explain (chart value rbac.explainers)"
@@ -217,7 +235,13 @@ async def list_documents(client: ClusterClient, resource: ApiResource, namespace
         return value
 
     items = read_items(client, resource.path(namespace), {}, limits, longest=limits.cluster_page_bytes, parse=parse)
-    return [Document(resources.kept_fields(resource, item)) async for item in items]
+    try:
+        return [Document(resources.kept_fields(resource, item)) async for item in items]
+    except Undecided as error:
+        if not await is_not_installed(client, resource, error.reason):
+            raise
+    problem = f"Sigward is not installed in the cluster at {client.server}"
+    raise Invalid(Code.INVALID_POLICY, problem, found=f"no resource {resource.plural}")
 
 
 async def read_referenced_objects(client: ClusterClient, documents: Sequence[Document], limits: Limits) -> list[Document]:

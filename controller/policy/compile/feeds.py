@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import Struct
 from pydantic import ValidationError
 
-from controller.base.errors import Code, Invalid, Reason
+from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Reference
 from controller.base.parsing import field_errors
@@ -71,6 +71,10 @@ def compile_feeds(
         expected = f"at most {limits.advisory_feeds} (limits.advisoryFeeds)"
         reason = Reason(Code.LIMIT_EXCEEDED, "the cluster has too many AdvisoryFeeds", expected, str(len(resources)))
         feeds[document.name] = CompiledFeed(document.name, invalid_reason=reason)
+    for name, answer in answers.items():
+        # The user of a command may not list AdvisoryFeeds, so the feed must not be reported as absent.
+        if name not in feeds and isinstance(answer, Reason) and answer.has(Clue.NEEDS_PERMITTED_USER):
+            feeds[name] = CompiledFeed(name, invalid_reason=answer)
     return feeds, signers
 
 

@@ -22,7 +22,12 @@ from controller.policy.compile.references import without_content
 from controller.policy.compile.requirements import CompiledAuthority, SignerKind
 from controller.verify import keys
 from controller.verify.authorities.public_keys import KeyedAuthority
-from controller.verify.authorities.unavailable import DisabledAuthority, IncompleteAuthority, UnavailableAuthority
+from controller.verify.authorities.unavailable import (
+    DisabledAuthority,
+    IncompleteAuthority,
+    UnavailableAuthority,
+    is_forbidden,
+)
 from controller.verify.keys import NamedKey
 from controller.verify.roots import TrustedRoot
 
@@ -57,8 +62,9 @@ def compile_keys(
                 readable_keys.append(NamedKey(key.name or "", keys.parse(key.pem.encode(), pem_field), validity))
 
     role = authority.role or ""
-    # If several keys are unavailable, users see only the reason for the first.
-    first_unavailable = unavailable_verifiers[0] if unavailable_verifiers else None
+    # If several keys are unavailable, users see only one reason. A missing permission comes first, because it tells
+    # `--print-exception` that the cluster may know more than the command.
+    first_unavailable = max(unavailable_verifiers, key=lambda each: is_forbidden(each.undecided().reason), default=None)
     if readable_keys:
         keyed = KeyedAuthority(
             authority.name, readable_keys, root=root, log_required=authority.log_required, limits=context.limits

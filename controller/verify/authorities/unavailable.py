@@ -17,6 +17,11 @@ from controller.base.model.verified import EvidenceVerifier, HasTrustedKeys, Tru
 from controller.base.remedy import Remedy
 
 
+def is_forbidden(reason: Reason) -> bool:
+    """Whether a key, trusted root or feed is unavailable because of a missing permission."""
+    return reason.has(Clue.NEEDS_PERMITTED_USER) or reason.has(Remedy.ALLOW_READING_KEY)
+
+
 class UnavailableAuthority:
     """An authority that cannot verify anything. The remaining authorities of the policy still count."""
 

@@ -95,11 +95,13 @@ async def test_wrong_flags_are_named(
     assert problem in ran.err
 
 
+@pytest.mark.parametrize(
+    "block", re.findall(r"(?s)```yaml\n(.*?)```", GUIDE.read_text(encoding="utf-8")), ids=["printed", "own"]
+)
 @pytest.mark.parametrize("seconds", [3600, -3600])
 async def test_the_exception_of_the_guide_fails_no_check_before_or_after_its_expiry(
-    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, seconds: int
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, seconds: int, block: str
 ) -> None:
-    (block,) = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
     example = yaml.safe_load(block)
     example["spec"]["expiresAt"] = at(seconds)
     file = write(tmp_path / "policies.yaml", corp(registry.host), example)

@@ -23,6 +23,7 @@ _KINDS: Final = {
         "trustexceptions",
         "advisoryfeeds",
         "signerhistories!",
+        "signers",
     ),
     "wgpolicyk8s.io/v1alpha2": ("policyreports!",),
     "openreports.io/v1alpha1": ("reports!",),
