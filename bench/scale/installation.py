@@ -119,9 +119,13 @@ class Testbed:
 
     @asynccontextmanager
     async def installed(
-        self, folder: Path, documents_mode: str = "Enforce", valkey: CacheServer | None = None
+        self,
+        folder: Path,
+        documents_mode: str = "Enforce",
+        valkey: CacheServer | None = None,
+        additional: Sequence[Mapping[str, Any]] = (),
     ) -> AsyncIterator["Installation"]:
-        """Run a new API server with the cluster's objects. Files and logs go into a new directory within `folder`."""
+        """Run a new API server with the cluster's objects and `additional`. Its files go into a directory in `folder`."""
         folder = Path(tempfile.mkdtemp(dir=folder))
         registries = {each.host: {"insecure": True, "privateAddress": True} for each in (self.registry, self.feed_registry)}
         values = {"settings": {"registries": registries, **self.options.settings}}
@@ -131,7 +135,7 @@ class Testbed:
             settings["sharedCache"] = {**valkey.defaults(), "outages": True, **self.options.shared_cache}
         (folder / "settings.yaml").write_text(yaml.safe_dump(settings), encoding="utf-8")
         own = [chart.one(kind, values=values) for kind in ("ConfigMap", "Deployment")]
-        objects = [named(chart.NAMESPACE), *own, *self.cluster.objects(documents_mode)]
+        objects = [named(chart.NAMESPACE), *own, *self.cluster.objects(documents_mode), *additional]
         async with (real_api if self.options.real_api else simulated_api)(folder, objects) as api:
             yield Installation(self, api, folder)
 
@@ -226,6 +230,11 @@ class Installation:
         finally:
             self._registry.is_down = False
 
+    async def first_admissions(self) -> Admissions:
+        """Ask a new replica for every running image, one after the other."""
+        async with self._replica() as client:
+            return await self._admit(client, self.cluster.running(), at_once=1)
+
     async def readmission(self, images: int) -> Admissions:
         """Let a replica admit some images with documents, and return its admissions after `cache.evidenceTtl`."""
         chosen = set(self.cluster.documented[:images])
@@ -288,7 +297,7 @@ class Installation:
             with closing(Client(Server(port, process.pid, str(certificate), 0.0, metrics), _AT_ONCE, PULL_SECRET)) as client:
                 yield client
 
-    async def _admit(self, client: Client, pairs: Sequence[tuple[str, Image]]) -> Admissions:
+    async def _admit(self, client: Client, pairs: Sequence[tuple[str, Image]], at_once: int = 0) -> Admissions:
         """Send a Pod for each pair through both webhooks, by tag as in its template. Repeat it after `Busy` or a timeout."""
         self._reset_counts()
         meter, waiting, refused, retries = self._meter(client.server.pid), iter(pairs), {}, 0
@@ -317,7 +326,7 @@ class Installation:
                     refused[namespace, image] = response.status.message
 
         all_documented = {image for _, image in pairs}.issubset(self.cluster.documented)
-        await asyncio.gather(*(work() for _ in range(_DOCUMENTED_AT_ONCE if all_documented else _AT_ONCE)))
+        await asyncio.gather(*(work() for _ in range(at_once or (_DOCUMENTED_AT_ONCE if all_documented else _AT_ONCE))))
         return Admissions(pairs, refused, retries, meter())
 
     def _reset_counts(self) -> None:

@@ -9,6 +9,7 @@ from typing import Final
 from bench.cluster import metric
 from bench.processes import Server
 from bench.scale.changes import CHANGES, Changes
+from bench.scale.expired_key import measure_expired_key
 from bench.scale.installation import TRUSTED_ROOT, Admissions, Cost, Installation, Testbed
 from bench.table import Row
 from tests.interop.cache_server import cache_server, program
@@ -23,6 +24,7 @@ ROWS: Final = {
     "audit": "an outage with Secrets alone, documents in Audit",
     "valkey": "an outage with Valkey, all enforced",
     "replica": "a replica after cache.evidenceTtl",
+    "expired": "peak memory with SBOMs by an expired key, against a trusted key",
     "commands": "status, find, report and suggest",
     **CHANGES,
     "listing": "find --image, which reads only the cluster",
@@ -52,22 +54,10 @@ async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncI
         async for row in _with_secrets(bed, folder, with_secrets):
             yield row
     if "valkey" in chosen:
-        server = program("valkey")
-        with cache_server(server=server) as valkey:
-            async with bed.installed(folder, valkey=valkey) as sigward, sigward.operator() as (operator, first):
-                yield await _round("Valkey: first round", operator, first)
-                async for row in _outage("Valkey, all enforced", sigward, operator, must_all_start=True):
-                    yield row
-            memory = valkey.call("INFO", "memory")
-            used, resident = memory["used_memory_peak"] / 2**20, memory["used_memory_rss"] / 2**20
-            value = f"{used:.0f} MiB used, {resident:.0f} MiB resident, {valkey.call('DBSIZE'):,} entries"
-            yield Row(f"Valkey: memory of {server.name}", value, "", None)
-    if "replica" in chosen:
-        async with bed.installed(folder) as sigward:
-            again = await sigward.readmission(_KNOWN_IMAGES)
-        documents = len(bed.cluster.documents.intersection(again.cost.traffic.blobs))
-        yield _admissions("replica after evidenceTtl", again)
-        yield Row("replica after evidenceTtl: documents downloaded", f"{documents:,}", "0", not (documents or again.refused))
+        async for row in _with_valkey(bed, folder):
+            yield row
+    async for row in _replica_rows(bed, folder, chosen):
+        yield row
     async for row in _command_rows(bed, folder, chosen):
         yield row
     if CHANGES.keys() & chosen:  # these come last, because the new feed stays in its registry
@@ -75,6 +65,31 @@ async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncI
             yield await _round("before the changes: first round", operator, first)
             async for row in Changes(bed, sigward, operator).measure(chosen):
                 yield row
+
+
+async def _with_valkey(bed: Testbed, folder: Path) -> AsyncIterator[Row]:
+    server = program("valkey")
+    with cache_server(server=server) as valkey:
+        async with bed.installed(folder, valkey=valkey) as sigward, sigward.operator() as (operator, first):
+            yield await _round("Valkey: first round", operator, first)
+            async for row in _outage("Valkey, all enforced", sigward, operator, must_all_start=True):
+                yield row
+        memory = valkey.call("INFO", "memory")
+        used, resident = memory["used_memory_peak"] / 2**20, memory["used_memory_rss"] / 2**20
+        value = f"{used:.0f} MiB used, {resident:.0f} MiB resident, {valkey.call('DBSIZE'):,} entries"
+        yield Row(f"Valkey: memory of {server.name}", value, "", None)
+
+
+async def _replica_rows(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncIterator[Row]:
+    if "replica" in chosen:
+        async with bed.installed(folder) as sigward:
+            again = await sigward.readmission(_KNOWN_IMAGES)
+        documents = len(bed.cluster.documents.intersection(again.cost.traffic.blobs))
+        yield _admissions("replica after evidenceTtl", again)
+        yield Row("replica after evidenceTtl: documents downloaded", f"{documents:,}", "0", not (documents or again.refused))
+    if "expired" in chosen:
+        async for row in measure_expired_key(bed.cluster.size.documented, bed.options, folder):
+            yield row
 
 
 async def _command_rows(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncIterator[Row]:

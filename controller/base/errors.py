@@ -277,6 +277,8 @@ class Clue(Enum):
     """The value is the entry of `storedAs` with which an existing document would count."""
     UNSIGNED_HOLDER = auto()
     """A document is in an unsigned index or manifest. The value is its entry of `storedAs`."""
+    UNSUITABLE_TIMESTAMP = auto()
+    """A timestamp is rejected for something that an honest authority may write, such as its accuracy or its hash."""
     AGE_UNPROVEN = auto()
     """A rule needs the signing time of a statement, and nothing proves it."""
     UNKNOWN_BUILD_TYPE = auto()
@@ -391,9 +393,19 @@ class SigwardError(Exception):
         self.reason = replace(self.reason, clues=(*self.reason.clues, *clues))
         return self
 
-    def drop_frames(self) -> None:
-        """Forget the traceback and the causes, whose local variables would stay in memory as long as this error."""
-        self.__traceback__ = self.__context__ = self.__cause__ = None
+    def drop_frames(self) -> Self:
+        """Forget the traceback and the causes, and return this error. Call it before you keep or swallow an error.
+
+        A traceback holds the local variables of all callers, such as an SBOM. If one of them is the error, they even outlive
+        it, until a garbage collection. So the errors in whose place this one was raised forget their tracebacks, too.
+        """
+        error: BaseException | None = self
+        while error is not None:
+            replaced = error.__context__
+            if isinstance(error, SigwardError):
+                error.__traceback__ = error.__context__ = error.__cause__ = None
+            error = replaced
+        return self
 
 
 class Invalid(SigwardError):  # noqa: N818 - reads better without the suffix "Error"
@@ -447,6 +459,7 @@ def merge_refusals(first: Refused | None, latest: Refused) -> Refused:
     Return `first`, or `latest` if there was no earlier attempt. The result gets the earliest `until`, because from then on
     an attempt may succeed.
     """
+    latest.drop_frames()
     if first is None:
         return latest
     first.until = min(first.until, latest.until)

@@ -38,6 +38,10 @@ async def test_the_ordinary_cluster_downloads_documents_once_and_predicts_an_out
     assert 0 < started < 6, "the model must overflow the Secrets, as the whole cluster does"
 
 
+async def test_a_key_that_has_expired_costs_no_memory(tmp_path: Path) -> None:
+    assert len(await measured(ORDINARY.with_images(2), 200_000, tmp_path, "expired")) == 2
+
+
 @pytest.mark.parametrize("size", [ORDINARY.with_images(2), LARGE.with_images(10)], ids=["ordinary", "large"])
 async def test_with_valkey_all_images_start_although_no_documents_fit_into_the_secrets(size: Size, tmp_path: Path) -> None:
     try:

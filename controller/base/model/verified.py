@@ -252,7 +252,8 @@ def distrusted(refusal: Refused, verify_otherwise: Callable[[], Facts]) -> Refus
     """Return `refusal` as a `DistrustedSigner` if `verify_otherwise`, which omits the check that has failed, passes."""
     try:
         return DistrustedSigner(refusal, verify_otherwise())
-    except (Refused, Undecided):
+    except (Refused, Undecided) as error:
+        error.drop_frames()
         return refusal
 
 

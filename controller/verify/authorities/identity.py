@@ -257,7 +257,7 @@ def check(identities: Sequence[TrustedIdentity], certified: CertifiedIdentity, c
         try:
             identity.check(certified, claims)
         except Refused as error:
-            errors.append(error)
+            errors.append(error.drop_frames())
         else:
             return identity
     if not errors:

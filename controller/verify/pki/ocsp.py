@@ -190,7 +190,7 @@ def _check_signature(
         except InvalidSignature:
             pass
         except Refused as error:
-            refusals.append(error)
+            refusals.append(error.drop_frames())
 
     for stated_responder in stated_responders:
         try:
@@ -199,7 +199,7 @@ def _check_signature(
         except InvalidSignature:
             continue
         except Refused as error:
-            refusals.append(error)
+            refusals.append(error.drop_frames())
             continue
         if weak_hash_fault:
             return _SignatureCheck(inconclusive=weak_hash_fault)

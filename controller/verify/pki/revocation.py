@@ -115,7 +115,7 @@ class _AnswerFailures:
         except _Unanswered as unanswered:
             self._further_requests.extend(unanswered.requests)
         except Undecided as error:
-            self._errors.append(error)
+            self._errors.append(error.drop_frames())
         except Refused as error:
             if error.reason.code is Code.CERTIFICATE_REVOKED:
                 raise
@@ -154,7 +154,7 @@ def examine(chain: Chain, inquiry: Inquiry) -> ChainStatus:
         except _Unanswered as unanswered:
             requests.extend(unanswered.requests)
         except Undecided as error:
-            errors.append(error)
+            errors.append(error.drop_frames())
     return ChainStatus(requests=tuple(dict.fromkeys(requests)), unknown=tuple(errors), until=until)
 
 
@@ -174,7 +174,7 @@ def _check_certificate(certificate: Certificate, ca_chain: Chain, inquiry: Inqui
         except Undecided as error:
             if not list_points:
                 raise
-            ocsp_error = error
+            ocsp_error = error.drop_frames()
     try:
         return _check_lists(list_points, certificate, ca_chain, inquiry)
     except Undecided as list_error:
