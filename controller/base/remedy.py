@@ -51,3 +51,4 @@ class Remedy(Enum):
     TRUST_SUBJECT = auto()
     TRUST_INSTANCE = auto()
     TRUST_SIGNING_PROFILE = auto()
+    LIST_TIMESTAMP_CERTIFICATE = auto()

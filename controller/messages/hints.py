@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from controller.base.errors import Clue, Code
 from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
+from controller.base.remedy import Remedy
 from controller.gate.decision.report import Outcome, Report
 from controller.messages.causes import Cause, deciding_causes, in_full, is_accepted_elsewhere, results_of
 from controller.messages.commands import describes_one_platform
@@ -79,6 +80,9 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
 
 
 def _about_trust(report: Report, cause: Cause) -> Iterator[str]:
+    if cause.root.remedy is Remedy.LIST_TIMESTAMP_CERTIFICATE:  # this trusts no other signer
+        yield trust_remedy(cause.root)
+        return
     if cause.fix is not Fix.RIGHT_SIGNER and cause.kind not in {Kind.WRONG_SETUP, Kind.UNUSABLE_EVIDENCE}:
         return
     result, root = cause.result, cause.root

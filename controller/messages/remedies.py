@@ -145,6 +145,10 @@ _FOR_OWNER: Final[Mapping[Remedy, str]] = {
         "keyless.trustRoot: {0} (as a flag: --root {0})"
     ),
     Remedy.TRUST_SIGNING_PROFILE: "name the signing profile in x509.signingProfiles of the policy",
+    Remedy.LIST_TIMESTAMP_CERTIFICATE: (
+        "the timestamp does not contain the certificate of its authority, as with cosign 3.1: if you trust that "
+        "timestamp authority, add its own certificate to {0}, beside its root"
+    ),
 }
 
 _COMMAND_BY_CODE: Final[Mapping[Code, str]] = {

@@ -82,6 +82,7 @@ class SignedContent(Struct, frozen=True):
         signed_at: float | None = None,
         valid_until: float = math.inf,
         warnings: tuple[Reason, ...] = (),
+        note: str = "",
     ) -> Verified:
         """Return the fact that `signer` stated this about the image `digest`.
 
@@ -115,6 +116,7 @@ class SignedContent(Struct, frozen=True):
             signed_at=signed_at,
             valid_until=valid_until,
             warnings=warnings,
+            note=note,
         )
         # A `problem` is in the signed bytes, so it is the signer's fault. The error carries the fact, and a policy counts
         # that fact as a failed attestation of this signer.

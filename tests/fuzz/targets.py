@@ -237,7 +237,11 @@ def log_entry_seeds() -> list[bytes]:
 def read_timestamp(data: bytes) -> None:
     with suppress(Refused):
         timestamps.usable_token(der.read(data, "input"), LIMITS)
-    timestamp_authority.check(timestamp.read(data, LIMITS), Message(MANIFEST), _ROOT, LIMITS)
+    with suppress(Refused):
+        timestamp.read_sender(data, LIMITS)
+    token = timestamp.read(data, LIMITS)
+    assert timestamp.read_sender(data, LIMITS) == timestamp.Sender(token.signer, token.certificates)
+    timestamp_authority.check(token, Message(MANIFEST), timestamp_authority.find_signers(data, _ROOT, LIMITS), LIMITS)
 
 
 def timestamp_seeds() -> list[bytes]:

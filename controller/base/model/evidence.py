@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from controller.base.errors import Reason
+from controller.base.errors import Reason, Refused
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.reference import Digest, Repository
 from controller.base.structs import replace
@@ -179,6 +179,17 @@ class LogEntry(Struct, frozen=True, gc=False):
     proof: InclusionProof | None
 
 
+class UnreadableLogEntry(Struct, frozen=True, gc=False):
+    """A log entry that cannot be parsed. `log_id` is empty if it does not even name a log."""
+
+    log_id: bytes
+    reason: Reason
+
+    def error(self) -> Refused:
+        """Return the error of the parser."""
+        return Refused(self.reason.code, self.reason.message, expected=self.reason.expected, found=self.reason.found)
+
+
 class Material(Struct, frozen=True, gc=False):
     """Data that is stored with a signature and helps to verify it. It is a hint until it is verified itself.
 
@@ -186,7 +197,7 @@ class Material(Struct, frozen=True, gc=False):
         key_hint: The key that the signature names.
         certificate: The signer's certificate as stored (DER or PEM).
         chain: Additional certificates as stored (DER or PEM).
-        log_entries: The log entries of a bundle; for an unreadable entry, the reason.
+        log_entries: The log entries of a bundle.
         timestamps: RFC 3161 timestamps as stored.
         proofs_required: Whether every log entry needs an inclusion proof, as in bundles from version 0.2 on.
         log_annotation: The log entry of a cosign signature as stored. Only authorities that use logs parse it.
@@ -195,7 +206,7 @@ class Material(Struct, frozen=True, gc=False):
     key_hint: str = ""
     certificate: bytes = b""
     chain: tuple[bytes, ...] = ()
-    log_entries: tuple[LogEntry | Reason, ...] = ()
+    log_entries: tuple[LogEntry | UnreadableLogEntry, ...] = ()
     timestamps: tuple[bytes, ...] = ()
     proofs_required: bool = False
     log_annotation: bytes = b""

@@ -12,7 +12,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Refused
+from controller.base.errors import Clue, Clues, Code, Refused
 
 
 class Window(Struct, frozen=True):
@@ -40,20 +40,22 @@ class Time(Struct, frozen=True):
         seconds: POSIX seconds.
         source: The log or authority that proves the time.
         is_now: Whether this is the current time, which changes with the next check.
+        clues: For the current time: the clues of the reason why no time is proven.
     """
 
     seconds: float
     source: str
     is_now: bool = False
+    clues: Clues = ()
 
     def __str__(self) -> str:
         return f"{format_time(self.seconds)} ({self.source})"
 
 
-def unproven(now: float, why: str = "") -> Time:
-    """Return the current time, for a signature without a proven time. `why` explains the missing proof."""
+def unproven(now: float, why: str = "", clues: Clues = ()) -> Time:
+    """Return the current time, for a signature without a proven time. `why` and `clues` explain the missing proof."""
     explanation = f": {why}" if why else ""
-    return Time(now, f"now, nothing proves another time{explanation}", is_now=True)
+    return Time(now, f"now, nothing proves another time{explanation}", is_now=True, clues=clues)
 
 
 class Period(Struct, frozen=True):
@@ -107,7 +109,7 @@ def _outside_validity_error(period: Period, time: Time, until: float) -> Refused
         message = f"now is outside the validity of {owner} ({period}), and nothing proves another signing time"
     else:
         message = f"it was signed at {format_time(time.seconds)}, outside the validity of {owner} ({period})"
-    error = Refused(Code.OUTSIDE_VALIDITY, message, expected=str(period), found=str(time), until=until)
+    error = Refused(Code.OUTSIDE_VALIDITY, message, expected=str(period), found=str(time), until=until).keeping(time.clues)
     if time.is_now and end is not None and time.seconds > end:
         error.noting(Clue.EXPIRED, f"{owner}, which expired at {format_time(end)}")
     return error

@@ -196,7 +196,7 @@ class ContentAuthority:
                 listed=result.listed,
                 subject_hashes=result.subject_digests,
                 warnings=(*fact.warnings, *result.warnings),
-                note=result.note,
+                note="; ".join(filter(None, (fact.note, result.note))),
                 predicate=None,  # the fact is cached, and must not hold a long document
             )
         problem = result.problem or age_problem

@@ -78,6 +78,9 @@ def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, 
     with warn_unless(is_strict, warnings):
         chain = _find_valid_chain(chains, verified_proofs, now)
 
+    # A proven time never changes. Without one, the result holds only until a certificate expires.
+    until = math.inf if verified_proofs.times else earliest_expiry(chain, now)
+
     # 7. Content.
     return TrustResult(
         chain=chain,
@@ -85,11 +88,11 @@ def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, 
         content=signed_content.read_for_signer(evidence.content, digest, limits),
         signed_at=validity.earliest(verified_proofs.times),
         existed_by=verified_proofs.existed_by,
-        # A proven time never changes. Without one, the result holds only until a certificate expires.
-        until=math.inf if verified_proofs.times else earliest_expiry(chain, now),
+        until=until,
         tsa_chains=verified_proofs.tsa_chains,
         depends_on=verified_proofs.depends_on,
         warnings=warnings,
+        note=verified_proofs.note(until),
     )
 
 

@@ -214,6 +214,7 @@ class KeylessAuthority:
                 signed_at=validity.earliest(verified_proofs.times),
                 valid_until=valid_until,
                 warnings=warnings,
+                note=verified_proofs.note(valid_until),
             )
         except UnreadableStatement as error:
             # The signature is valid, but the statement cannot be parsed. A policy counts `error.fact` as a failed

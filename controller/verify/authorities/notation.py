@@ -223,8 +223,9 @@ def _verify_timestamp(parsed: ParsedEnvelope, trust: X509Trust) -> _ProvenTime:
     # The policy needs a timestamp here. If a missing timestamp were tolerated, the thief of a key would leave it out.
     if not parsed.timestamp:
         raise Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected="one by an authority of store tsa")
+    signers = timestamp_authority.find_signers(parsed.timestamp, trust.notation_timestamps, trust.limits)
     token = timestamp.read(parsed.timestamp, trust.limits)
-    verified = timestamp_authority.check(token, Message(parsed.signature), trust.notation_timestamps, trust.limits)
+    verified = timestamp_authority.check(token, Message(parsed.signature), signers, trust.limits)
     notation_certificates.check_tsa(verified.chain)
     # The true time is within `accuracy` of the stated time, so the certificates must be valid at both bounds.
     earliest, latest = token.time - token.accuracy, token.time + token.accuracy

@@ -20,7 +20,7 @@ from controller.base import on_demand
 from controller.base.errors import Clue, Code, Invalid, Refused, SigwardError, merge_refusals
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
-from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage
+from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage, UnreadableLogEntry
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
 from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, distrusted, fail_closed
@@ -55,11 +55,13 @@ class _KeyedSignatureValidity(Struct, frozen=True, gc=False):
         until: When the signature must be verified again (POSIX seconds).
         signed_at: Its earliest proven time (POSIX seconds); None without a proof.
         depends_on: The IDs of the keys and certificates of logs and timestamp authorities. Revoking any voids the result.
+        note: A remark about its proofs.
     """
 
     until: float
     signed_at: float | None
     depends_on: frozenset[str] = frozenset()
+    note: str = ""
 
 
 class KeyedAuthority:
@@ -225,9 +227,10 @@ class KeyedAuthority:
                     depends_on=signature_validity.depends_on,
                     signed_at=signature_validity.signed_at,
                     valid_until=min(signature_validity.until, next_check),
+                    note=signature_validity.note,
                 )
             except Refused as error:
-                errors.append(error)
+                errors.append(error.drop_frames())
             else:
                 facts.append(fact)
         if errors:
@@ -275,7 +278,10 @@ class KeyedAuthority:
         validity.check(verified_proofs.times_or_now(now), (period,))
         until = math.inf if verified_proofs.times else validity.earliest_end((period,))
         return _KeyedSignatureValidity(
-            until=until, signed_at=validity.earliest(verified_proofs.times), depends_on=verified_proofs.depends_on
+            until=until,
+            signed_at=validity.earliest(verified_proofs.times),
+            depends_on=verified_proofs.depends_on,
+            note=verified_proofs.note(until),
         )
 
     def _explain_refusal(self, evidence: Evidence, message: Message) -> Refused:
@@ -392,6 +398,8 @@ def _logged_key(evidence: Evidence) -> str:
     """Return the SHA-256 (hex) of the key in the first log entry, or "". cosign 2 uploads an entry by default."""
     try:
         first_entry, *_ = log_entry.entries(evidence.material, _HINT_LIMITS)
+        if isinstance(first_entry, UnreadableLogEntry):
+            return ""
         (logged_signature,) = rekor_entry.read(first_entry.body, _HINT_LIMITS).signatures
         return parse(logged_signature.verifier.der).spki_sha256
     except (SigwardError, ValueError):  # ValueError: there is no entry, or it does not have exactly one signature

@@ -257,6 +257,7 @@ class X509Authority:
             valid_until=until,
             # A warning follows "it passed, although", and the message of a refusal may be any phrase.
             warnings=tuple(replace(each, message=f"a check failed: {each.message}") for each in warnings),
+            note=result.note,
         )
         return (fact,)
 

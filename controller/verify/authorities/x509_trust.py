@@ -125,6 +125,7 @@ class TrustResult(Struct):
         depends_on: The IDs of the keys and certificates of the logs and timestamp authorities. Policies can revoke them.
         warnings: The failed checks that the level does not enforce.
         signing_job: The job of AWS Signer, if the authority names signing profiles.
+        note: A remark about the proofs of the signature.
     """
 
     chain: Chain
@@ -137,6 +138,7 @@ class TrustResult(Struct):
     depends_on: frozenset[str] = frozenset()
     warnings: list[Refused] = field(default_factory=list)
     signing_job: SigningJob | None = None
+    note: str = ""
 
 
 @contextmanager
@@ -147,8 +149,7 @@ def warn_unless(enforced: bool, warnings: list[Refused]) -> Iterator[None]:  # n
     except Refused as error:
         if enforced:
             raise
-        error.__traceback__ = None  # the warning is cached; the frames would stay in memory
-        warnings.append(error)
+        warnings.append(error.drop_frames())
 
 
 def logs_and_timestamps(stores: TrustAnchors, root: TrustedRoot | None) -> TrustedRoot:

@@ -13,9 +13,17 @@ An unknown field is refused, as in sigstore-go. A later version may define it as
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Code, Refused
 from controller.base.model.attachments import Attachment
-from controller.base.model.evidence import Envelope, Evidence, Format, LogEntry, Material, MessageSignature
+from controller.base.model.evidence import (
+    Envelope,
+    Evidence,
+    Format,
+    LogEntry,
+    Material,
+    MessageSignature,
+    UnreadableLogEntry,
+)
 from controller.base.parsing.strict_json import (
     array_member,
     check_known,
@@ -154,7 +162,7 @@ def _read_material(document: dict[str, Any], limits: Limits, *, proofs_required:
     )
 
 
-def _log_entry(value: Any, limits: Limits) -> LogEntry | Reason:
+def _log_entry(value: Any, limits: Limits) -> LogEntry | UnreadableLogEntry:
     """Parse a log entry, or return why it is unreadable.
 
     The reason is not raised, because an authority that uses no log can still verify the signature. An entry that is
@@ -163,10 +171,7 @@ def _log_entry(value: Any, limits: Limits) -> LogEntry | Reason:
     if not isinstance(value, dict):
         raise Refused(Code.MALFORMED, f"{_MATERIAL}.tlogEntries must contain objects", found=json_type(value))
     check_known(value, log_entry.MEMBERS, f"{_MATERIAL}.tlogEntries")
-    try:
-        return log_entry.from_bundle(value, limits)
-    except Refused as error:
-        return error.reason
+    return log_entry.from_bundle_or_unreadable(value, limits)
 
 
 def _read_timestamps(document: dict[str, Any], limits: Limits) -> tuple[bytes, ...]:

@@ -6,10 +6,11 @@
 """
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
-from controller.base.errors import Code, Reason, Refused
-from controller.base.model.evidence import InclusionProof, LogEntry, Material
+from controller.base.errors import Code, Refused
+from controller.base.model.evidence import InclusionProof, LogEntry, Material, UnreadableLogEntry
 from controller.base.parsing.strict_json import (
     array_member,
     check_known,
@@ -40,20 +41,36 @@ MEMBERS: Final[Mapping[str, tuple[str, ...]]] = {
 """The fields of an entry in a bundle, with their nested fields. Unknown fields are refused."""
 
 
-def entries(material: Material, limits: Limits) -> Iterator[LogEntry]:
-    """Yield the log entries that come with a signature.
-
-    Raises:
-        Refused: An entry is unreadable.
-    """
-    for entry in material.log_entries:
-        # The parser of bundles stores a `Reason` in place of an unreadable entry. The error is raised only here, so that a
-        # policy that does not use logs can still accept the signature.
-        if isinstance(entry, Reason):
-            raise Refused(entry.code, entry.message, expected=entry.expected, found=entry.found)
-        yield entry
-    if material.log_annotation:
+def entries(material: Material, limits: Limits) -> Iterator[LogEntry | UnreadableLogEntry]:
+    """Yield the log entries that come with a signature. An unreadable entry matters only if its log is trusted."""
+    yield from material.log_entries
+    if not material.log_annotation:
+        return
+    try:
         yield from_annotation(material.log_annotation, limits)
+    except Refused as error:
+        document: Mapping[str, Any] = {}
+        with suppress(Refused):
+            document = read_object(material.log_annotation, _WHAT, limit=limits.attestation_bytes)
+        yield UnreadableLogEntry(_stated_log(document), error.reason)
+
+
+def from_bundle_or_unreadable(document: Mapping[str, Any], limits: Limits) -> LogEntry | UnreadableLogEntry:
+    """Like `from_bundle`, but return the error together with the log that the entry names."""
+    try:
+        return from_bundle(document, limits)
+    except Refused as error:
+        return UnreadableLogEntry(_stated_log(document), error.reason)
+
+
+def _stated_log(document: Mapping[str, Any]) -> bytes:
+    """Return the ID of the log that an entry of either form names; empty if there is none."""
+    try:
+        if "Payload" in document:
+            return bytes.fromhex(string_member(object_member(document, "Payload", _WHAT), "logID", _WHAT))
+        return decode_member(object_member(document, "logId", _WHAT), "keyId", _WHAT)
+    except (Refused, ValueError):
+        return b""
 
 
 def from_annotation(raw: bytes, limits: Limits) -> LogEntry:

@@ -10,6 +10,8 @@ A timestamp is nested ASN.1. The functions follow this nesting, and read the fie
         TSTInfo       `_read_tst_info`      the time, its accuracy, and the imprint: the hash of the timestamped data
         SignerInfo    `_read_signer_info`   the signature over the signed attributes, which contain the hash of TSTInfo
 
+`read_sender` reads only whom a timestamp names as its signer, because the rest matters only if that signer is trusted.
+
 `element.inside()` returns a reader for the fields of an element. `take` reads the next field, which must have the given tag,
 and `end` checks that no field is left.
 """
@@ -20,7 +22,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 from controller.base.parsing import der
 from controller.base.parsing.der import Element, Reader
 from controller.base.settings import Limits
@@ -60,6 +62,13 @@ class SignerId(Struct, frozen=True):
     issuer: bytes
     serial: int
     key_identifier: bytes
+
+
+class Sender(Struct, frozen=True):
+    """The signer that a timestamp names, and the certificates in the token (DER). Nothing is verified."""
+
+    signer: SignerId
+    certificates: tuple[bytes, ...]
 
 
 class CertificateHash(Struct, frozen=True):
@@ -127,9 +136,7 @@ def read(raw: bytes, limits: Limits, *, allow_ber: bool = False) -> TimestampTok
     Raises:
         Refused: `Malformed`, `LimitExceeded`; `TimestampInvalid` if the response has no token, or the token another type.
     """
-    if len(raw) > limits.timestamp_bytes:
-        expected = f"at most {limits.timestamp_bytes} bytes"
-        raise Refused(Code.LIMIT_EXCEEDED, "timestamp is too long", expected=expected, found=str(len(raw)))
+    _check_length(raw, limits)
     outer = der.read(raw, _WHAT)
     reader = outer.inside()
     # A response begins with its status, a SEQUENCE. A bare token begins with an object identifier instead.
@@ -142,6 +149,36 @@ def read(raw: bytes, limits: Limits, *, allow_ber: bool = False) -> TimestampTok
     if status_code not in _GRANTED or token is None:
         raise _invalid("was not granted by the authority", "status granted", f"status {status_code}")
     return _read_token(token, limits, allow_ber=allow_ber)
+
+
+def read_sender(raw: bytes, limits: Limits) -> Sender:
+    """Find the signer and the certificates of a timestamp, and skip all other fields. Only `read` accepts a timestamp.
+
+    Raises:
+        Refused: `LimitExceeded`; `Malformed` or `TimestampInvalid` if the timestamp names no signer.
+    """
+    _check_length(raw, limits)
+    token = Reader(raw, _WHAT).take(der.SEQUENCE).inside()
+    if token.take_optional(der.SEQUENCE):  # the status of a response, which the token follows
+        if not token.has_more:
+            raise _invalid("was not granted by the authority", "a token").noting(Clue.UNSUITABLE_TIMESTAMP)
+        token = token.take(der.SEQUENCE).inside()
+    token.next()  # the content type
+    signed_data = token.take(der.explicit(0)).inside().take(der.SEQUENCE).inside()
+    for _ in ("version", "digest algorithms", "content"):
+        signed_data.next()
+    certificate_set = signed_data.take_optional(der.explicit(0))
+    signed_data.take_optional(der.explicit(1))  # revocation lists
+    signer_info = signed_data.take(der.SET).inside().take(der.SEQUENCE).inside()
+    signer_info.next()  # the version
+    signer = _read_signer_id(signer_info.take(der.SEQUENCE, der.implicit(0)), skips_rest=True)
+    return Sender(signer, () if certificate_set is None else _read_certificates(certificate_set, limits))
+
+
+def _check_length(raw: bytes, limits: Limits) -> None:
+    if len(raw) > limits.timestamp_bytes:
+        expected = f"at most {limits.timestamp_bytes} bytes"
+        raise Refused(Code.LIMIT_EXCEEDED, "timestamp is too long", expected=expected, found=str(len(raw)))
 
 
 def _read_token(content_info: Element, limits: Limits, *, allow_ber: bool) -> TimestampToken:
@@ -264,14 +301,15 @@ def _required_value(attributes: _Attributes, oid: str, name: str) -> bytes:
     return attributes[oid].encoded_value
 
 
-def _read_signer_id(element: Element) -> SignerId:
+def _read_signer_id(element: Element, *, skips_rest: bool = False) -> SignerId:
     """Parse either form of the ID: a key identifier (tag [0]), or issuer and serial number. The other form stays empty."""
     if element.tag == der.implicit(0):
         return SignerId(issuer=b"", serial=0, key_identifier=element.content)
     reader = element.inside()
     issuer = reader.take(der.SEQUENCE).raw
     serial = reader.take(der.INTEGER).integer()
-    reader.end()
+    if not skips_rest:
+        reader.end()
     return SignerId(issuer, serial, key_identifier=b"")
 
 
@@ -367,7 +405,7 @@ def _hash_name(algorithm: Element, what: str) -> str:
     reader.take_optional(der.NULL)
     reader.end()
     if oid not in HASHES:
-        raise _invalid(f"has an unsupported {what}", ", ".join(HASHES.values()), oid)
+        raise _invalid(f"has an unsupported {what}", ", ".join(HASHES.values()), oid).noting(Clue.UNSUITABLE_TIMESTAMP)
     return HASHES[oid]
 
 

@@ -8,7 +8,7 @@ Evidence that is missing something that the authority requires, such as a log en
 have refused it, and the library must get the chance to disagree.
 """
 
-from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from cryptography import x509
@@ -22,7 +22,7 @@ from controller.verify import certificates
 from controller.verify.authorities.keyless import KeylessTrust
 from controller.verify.formats import timestamp as timestamp_format
 from controller.verify.roots import RootAuthority, TrustedRoot
-from controller.verify.transparency.timestamp_authority import is_stated_signer
+from controller.verify.transparency.timestamp_authority import names_certificate
 
 # The kinds and versions of log entries that the library can check, for DSSE envelopes and for message signatures.
 _ENTRIES_FOR_ENVELOPES: Final = frozenset({("dsse", "0.0.1"), ("hashedrekord", "0.0.2")})
@@ -89,7 +89,8 @@ def _unsupported_in_log_entry(entry: LogEntry, evidence: Evidence, trust: Keyles
 
 
 def _unsupported_in_timestamps(material: Material, trust: KeylessTrust) -> str:
-    timestamps = material.timestamps
+    tokens = readable_timestamps(material)
+    timestamps = [timestamp for timestamp in material.timestamps if timestamp in tokens]
     if timestamps and not trust.root.timestamp_authorities:
         return "a timestamp, and a trusted root without a timestamp authority"
     if len(set(timestamps)) < len(timestamps):
@@ -100,19 +101,23 @@ def _unsupported_in_timestamps(material: Material, trust: KeylessTrust) -> str:
         return ""  # the library skips a timestamp that it cannot verify, and takes the time from the log
     features = [
         _unsupported_in_authority(token, authority)
-        for token in _read_tokens(timestamps)
+        for token in tokens.values()
         for authority in trust.root.timestamp_authorities
-        if authority.chain[0].is_authority or is_stated_signer(token, authority.chain[0])
+        if authority.chain[0].is_authority or names_certificate(token.signer, authority.chain[0])
     ]
     return features[0] if features and all(features) else ""  # one usable timestamp is enough
 
 
-def _read_tokens(timestamps: Sequence[bytes]) -> list[timestamp_format.TimestampToken]:
-    """Parse the timestamps. Return none if one is malformed, so that the library can disagree."""
-    try:
-        return [timestamp_format.read(timestamp, Limits()) for timestamp in timestamps]
-    except Refused:
-        return []
+def readable_timestamps(material: Material) -> dict[bytes, timestamp_format.TimestampToken]:
+    """Return the timestamps that the library gets, with their parsed forms.
+
+    It would reject the whole bundle for a stranger's malformed timestamp. Without it, it still needs a proven time.
+    """
+    tokens = {}
+    for timestamp in material.timestamps:
+        with suppress(Refused):
+            tokens[timestamp] = timestamp_format.read(timestamp, Limits())
+    return tokens
 
 
 def _unsupported_in_authority(token: timestamp_format.TimestampToken, authority: RootAuthority) -> str:

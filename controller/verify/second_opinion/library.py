@@ -21,6 +21,7 @@ from controller.base.model.evidence import Envelope, Evidence, LogEntry, Message
 from controller.base.model.reference import Digest
 from controller.base.model.verified import Signer
 from controller.verify.roots import TrustedRoot
+from controller.verify.second_opinion.forms import readable_timestamps
 
 _BUNDLE_TYPE: Final = "application/vnd.dev.sigstore.bundle.v0.3+json"
 _CACHED_VERIFIERS: Final = 8
@@ -81,7 +82,7 @@ def _without_empty_members(members: dict[str, Any]) -> dict[str, Any]:
 def _bundle_json(evidence: Evidence) -> dict[str, Any]:
     """Return the evidence in the JSON form of sigstore_bundle.proto."""
     content, material = evidence.content, evidence.material
-    timestamps = [{"signedTimestamp": _base64(timestamp)} for timestamp in material.timestamps]
+    timestamps = [{"signedTimestamp": _base64(timestamp)} for timestamp in readable_timestamps(material)]
     bundle: dict[str, Any] = {
         "mediaType": _BUNDLE_TYPE,
         "verificationMaterial": {

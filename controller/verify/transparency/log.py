@@ -6,7 +6,7 @@ Every log entry must pass two checks:
                      reuse the valid entry of another signature (CVE-2022-36056).
     `check`          the log contains the entry: signed entry timestamp, inclusion proof and checkpoint.
 
-`proofs.py` calls both, after the signature itself was verified.
+`proofs.py` calls both, after the signature itself was verified, and only for a log that `find_listings` has found.
 """
 
 import base64
@@ -140,6 +140,24 @@ def _short_hash(value: bytes) -> str:
     return f"SHA256:{hashlib.sha256(value).hexdigest()[:16]}"
 
 
+def find_listings(log_id: bytes, root: TrustedRoot) -> list[Log]:
+    """Return the listings of a log in `root`. It may list the same log, with the same key, for several periods.
+
+    A log with an unsupported type of key proves nothing, and counts as not listed.
+    """
+    return [log for log in root.find_log(log_id) if log.key is not None]
+
+
+def not_listed(log_id: bytes, root: TrustedRoot) -> Refused:
+    """Return the error for an entry of a log without listings."""
+    return Refused(
+        Code.LOG_UNTRUSTED,
+        f"the log is not listed in {root.title}",
+        expected=", ".join(log.url for log in root.logs[:3]) or "no log at all",
+        found=f"log {log_id.hex()[:64]}",
+    )
+
+
 def check(entry: LogEntry, root: TrustedRoot, limits: Limits, *, proof_required: bool) -> Inclusion:
     """Check that a log of `root` contains the entry.
 
@@ -155,16 +173,10 @@ def check(entry: LogEntry, root: TrustedRoot, limits: Limits, *, proof_required:
         Refused: `LogUntrusted` for a log that the root does not list; `LogProofMissing`, `LogProofInvalid`,
             `CheckpointInvalid`, `SignedEntryTimestampInvalid`.
     """
-    # A root may list the same log, with the same key, for several periods. `key` is None for an unsupported type of key.
-    listings = [log for log in root.find_log(entry.log_id) if log.key is not None]
+    listings = find_listings(entry.log_id, root)
     key = listings[0].key if listings else None
     if key is None:
-        raise Refused(
-            Code.LOG_UNTRUSTED,
-            f"the log is not listed in {root.title}",
-            expected=", ".join(log.url for log in root.logs[:3]) or "no log at all",
-            found=f"log {entry.log_id.hex()[:64]}",
-        )
+        raise not_listed(entry.log_id, root)
     has_proof = _check_inclusion_proof(entry, listings[0], key, limits)
     if entry.signed_entry_timestamp:
         _check_signed_entry_timestamp(entry, key)

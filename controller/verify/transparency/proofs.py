@@ -1,21 +1,23 @@
 """Verify the log entries and timestamps of a signature. They prove that it was logged, and when it existed.
 
 A log or timestamp authority is *known* if the trusted root lists it. Its entries or timestamps must be valid; otherwise the
-evidence is refused. Those of an unknown log or authority are ignored: they may belong to a different Sigstore instance.
+evidence is refused. All others are ignored, whatever their form: they may belong to a different Sigstore instance. This is
+safe because nothing signs the lists of entries and timestamps, so whoever can damage a proof can also remove it.
 
 `check` is called after the signature itself has been verified. A *proven time* is the time in a valid timestamp, or in a log
 entry that the log has signed. Keys and certificates must have been valid at every proven time.
 """
 
+import math
 from collections.abc import Iterable
-from typing import Final
 
 from msgspec import Struct
 
 from controller.base.errors import Code, Refused
 from controller.base.model import validity
-from controller.base.model.evidence import Envelope, Material, MessageSignature
+from controller.base.model.evidence import Envelope, Material, MessageSignature, UnreadableLogEntry
 from controller.base.model.validity import Period, Time
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.verify.formats import log_entry, rekor_entry, timestamp
 from controller.verify.keys import Message
@@ -26,9 +28,6 @@ from controller.verify.transparency import log as transparency_log
 from controller.verify.transparency import timestamp_authority
 from controller.verify.transparency.log import Inclusion, VerifiedSignature
 from controller.verify.transparency.timestamp_authority import VerifiedTimestamp
-
-# The errors for a log or timestamp authority that the trusted root does not list.
-_UNTRUSTED_CODES: Final = frozenset({Code.LOG_UNTRUSTED, Code.TIMESTAMP_UNTRUSTED})
 
 
 class Proofs(Struct, frozen=True):
@@ -57,8 +56,19 @@ class Proofs(Struct, frozen=True):
         """Return the times at which certificates must be valid: the proven times, or `now` if there are none."""
         if self.times:
             return self.times
-        why_unproven = str(self.ignored_proof_error) if self.ignored_proof_error else ""
-        return (validity.unproven(now, why_unproven),)
+        if error := self.ignored_proof_error:
+            return (validity.unproven(now, str(error), error.reason.clues),)
+        return (validity.unproven(now),)
+
+    def note(self, valid_until: float) -> str:
+        """Return a note if the signature will expire at `valid_until` because its timestamp has no certificate."""
+        reason = self.ignored_proof_error.reason if self.ignored_proof_error else None
+        if reason is None or not reason.has(Remedy.LIST_TIMESTAMP_CERTIFICATE) or valid_until == math.inf:
+            return ""
+        return (
+            f"{reason.message}. The signature therefore expires at {validity.format_time(valid_until)}. If you trust that "
+            f"authority, add its own certificate to {reason.value_of(Remedy.LIST_TIMESTAMP_CERTIFICATE)}"
+        )
 
 
 def check(
@@ -115,14 +125,16 @@ def _check_log_entries(
     inclusions = []
     unknown_log_error = None
     for entry in log_entry.entries(material, limits):
-        try:
+        if not transparency_log.find_listings(entry.log_id, root):
+            error = (
+                entry.error() if isinstance(entry, UnreadableLogEntry) else transparency_log.not_listed(entry.log_id, root)
+            )
+            unknown_log_error = _ignore(error, unknown_log_error)
+        elif isinstance(entry, UnreadableLogEntry):
+            raise entry.error()
+        else:
             transparency_log.check_records(entry, rekor_entry.read(entry.body, limits), signature)
             inclusions.append(transparency_log.check(entry, root, limits, proof_required=material.proofs_required))
-        except Refused as error:
-            if error.reason.code not in _UNTRUSTED_CODES:
-                raise
-            if unknown_log_error is None:
-                unknown_log_error = error
     return inclusions, unknown_log_error
 
 
@@ -138,14 +150,21 @@ def _check_timestamps(
     unknown_tsa_error = None
     for raw in material.timestamps:
         try:
-            token = timestamp.read(raw, limits, allow_ber=allow_ber)
-            timestamps.append(timestamp_authority.check(token, _timestamped_message(token, signature), root, limits))
+            signers = timestamp_authority.find_signers(raw, root, limits)
         except Refused as error:
-            if error.reason.code not in _UNTRUSTED_CODES:
-                raise
-            if unknown_tsa_error is None:
-                unknown_tsa_error = error
+            unknown_tsa_error = _ignore(error, unknown_tsa_error)
+            continue
+        token = timestamp.read(raw, limits, allow_ber=allow_ber)
+        timestamps.append(timestamp_authority.check(token, _timestamped_message(token, signature), signers, limits))
     return timestamps, unknown_tsa_error
+
+
+def _ignore(error: Refused, first: Refused | None) -> Refused:
+    """Ignore a proof without a known author, and return the error of the first such proof. Limits apply to every proof."""
+    if error.reason.code is Code.LIMIT_EXCEEDED:
+        raise error
+    error.drop_frames()
+    return first or error
 
 
 def _timestamped_message(token: timestamp.TimestampToken, signature: VerifiedSignature) -> Message:

@@ -1,7 +1,8 @@
 """Check that a trusted timestamp authority signed a timestamp (RFC 3161; RFC 5652 section 5.6; RFC 5816).
 
-`formats/timestamp.py` has parsed the token. `check` compares it with the timestamped data, finds the certificate that the
-token names as its signer under a timestamp authority of the trusted root, and verifies signature and chain.
+`find_signers` looks for the certificate that a timestamp names as its signer, under a timestamp authority of the trusted
+root. Only then is the token parsed (`formats/timestamp.py`), because the form of a stranger's timestamp does not matter.
+`check` compares the token with the timestamped data, and verifies signature and chain.
 
 "Authority" means a timestamp authority, except in `Certificate.is_authority`, which says that a certificate is a CA. The
 `chain` of an authority starts with its lowest certificate: the signing certificate, or a CA if the root lists only CAs.
@@ -16,12 +17,14 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 from controller.base.model import validity
 from controller.base.model.validity import Period, Time
+from controller.base.remedy import Remedy
 from controller.base.settings import Limits
 from controller.verify.certificates import TIME_STAMPING, Certificate
-from controller.verify.formats.timestamp import TimestampToken
+from controller.verify.formats import timestamp
+from controller.verify.formats.timestamp import SignerId, TimestampToken
 from controller.verify.keys import Message
 from controller.verify.keys.work import spend_work
 from controller.verify.pki import chain as certificate_chain
@@ -55,12 +58,67 @@ class VerifiedTimestamp(Struct, frozen=True):
     chain: Chain
 
 
-def check(stamp: TimestampToken, message: Message, root: TrustedRoot, limits: Limits) -> VerifiedTimestamp:
-    """Check a timestamp over `message`.
+Signers = tuple[tuple[RootAuthority, Chain], ...]
+"""The chains of the trusted certificates that a timestamp names as its signer, each with its authority."""
+
+
+def find_signers(raw: bytes, root: TrustedRoot, limits: Limits) -> Signers:
+    """Return the certificates of `root` that the timestamp `raw` names as its signer, at least one.
+
+    If the trusted root lists the signing certificate, only that certificate is used: an attacker chooses the certificates
+    inside the timestamp (CVE-2026-33753). If the trusted root lists only CAs, a certificate inside the timestamp may chain
+    to them.
 
     Raises:
-        Refused: `TimestampUntrusted` if the timestamp names a signer that is not an authority of `root`; `TimestampInvalid`,
-            `CertificateInvalid`; `OutsideValidity` if the authority was not valid at the stated time.
+        Refused: `TimestampUntrusted` if the signer is not an authority of `root`; the errors of `timestamp.read_sender`.
+    """
+    sender = timestamp.read_sender(raw, limits)
+    lists_a_ca = any(authority.chain[0].is_authority for authority in root.timestamp_authorities)
+    supplied = Supplied()
+    if lists_a_ca:
+        trusted = [certificate for authority in root.timestamp_authorities for certificate in authority.chain]
+        supplied = certificate_chain.read_usable(sender.certificates, "in the timestamp", trusted, limits)
+    if signers := tuple(_chains_of(sender.signer, supplied.certificates, root, limits)):
+        return signers
+
+    found = f"a signer with certificate number {sender.signer.serial:x}"[:80]
+    if sender.signer.key_identifier:
+        found = f"a signer with key identifier {sender.signer.key_identifier.hex()[:40]}"
+    expected = ", ".join(tsa.chain[0].subject for tsa in root.timestamp_authorities[:2]) or "no authority at all"
+    if lists_a_ca and not sender.certificates:  # cosign 3.1 does not ask the authority for its certificate
+        message = "the timestamp does not contain the certificate of its authority, so it cannot be traced to a trusted CA"
+        error = Refused(Code.TIMESTAMP_UNTRUSTED, message, expected=expected, found=found)
+        raise error.noting(Remedy.LIST_TIMESTAMP_CERTIFICATE, root.title if root.name else "stores.tsa")
+    message = f"the timestamp is not signed by an authority of {root.title}"
+    raise Refused(Code.TIMESTAMP_UNTRUSTED, message, expected=expected, found=found + supplied.note)
+
+
+def _chains_of(
+    signer: SignerId, supplied: Chain, root: TrustedRoot, limits: Limits
+) -> Iterator[tuple[RootAuthority, Chain]]:
+    stated_signers = tuple(certificate for certificate in supplied if names_certificate(signer, certificate))
+    for authority in root.timestamp_authorities:
+        lowest_certificate = authority.chain[0]
+        lists_only_cas = lowest_certificate.is_authority
+        if lists_only_cas:
+            for chain in certificate_chain.find(stated_signers, authority, supplied, limit=limits.certificates_per_chain):
+                yield authority, chain
+        elif names_certificate(signer, lowest_certificate):
+            yield authority, authority.chain
+
+
+def names_certificate(signer: SignerId, certificate: Certificate) -> bool:
+    """Return whether a timestamp's signer is `certificate` (RFC 5652 section 5.3)."""
+    if signer.key_identifier:
+        return signer.key_identifier == certificate.key_identifier
+    return signer.issuer == certificate.parsed.issuer.public_bytes() and signer.serial == certificate.parsed.serial_number
+
+
+def check(stamp: TimestampToken, message: Message, signers: Signers, limits: Limits) -> VerifiedTimestamp:
+    """Check a timestamp over `message`. `signers` is the result of `find_signers` for it.
+
+    Raises:
+        Refused: `TimestampInvalid`, `CertificateInvalid`; `OutsideValidity` if the authority was not valid at that time.
     """
     # The imprint is the hash of the data that was timestamped.
     if message.digest(stamp.imprint.algorithm) != stamp.imprint.value:
@@ -69,57 +127,15 @@ def check(stamp: TimestampToken, message: Message, root: TrustedRoot, limits: Li
     if hashlib.new(stamp.digest_algorithm, stamp.content).digest() != stamp.content_digest:
         raise _invalid("has content that its signature does not cover (RFC 5652 section 5.6)")
     if stamp.accuracy > limits.timestamp_accuracy:
-        raise _invalid("is too inaccurate", f"at most {limits.timestamp_accuracy:g} s", f"{stamp.accuracy:g} s")
-    # The certificates inside the timestamp are needed only if the root lists a CA instead of the signing certificate.
-    supplied = Supplied()
-    if any(authority.chain[0].is_authority for authority in root.timestamp_authorities):
-        trusted = [certificate for authority in root.timestamp_authorities for certificate in authority.chain]
-        supplied = certificate_chain.read_usable(stamp.certificates, "in the timestamp", trusted, limits)
+        expected, found = f"at most {limits.timestamp_accuracy:g} s", f"{stamp.accuracy:g} s"
+        raise _invalid("is too inaccurate", expected, found).noting(Clue.UNSUITABLE_TIMESTAMP)
     refusals: list[Refused] = []
-    for authority, chain in _find_signers(stamp, supplied.certificates, root, limits):
+    for authority, chain in signers:
         try:
             return _check_signer(stamp, authority, chain)
         except Refused as error:  # the root may list the same certificate in two authorities with different periods
-            refusals.append(error)
-    if refusals:
-        raise refusals[0]
-    signer = f"a signer with certificate number {stamp.signer.serial:x}"[:80]
-    if stamp.signer.key_identifier:
-        signer = f"a signer with key identifier {stamp.signer.key_identifier.hex()[:40]}"
-    raise Refused(
-        Code.TIMESTAMP_UNTRUSTED,
-        f"the timestamp is not signed by an authority of {root.title}",
-        expected=", ".join(tsa.chain[0].subject for tsa in root.timestamp_authorities[:2]) or "no authority at all",
-        found=signer + supplied.note,
-    )
-
-
-def _find_signers(
-    stamp: TimestampToken, supplied: Chain, root: TrustedRoot, limits: Limits
-) -> Iterator[tuple[RootAuthority, Chain]]:
-    """Yield the chains of the trusted certificates that the timestamp names as its signer.
-
-    If the trusted root lists the signing certificate, only that certificate is used: an attacker chooses the certificates
-    inside the timestamp (CVE-2026-33753). If the trusted root lists only CAs, a certificate inside the timestamp may chain
-    to them.
-    """
-    stated_signers = tuple(certificate for certificate in supplied if is_stated_signer(stamp, certificate))
-    for authority in root.timestamp_authorities:
-        lowest_certificate = authority.chain[0]
-        lists_only_cas = lowest_certificate.is_authority
-        if lists_only_cas:
-            for chain in certificate_chain.find(stated_signers, authority, supplied, limit=limits.certificates_per_chain):
-                yield authority, chain
-        elif is_stated_signer(stamp, lowest_certificate):
-            yield authority, authority.chain
-
-
-def is_stated_signer(stamp: TimestampToken, certificate: Certificate) -> bool:
-    """Return whether the timestamp names `certificate` as its signer (RFC 5652 section 5.3)."""
-    signer_id, parsed = stamp.signer, certificate.parsed
-    if signer_id.key_identifier:
-        return signer_id.key_identifier == certificate.key_identifier
-    return signer_id.issuer == parsed.issuer.public_bytes() and signer_id.serial == parsed.serial_number
+            refusals.append(error.drop_frames())
+    raise refusals[0]
 
 
 def _check_signer(stamp: TimestampToken, authority: RootAuthority, chain: Chain) -> VerifiedTimestamp:

@@ -81,12 +81,17 @@ def test_a_repeated_attribute(position: int) -> None:
 
 @pytest.mark.parametrize(
     ("status", "tokens", "code"),
-    [(0, 1, None), (1, 1, None), (2, 1, Code.TIMESTAMP_INVALID), (0, 0, Code.TIMESTAMP_INVALID), (0, 2, Code.MALFORMED)],
+    [(0, 1, None), (1, 1, None), (2, 1, Code.TIMESTAMP_INVALID), (0, 2, Code.MALFORMED)],
 )
 def test_a_response_must_grant_one_token(status: int, tokens: int, code: Code | None) -> None:
     assert results(lambda token: der.encode(der.SEQUENCE, der.encode(der.SEQUENCE, integer(status)), token * tokens)) == {
         code
     }
+
+
+def test_a_response_without_a_token_is_no_timestamp() -> None:
+    empty = der.encode(der.SEQUENCE, der.encode(der.SEQUENCE, integer(0)))
+    assert {outcome(read, empty, LIMITS) for read in (timestamp.read, timestamp.read_sender)} == {Code.TIMESTAMP_INVALID}
 
 
 def test_the_number_of_certificates_is_limited() -> None:

@@ -28,7 +28,8 @@ from tests.support.signers.sigstore import PrivateSigstore
 
 LEAF, SIGSTORE = pki.signer(), PrivateSigstore()
 _SIGNATURE = ECDSA_SHA256.sign(LEAF.key, b"text")
-_TOKEN = timestamp.read(SIGSTORE.tsa.token(b"text"), LIMITS)
+_STAMP = SIGSTORE.tsa.token(b"text")
+_TOKEN, _SIGNERS = timestamp.read(_STAMP, LIMITS), timestamp_authority.find_signers(_STAMP, SIGSTORE.root(), LIMITS)
 OPERATIONS: dict[str, Callable[[], object]] = {
     "parse a certificate": partial(certificates.parse, LEAF.der, "leaf", limit=4096),
     "verify a certificate": partial(pki.intermediate().read.issued, LEAF.read),
@@ -39,7 +40,7 @@ OPERATIONS: dict[str, Callable[[], object]] = {
     "verify a status": partial(
         response_signature.verify, LEAF.read, der.read(ECDSA_SHA256.identifier, ""), _SIGNATURE, b"text"
     ),
-    "verify a timestamp": partial(timestamp_authority.check, _TOKEN, Message(b"text"), SIGSTORE.root(), LIMITS),
+    "verify a timestamp": partial(timestamp_authority.check, _TOKEN, Message(b"text"), _SIGNERS, LIMITS),
 }
 
 
