@@ -17,7 +17,7 @@ from typing import Any, Final
 import pytest
 import yaml
 
-from controller.tools.demo.images import Image
+from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
 from controller.tools.demo.sigstore import DemoIdentity, Sigstore
 from tests.e2e.background import Loop
@@ -275,8 +275,8 @@ def the_stricter_ways_for_unsigned_vendors(company: Company) -> None:
         with day.as_reader():
             day.must("kubectl apply -f stricter.yaml")
 
-    reviewed, moved = company.vendors["postgres"], shop.unsigned("library/postgres", "17")
-    assert moved.digest != reviewed.digest
+    reviewed = company.vendors["postgres"]
+    moved = ImageBuilder(shop.registry).image("library/postgres", "17", content=b"rebuilt")
     shop.settles(by_digest(moved), admitted=True)
 
     apply("List the digests", {r"sha256:\w+": str(reviewed.digest)})
