@@ -218,6 +218,8 @@ class Clue(Enum):
     """The value says what a certificate has in place of a required claim."""
     EXPIRED = auto()
     """The value names a key, certificate or log, and when it expired. The signature has no proven time."""
+    NOT_YET_VALID = auto()
+    """The signing time, or else the current time, is before the validity of a key or certificate."""
     BUILT = auto()
     """The value stands between "it was built" and `found`, such as "from"."""
     OTHER_TYPES = auto()

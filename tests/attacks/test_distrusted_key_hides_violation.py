@@ -152,10 +152,10 @@ def test_distrusted_openvex_does_not_apply_to_a_trusted_scan(distrust: str) -> N
 @pytest.mark.parametrize(
     "window", [{"notBefore": at(3600)}, {"notBefore": format_time(T0 + 3600), "notAfter": format_time(T0 + 7200)}]
 )
-def test_a_key_that_was_not_valid_yet_has_failed_another_check(window: dict[str, str]) -> None:
+def test_a_key_that_was_not_valid_yet_keeps_its_violation(window: dict[str, str]) -> None:
     authority = {"name": "ci", "keys": [key("old", **window)], "trustRoot": "private"}
     documents = [ROOT, policy_document(spec(authority, require=[{"name": "a", **NO_EXPRESS}]))]
-    assert verdict(documents, by_old(SPDX, bill(SPDX))).verdict is Verdict.WARN
+    assert reason_codes(verdict(documents, by_old(SPDX, bill(SPDX)))) == {Code.PACKAGE_DENIED}
 
 
 def certified_sbom(kind: str) -> tuple[dict[str, Any], Evidence, dict[str, tuple[bytes, bytes]]]:

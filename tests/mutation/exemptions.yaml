@@ -38,7 +38,7 @@ controller/verify/authorities/public_keys.py:
     checks: ["evidence.format is Format.BUNDLE and isinstance(content, Envelope) and (len(content.signatures) != 1)"]
     reason: "`bundle.parse` has refused such an envelope."
   - function: KeyedAuthority.verify
-    checks: ["refusal.reason.code is not Code.OUTSIDE_VALIDITY", "not without_end"]
+    checks: ["refusal.reason.code is not Code.OUTSIDE_VALIDITY", "not unlimited"]
     reason: They only avoid a second verification that would fail again. The evidence is refused in any case.
 controller/verify/authorities/stored_documents.py:
   - function: DocumentAuthority.verify
@@ -49,7 +49,7 @@ controller/verify/authorities/stored_documents.py:
     reason: The next line raises an error in any case.
 controller/verify/authorities/x509.py:
   - function: X509Authority.verify
-    checks: ["refusal.reason.code is not Code.REVOKED", "not self._trust.revoked"]
+    checks: ["not is_revoked and (not self._has_expired(refusal))"]
     reason: They only choose whether a refusal carries the content. The evidence is refused in any case.
   - function: _is_listed_profile
     checks: ["not profile_arn"]

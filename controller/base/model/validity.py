@@ -112,6 +112,8 @@ def _outside_validity_error(period: Period, time: Time, until: float) -> Refused
     error = Refused(Code.OUTSIDE_VALIDITY, message, expected=str(period), found=str(time), until=until).keeping(time.clues)
     if time.is_now and end is not None and time.seconds > end:
         error.noting(Clue.EXPIRED, f"{owner}, which expired at {format_time(end)}")
+    if period.window.start is not None and time.seconds < period.window.start:
+        error.noting(Clue.NOT_YET_VALID)
     return error
 
 

@@ -231,7 +231,7 @@ Facts = tuple[Verified, ...]
 
 
 class DistrustedSigner(Refused):
-    """Evidence passes every check, except that its key has expired or the policy revokes a certificate of its chain.
+    """Evidence passes every check, except that its key or a certificate is revoked, or is outside its validity.
 
     It is an ordinary refusal for every caller, so it never admits an image. Only `gate/decision/distrusted_documents.py`
     reads `content`, to find out whether a document shows a violation (rule 15).

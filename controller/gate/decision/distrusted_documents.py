@@ -4,7 +4,8 @@ Example: an SBOM lists a denied package, so the image is refused. Then the SBOM'
 treated as missing, which by default is a warning, the revocation would admit the image.
 
 A document is *distrusted* if an authority of the requirement lists its signer, and it passes every check except one: the
-signer's own key or certificate is revoked, or the key has expired. `add_distrusted_violations` has three steps:
+signer's own key or certificate is revoked, or is outside its validity. docs/reference/lost-trust.md lists the cases.
+`add_distrusted_violations` has three steps:
 
     1. Skip the platforms that have a trusted document, or whose result is undecided.
     2. Evaluate the requirement once more, on the distrusted documents alone (`_ViolationSearch`).
@@ -171,11 +172,11 @@ class _Collector:
                 yield fact
             elif is_document(self._rule, fact):
                 if not is_trusted:
-                    yield self._collect(fact, revoked_ids, is_expired=_has_expired(result))
+                    yield self._collect(fact, revoked_ids, _why_distrusted(result))
             elif is_vex(fact) and (is_trusted or not fact.problem):
                 yield fact
 
-    def _collect(self, fact: Verified, revoked_ids: set[str], *, is_expired: bool) -> Verified:
+    def _collect(self, fact: Verified, revoked_ids: set[str], why: str) -> Verified:
         """Record a distrusted document, and return it without the problems that only depend on the time."""
         problem = fact.problem
         is_outdated = problem is not None and (is_about_age(problem) or problem.code is Code.VALIDATION_FAILED)
@@ -186,7 +187,6 @@ class _Collector:
         elif _violation(fact):  # a feed whose limit of lookups is exceeded would replace the problem
             fact = replace(fact, listed=b"")
 
-        why = "has expired" if is_expired else "is revoked"
         if revoked_ids:
             why = f"is revoked by {revoking_policy(self._revoked, min(revoked_ids))}"
         self.documents[fact.evidence] = _Document(why, is_outdated)
@@ -196,8 +196,10 @@ class _Collector:
         return fact
 
 
-def _has_expired(result: VerificationResult | None) -> bool:
-    return isinstance(result, DistrustedSigner) and result.reason.code is Code.OUTSIDE_VALIDITY
+def _why_distrusted(result: VerificationResult | None) -> str:
+    if not isinstance(result, DistrustedSigner) or result.reason.code in {Code.REVOKED, Code.CERTIFICATE_REVOKED}:
+        return "is revoked"
+    return "is not valid yet" if result.reason.has(Clue.NOT_YET_VALID) else "has expired"
 
 
 def _violation(fact: Verified) -> Reason | None:

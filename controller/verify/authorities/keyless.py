@@ -36,6 +36,8 @@ from controller.verify.transparency.log import VerifiedSignature
 from controller.verify.transparency.proofs import Proofs
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
+_REVOKED_OR_EXPIRED: Final = frozenset({Code.REVOKED, Code.TIME_NOT_PROVEN, Code.TIMESTAMP_UNTRUSTED, Code.LOG_UNTRUSTED})
+"""For an expired certificate, the code says why no signing time is proven (`_check_validity`)."""
 _MAX_NAMES_IN_MESSAGE: Final = 2  # of identities or CAs
 
 
@@ -137,17 +139,20 @@ class KeylessAuthority:
             Exactly one fact, for the identity that signed.
 
         Raises:
-            Refused: A check failed.
+            Refused: A check failed. It is a `DistrustedSigner` if the only fault is a revoked or expired certificate.
             Undecided: `TrustedRootUnavailable`.
         """
         try:
-            return self._verify(evidence, digest, now, self._revoked)
+            return self._verify(evidence, digest, now)
         except Refused as refusal:
-            if refusal.reason.code is not Code.REVOKED:
+            if refusal.reason.code not in _REVOKED_OR_EXPIRED:
                 raise
-            raise distrusted(refusal, partial(self._verify, evidence, digest, now, revoked=frozenset())) from None
+            raise distrusted(refusal, partial(self._verify, evidence, digest, now, is_distrusted=True)) from None
 
-    def _verify(self, evidence: Evidence, digest: Digest, now: float, revoked: frozenset[str]) -> tuple[Verified, ...]:
+    def _verify(
+        self, evidence: Evidence, digest: Digest, now: float, *, is_distrusted: bool = False
+    ) -> tuple[Verified, ...]:
+        """`is_distrusted` ignores that a certificate is revoked or has expired. The result must then admit nothing."""
         root, limits = self._root, self._limits
         if root is None:
             raise Undecided(Code.ROOT_UNAVAILABLE, "the trusted root could not be loaded", source=f"authority {self.name}")
@@ -171,7 +176,8 @@ class KeylessAuthority:
             validity.check_future(verified_proofs.times, now, limits.clock_skew)
 
             # 4. Chain.
-            trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, now, revoked)
+            unproven_time, revoked = (leaf.window.start or now, frozenset[str]()) if is_distrusted else (now, self._revoked)
+            trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, unproven_time, revoked)
         except Refused as error:
             # These steps fail for a signature from another Sigstore instance. In that case, name that instance.
             _note_other_instance(error, leaf, root)
@@ -187,8 +193,9 @@ class KeylessAuthority:
                 message = "insecureAnySubject trusts every subject whose certificate has the required claims"
             warnings = (Reason(Code.ANY_SUBJECT, message, found=certified.name.value[:200]),)
         # Checks at a proven time hold forever. Checks at `now` hold until the first certificate, CA or log expires.
-        valid_until = float("inf") if verified_proofs.times else validity.earliest_end(trusted_chain.periods)
-        if not verified_proofs.times:
+        valid_until = float("inf")
+        if not verified_proofs.times and not is_distrusted:
+            valid_until = validity.earliest_end(trusted_chain.periods)
             warnings += (_expiry_warning(valid_until),)
 
         # 6. Content.

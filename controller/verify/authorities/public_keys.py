@@ -22,7 +22,7 @@ from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage, UnreadableLogEntry
 from controller.base.model.reference import Digest
-from controller.base.model.validity import Period
+from controller.base.model.validity import ALWAYS, Period
 from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, distrusted, fail_closed
 from controller.base.remedy import Remedy
 from controller.base.settings import Limits
@@ -158,7 +158,7 @@ class KeyedAuthority:
             A fact for every key that signed, at least one.
 
         Raises:
-            Refused: A check failed. It is a `DistrustedSigner` if the only fault is that the key has expired.
+            Refused: A check failed. It is a `DistrustedSigner` if the only fault is that the key was not valid.
         """
         content = evidence.content
         if evidence.format not in _FORMATS:
@@ -178,14 +178,10 @@ class KeyedAuthority:
         try:
             return verify_signers(signatures)
         except Refused as refusal:
-            without_end = {
-                replace(key, window=replace(key.window, end=None)): signature
-                for key, signature in signatures.items()
-                if key.window.end is not None
-            }
-            if refusal.reason.code is not Code.OUTSIDE_VALIDITY or not without_end:
+            unlimited = {replace(key, window=ALWAYS): each for key, each in signatures.items() if key.window != ALWAYS}
+            if refusal.reason.code is not Code.OUTSIDE_VALIDITY or not unlimited:
                 raise
-            raise distrusted(refusal, partial(verify_signers, without_end)) from None
+            raise distrusted(refusal, partial(verify_signers, unlimited)) from None
 
     def _verify_signers(
         self, evidence: Evidence, digest: Digest, signed_message: Message, signatures: Mapping[NamedKey, bytes], now: float

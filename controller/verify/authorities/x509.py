@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Invalid, Reason, Refused, Undecided
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model.evidence import Evidence, Format, NotationEnvelope
 from controller.base.model.reference import Digest
@@ -173,18 +173,34 @@ class X509Authority:
             Exactly one fact, for the certificate that signed.
 
         Raises:
-            Refused: A check failed.
+            Refused: A check failed. It is a `DistrustedSigner` if the only fault is a revoked or expired certificate.
             Undecided: The status of a certificate is unknown, and the authority requires it.
             NeedsStatus: The status of certificates must be fetched. The chain is trusted.
         """
         try:
             return self._verify(evidence, digest, now, self._trust)
         except Refused as refusal:
-            if refusal.reason.code is not Code.REVOKED or not self._trust.revoked:
+            is_revoked = refusal.reason.code is Code.REVOKED and bool(self._trust.revoked)
+            if not is_revoked and not self._has_expired(refusal):
                 raise
-            # The CA is not asked: an outage of its status server must not turn this refusal into an undecided result.
-            unrevoked = replace(self._trust, revoked=frozenset(), revocation=Revocation.SKIP)
-            raise distrusted(refusal, partial(self._verify, evidence, digest, now, unrevoked)) from None
+            raise distrusted(refusal, partial(self._verify_distrusted, evidence, digest, now)) from None
+
+    def _has_expired(self, refusal: Refused) -> bool:
+        """Whether a certificate has expired, and nothing proves an earlier signing time."""
+        needs_time_after_expiry = self._trust.verify_timestamp is VerifyTimestamp.AFTER_CERT_EXPIRY
+        return refusal.reason.has(Clue.EXPIRED) or (needs_time_after_expiry and refusal.reason.code is Code.TIME_NOT_PROVEN)
+
+    def _verify_distrusted(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
+        """Verify the evidence as if no certificate were revoked or had expired."""
+        # The CA is not asked: an outage of its status server must not turn the refusal into an undecided result.
+        unrevoked = replace(self._trust, revoked=frozenset(), revocation=Revocation.SKIP)
+        try:
+            return self._verify(evidence, digest, now, unrevoked)
+        except Refused as refusal:
+            if not self._has_expired(refusal):
+                raise
+            refusal.drop_frames()
+        return self._verify(evidence, digest, now, replace(unrevoked, level=Level.PERMISSIVE))
 
     def _verify(self, evidence: Evidence, digest: Digest, now: float, trust: X509Trust) -> tuple[Verified, ...]:
         if evidence.format not in _FORMATS:
@@ -233,6 +249,9 @@ class X509Authority:
             inquiry = Inquiry(responses, now, result.existed_by, trust.limits)
             try:
                 outcome = _check_statuses(result, inquiry, _enforced_revocation(trust))
+            except Refused as refusal:
+                verify_otherwise = partial(self._without_own_status, evidence, digest, trust, result, inquiry)
+                raise distrusted(refusal, verify_otherwise) from None
             except Undecided as error:
                 if not result.content.refusal:
                     error.signer_ids = (depends_on | {signer.id},)
@@ -260,6 +279,17 @@ class X509Authority:
             note=result.note,
         )
         return (fact,)
+
+    def _without_own_status(
+        self, evidence: Evidence, digest: Digest, trust: X509Trust, result: TrustResult, inquiry: Inquiry
+    ) -> tuple[Verified, ...]:
+        """Return the fact if only the signer is revoked, and not a CA or a timestamp authority."""
+        if result.signing_job is None:  # AWS Signer has a single status for the whole signature
+            for chain in (result.chain[1:], *result.tsa_chains):
+                revocation.examine(chain, inquiry)
+        unchecked = replace(trust, revocation=Revocation.SKIP)
+        lasting = replace(result, until=math.inf)  # the document can still fail a requirement after the expiry
+        return self._check_revocation(evidence, digest, inquiry.now, unchecked, lasting, responses={})
 
 
 def _is_listed_profile(profile_arn: str, trusted_arns: Sequence[str]) -> bool:

@@ -36,14 +36,14 @@ class PolicyFiles:
         self._day.must("kubectl apply -f policies/")
 
     def add_next_key(self) -> None:
-        pem = (self._day.folder / "next.pub").read_text(encoding="utf-8")
         for place, keys, index in self._places_of_old_key():
             entry = {limit: place[limit] for limit in ("notBefore", "notAfter") if place[limit]}
-            if place["storedIn"] == "Inline":
-                keys.append({**entry, "pem": pem})
-                continue
             if place["storedIn"] == "KMS":
                 keys.append({**entry, "kms": place["source"].removesuffix("/1") + "/2"})
+                continue
+            pem = (self._day.folder / "next.pub").read_text(encoding="utf-8")
+            if place["storedIn"] == "Inline":
+                keys.append({**entry, "pem": pem})
                 continue
             is_secret = place["storedIn"] == "Secret"
             field = "secretKeyRef" if is_secret else "configMapKeyRef"
