@@ -169,6 +169,7 @@ def test_from_no_policy_to_deny(company: Company) -> None:
     company.upgrade(10)
     everything_restarts(company, hook)
     only_releases_of_the_vendors_are_admitted(company)
+    a_team_cannot_admit_its_own_image(company)
     the_stricter_ways_for_unsigned_vendors(company)
 
 
@@ -228,6 +229,9 @@ def cover_the_vendors(company: Company) -> None:
             "traefik",
             "prometheus",
         ]
+        (newest,) = re.findall(r"`(echo IMAGE .*?)`", ADOPTION)
+        tried = day.run(newest.replace("IMAGE", named(company.vendors["postgres"])))
+        assert "no signature was found in" in tried.stderr.splitlines()[-1]
     day.follow(section("Allow named repositories"))
     day.step(9)
     with day.as_reader():
@@ -255,6 +259,18 @@ def only_releases_of_the_vendors_are_admitted(company: Company) -> None:
     shop.settles(shop.unsigned("library/postgres", "18"), admitted=True, at_once=True)
     for foreign in (company.release("scaler", "v2.20.0", owner="stranger"), shop.unsigned("scaler/scaler", "v2.21.0")):
         shop.settles(foreign, admitted=False, saying=DENIED, at_once=True)
+
+
+def a_team_cannot_admit_its_own_image(company: Company) -> None:
+    """The check in "Writing policies" shows what the cluster decides, and the refusal says whom to ask."""
+    shop = company.day.shop
+    image = shop.signed("team/web")
+    shop.cluster.apply(
+        shop.corp(name="team", kind="TrustPolicy", namespace="shop", match={"images": [str(image.repository)]})
+    )
+    page = (REPOSITORY / "docs/guides/policies/writing-policies.md").read_text(encoding="utf-8")
+    (trial,) = re.findall(r"^kubectl run .*", page, re.MULTILINE)
+    company.day.check(trial.replace("IMAGE", named(image)), "… Next: ask the platform team for a ClusterTrustPolicy …")
 
 
 def the_stricter_ways_for_unsigned_vendors(company: Company) -> None:

@@ -52,7 +52,7 @@ class TestUnmatched:
             ("registry.example.com/shops/**", True),
             ("registry.example.com/shp/web", True),
             ("registry.example.com/shap/web", True),
-            ("registry.exampel.com/**", True),
+            ("registry.example.cmo/**", True),
             ("registry.example.com:5000/**", True),
             ("registry.example.com/*", True),
             ("ghcr.io/shop/web", True),
