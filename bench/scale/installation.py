@@ -123,7 +123,7 @@ class Testbed:
         folder: Path,
         documents_mode: str = "Enforce",
         valkey: CacheServer | None = None,
-        additional: Sequence[Mapping[str, Any]] = (),
+        additional: Sequence[dict[str, Any]] = (),
     ) -> AsyncIterator["Installation"]:
         """Run a new API server with the cluster's objects and `additional`. Its files go into a directory in `folder`."""
         folder = Path(tempfile.mkdtemp(dir=folder))

@@ -3,7 +3,7 @@
 import json
 import time
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import pytest
 import yaml
@@ -62,7 +62,7 @@ def signed(registry: EmbeddedRegistry, by: Issued, tool: str = "cosign 3.1") -> 
     return image
 
 
-async def explain(image: Image, folder: Path, *tsa: Issued, **fields: object) -> tuple[int, str]:
+async def explain(image: Image, folder: Path, *tsa: Issued, **fields: Any) -> tuple[int, str]:
     stores = {"ca": {"pem": VALID.chain[-1].pem.decode()}, "tsa": {"pem": "".join(each.pem.decode() for each in tsa)}}
     authority = {"name": "pki", "x509": {"stores": stores, "identities": ["C=DE, ST=Berlin, O=Acme, CN=signer"]}}
     host = image.reference.repository.registry

@@ -46,7 +46,7 @@ def functions_left_in_memory(check: Callable[[], object]) -> set[str]:
     gc.collect(0)
     gc.garbage.clear()
     try:
-        map_facts(lambda: check() or (), tuple, tuple)  # type: ignore[arg-type] # the scenes return nothing
+        map_facts(lambda: (check(), ())[1], tuple, tuple)
     except SigwardError as error:
         error.drop_frames()
     gc.collect(0)  # while the collector is off, all new objects are in the youngest generation
