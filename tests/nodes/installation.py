@@ -5,6 +5,7 @@ import subprocess
 import sys
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from tests.nodes import load, quickstart
@@ -33,9 +34,9 @@ class Installation:
             quickstart.apply_policy(self.cluster, self.publisher, self.unsigned)
         self.wait_for_rollout()
 
-    def upgrade(self, *options: str) -> None:
+    def upgrade(self, *options: str, chart: Path = CHART) -> None:
         self.cluster.helm(
-            "upgrade", "sigward", CHART, f"--namespace={NAMESPACE}", "--reuse-values", "--wait", TIMEOUT, *options
+            "upgrade", "sigward", chart, f"--namespace={NAMESPACE}", "--reuse-values", "--wait", TIMEOUT, *options
         )
         self.wait_for_rollout()
 

@@ -1,7 +1,5 @@
 """The upgrade from the newest release and the rollback, with the steps of docs/guides/operations/upgrading.md."""
 
-import base64
-import hashlib
 import json
 import re
 import subprocess
@@ -14,26 +12,25 @@ from typing import Final
 import pytest
 
 from controller import __version__
-from controller.base.structs import replace
 from tests.compatibility.checkout import checkout
 from tests.compatibility.releases import RELEASES, release_of
 from tests.nodes import quickstart
-from tests.nodes.cluster import TIMEOUT, Cluster, Object
+from tests.nodes.cluster import TIMEOUT, Cluster
 from tests.nodes.commands import wait_until
 from tests.nodes.installation import Installation, pod_with
 from tests.nodes.lab.layout import REGISTRY, WORKER
 from tests.nodes.lab.machines import Lab
 from tests.nodes.publisher import Image, Publisher, layer
 from tests.nodes.quickstart import CHART, DENIED, NAMESPACE, wait_for_answer
+from tests.nodes.valkey import release_with_long_sbom, valkey_of_the_guide
 
 EARLIER: Final = RELEASES[-1]
 IMAGES: Final = {"earlier": f"{REGISTRY}/sigward:earlier", "current": f"{REGISTRY}/sigward:{__version__}"}
 OWN: Final = f"--namespace={NAMESPACE}"
-PACKAGE: Final = "left-pad"
-WARNED: Final = ("Warn", {"Revoked"})
-REFUSED: Final = ("Deny", {"PackageDenied"})
-EARLIER_RESULT: Final = WARNED if release_of("0.6.0") == EARLIER else REFUSED
-"""For an SBOM by a revoked key with a denied package. Rule 15 applies after 0.6.0."""
+PACKAGE: Final = "pymupdf"
+REFUSED: Final = {"tainted": ("Deny", {"LicenseDenied"})}
+EARLIER_FINDINGS: Final = {} if release_of("0.7.0") == EARLIER else REFUSED
+"""For a denied license in Trivy's spelling, which Sigward understands after 0.7.0."""
 
 
 def push_earlier_image(cluster: Cluster, source: Path) -> None:
@@ -51,9 +48,15 @@ def uninstall(cluster: Cluster) -> None:
 
 
 @pytest.fixture
-def sigward(lab: Lab, publisher: Publisher, outcome: quickstart.Outcome, tmp_path: Path) -> Iterator[Installation]:
+def source(tmp_path: Path) -> Path:
+    """The code and the chart of the earlier release."""
+    return checkout(EARLIER, tmp_path)
+
+
+@pytest.fixture
+def sigward(lab: Lab, publisher: Publisher, outcome: quickstart.Outcome, source: Path) -> Iterator[Installation]:
     """A new installation of the earlier release. It is removed at the end, so the next test installs the current one."""
-    cluster, source = lab.cluster, checkout(EARLIER, tmp_path)
+    cluster = lab.cluster
     push_earlier_image(cluster, source)
     uninstall(cluster)
     try:
@@ -106,36 +109,32 @@ def command_lines(sigward: Installation, namespace: str) -> Iterator[CommandLine
         yield CommandLines(cluster, namespace)
 
 
-def policy_with_a_revoked_key(cluster: Cluster, public_key: str) -> Object:
-    """Return a policy that still lists the revoked key, denies the package, and only warns about a missing SBOM."""
-    der = base64.b64decode("".join(public_key.strip().splitlines()[1:-1]))
-    policy = quickstart.policy(cluster, "rotated", "rotated")
-    policy["spec"]["authorities"][0]["keys"].append({"pem": public_key})
-    policy["spec"]["require"][1] |= {"onMissing": "Warn", "sbom": {"packages": {"deny": [f"pkg:npm/{PACKAGE}"]}}}
-    policy["spec"]["revoked"] = {"keys": [f"sha256:{hashlib.sha256(der).hexdigest()}"]}
-    return policy
-
-
 @pytest.fixture
 def tainted(sigward: Installation, namespace: str, tmp_path: Path) -> Iterator[Image]:
-    """A running image with a trusted signature. Its only SBOM is by a revoked key, and has a denied package."""
-    cluster, former = sigward.cluster, Publisher(replace(sigward.cluster, folder=tmp_path))
-    manifest = json.dumps({"name": PACKAGE, "version": "1.3.0"}).encode()
-    image = sigward.publisher.push("rotated/padded:1", {f"app/node_modules/{PACKAGE}/package.json": manifest})
+    """A running image under a policy that denies the AGPL. Its SBOM names this license as Trivy does for PyMuPDF."""
+    cluster, sbom = sigward.cluster, tmp_path / "sbom.json"
+    licenses = [{"license": {"name": "Dual-Licensed---GNU-AFFERO-GPL-3.0"}}]
+    component = {"type": "library", "name": PACKAGE, "purl": f"pkg:pypi/{PACKAGE}@1.26.3", "licenses": licenses}
+    document = {"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [component]}
+    sbom.write_text(json.dumps(document), encoding="utf-8")
+    image = sigward.publisher.push("licensed/reader:1")
     sigward.publisher.sign(image)
-    former.attest_packages(image)
+    sigward.publisher.attest(image, sbom)
     sigward.run_pod(namespace, "tainted", image)
-    cluster.apply(policy_with_a_revoked_key(cluster, former.public_key.read_text(encoding="utf-8")))
+    policy = quickstart.policy(cluster, "licensed", "licensed")
+    policy["spec"]["require"][1]["sbom"] = {"licenses": {"deny": ["AGPL-*"], "onUnrecognized": "Ignore"}}
+    cluster.apply(policy)
+    wait_for_answer(cluster, sigward.publisher.push("licensed/unsigned:1"), DENIED)
     yield image
-    cluster.kubectl("delete", "clustertrustpolicy/rotated")
+    cluster.kubectl("delete", "clustertrustpolicy/licensed")
 
 
-def assert_admission(sigward: Installation, namespace: str, tainted: Image, result: tuple[str, set[str]]) -> None:
-    """The replicas admit the image with a warning, or refuse it because of the package."""
-    wait_for_answer(sigward.cluster, tainted, DENIED if result == REFUSED else "Warning:")
+def assert_admission(sigward: Installation, namespace: str, tainted: Image, *, is_refused: bool) -> None:
+    """The replicas admit the image, or refuse it because of the package."""
+    wait_for_answer(sigward.cluster, tainted, DENIED if is_refused else "created")
     pod = json.dumps(pod_with(namespace, "next", tainted))
     done = sigward.cluster.attempt("create", "--dry-run=server", "--filename=-", stdin=pod)
-    assert (done.returncode != 0, PACKAGE in done.stderr) == (result == REFUSED,) * 2, done.stderr
+    assert (done.returncode != 0, PACKAGE in done.stderr) == (is_refused, is_refused), done.stderr
 
 
 def wait_until_only(sigward: Installation, version: str) -> None:
@@ -162,9 +161,9 @@ def wait_for_the_store(sigward: Installation) -> None:
     wait_for_metric("sigward_shared_evidence_pending 0")
 
 
-def run_once(sigward: Installation, namespace: str, name: str) -> Image:
+def run_once(sigward: Installation, namespace: str, name: str, image: Image | None = None) -> Image:
     """Run a new image until the operator has stored its evidence. The next version's operator does not see its Pod."""
-    image = sigward.publisher.release(f"shop/{name}:1")
+    image = image or sigward.publisher.release(f"shop/{name}:1")
     sigward.run_pod(namespace, name, image, nodeName=WORKER.name)
     wait_for_the_store(sigward)
     sigward.cluster.kubectl("delete", "pod", name, f"--namespace={namespace}")
@@ -191,15 +190,15 @@ def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_ve
     running, never_run = sigward.publisher.release("shop/running:1"), sigward.publisher.release("shop/never-run:1")
     sigward.run_pod(namespace, "running", running, nodeName=WORKER.name)
     stored_by_earlier = run_once(sigward, namespace, "stored-by-earlier")
-    assert_admission(sigward, namespace, tainted, EARLIER_RESULT)
+    assert_admission(sigward, namespace, tainted, is_refused=bool(EARLIER_FINDINGS))
 
     # "Every upgrade", steps 1 and 4. The chart installs the CRDs, and the lab has pushed the image.
-    assert command_lines.findings("current") == {"tainted": REFUSED}
+    assert command_lines.findings("current") == REFUSED
     with sigward.load() as load:
         cluster.helm("upgrade", "sigward", CHART, OWN, "--values=-", TIMEOUT, stdin=json.dumps(cluster.values))
         wait_until_only(sigward, "current")
     load.assert_undisturbed()
-    assert_admission(sigward, namespace, tainted, REFUSED)
+    assert_admission(sigward, namespace, tainted, is_refused=True)
     stored_by_current = run_once(sigward, namespace, "stored-by-current")
     known = {"running-2": running, "stored-by-earlier": stored_by_earlier}
     assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
@@ -208,12 +207,34 @@ def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_ve
     kinds = "clustertrustpolicies,trustpolicies,trustroots,trustexceptions,advisoryfeeds"
     lint = command_lines.attempt("earlier", "lint", "-", stdin=cluster.kubectl("get", kinds, "-A", "-o", "yaml"))
     assert lint.returncode == 0, lint.stdout + lint.stderr
-    assert command_lines.findings("earlier") == {"tainted": EARLIER_RESULT}
+    assert command_lines.findings("earlier") == EARLIER_FINDINGS
     with sigward.load() as load:
         cluster.helm("rollback", "sigward", "1", OWN, TIMEOUT)
         wait_until_only(sigward, "earlier")
     load.assert_undisturbed()
-    assert_admission(sigward, namespace, tainted, EARLIER_RESULT)
+    assert_admission(sigward, namespace, tainted, is_refused=bool(EARLIER_FINDINGS))
     wait_for_the_store(sigward)
     known = {"running-3": running, "stored-by-current": stored_by_current}
     assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
+
+
+def test_both_versions_use_what_the_other_has_stored_in_valkey(
+    lab: Lab, sigward: Installation, namespace: str, source: Path
+) -> None:
+    never_run = sigward.publisher.release("shop/never-run:2")
+
+    def stored(name: str) -> dict[str, Image]:
+        return {name: run_once(sigward, namespace, name, release_with_long_sbom(sigward, f"shop/{name}:1"))}
+
+    with valkey_of_the_guide(sigward, source / "charts" / "sigward"):
+        wait_until_only(sigward, "earlier")
+        by_earlier = stored("long-by-earlier")
+        sigward.upgrade(f"--set=image.tag={__version__}")
+        wait_until_only(sigward, "current")
+        by_current = stored("long-by-current")
+        assert_starts_in_an_outage(lab, sigward, namespace, by_earlier, never_run)
+
+        sigward.cluster.helm("rollback", "sigward", OWN, TIMEOUT)
+        wait_until_only(sigward, "earlier")
+        wait_for_the_store(sigward)
+        assert_starts_in_an_outage(lab, sigward, namespace, by_current, never_run)
