@@ -21,7 +21,7 @@ LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 .DEFAULT_GOAL := help
 # A failed `python -m venv` leaves its bin/python, which the next run would take for a complete environment.
 .DELETE_ON_ERROR:
-.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -221,6 +221,10 @@ screenshot: dev ## Renew the picture of the report in the README (needs chromium
 
 examples: dev ## Create new keys and evidence for the example policies
 	$(BIN)/python -m scripts.examples policies
+
+application-sboms: dev ## Record the SBOMs of Syft and Trivy for whole applications again (needs root on Debian)
+	tests/data/applications/build.sh .build/applications
+	$(BIN)/python -m tests.support.builders.tool_documents.applications .build/applications
 
 check-publishers: env ## Verify the known publishers against their registries (needs the internet; ARGS=--help)
 	$(BIN)/python -m scripts.check_publishers $(ARGS)
