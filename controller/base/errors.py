@@ -288,6 +288,10 @@ class Clue(Enum):
     """A license is objected to only because it is not recognized."""
     MISSING_LICENSE = auto()
     """An `allow` list refuses a package only because the SBOM states no license for it."""
+    NO_LICENSES = auto()
+    """An SBOM passes license rules, but states no license for any package."""
+    OR_READ_AS_AND = auto()
+    """A package is refused only because all its licenses apply, although the generator has joined them with `OR`."""
     MISPLACED_SBOM = auto()
     """A statement of another predicate type holds an SBOM. The value is its format."""
     UNREAD_SBOM_FORMAT = auto()

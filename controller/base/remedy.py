@@ -46,6 +46,12 @@ class Remedy(Enum):
     WRAP_REPORT = auto()
     SCAN_PACKAGES = auto()
     UNWRAP_DOCUMENT = auto()
+    # Licenses. An exemption needs a package URL, so each cause has another step for components without one.
+    ALLOW_OR_EXEMPT = auto()
+    ALLOW_LICENSE = auto()
+    EXEMPT_CHOICE = auto()
+    USE_OTHER_GENERATOR = auto()
+    ALLOW_NOASSERTION = auto()
     # Trusting another signer, which only the owner of a policy may decide
     TRUST_ISSUER = auto()
     TRUST_SUBJECT = auto()

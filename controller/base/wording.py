@@ -4,6 +4,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 _MAX_JOINED: Final = 4
+MAX_WAIVED: Final = 50
+"""How many exempted packages or waived vulnerabilities the note of a pass names."""
 
 
 def counted(count: int, noun: str, plural: str = "") -> str:

@@ -290,9 +290,11 @@ class Kind(Enum):
     )
     EMPTY_SBOM = Definition(
         "its SBOM has no components",
-        Fix.NEW_EVIDENCE,
-        needed="a complete {}",
-        owner_hint="sbom.allowEmpty: true suits a policy for static programs, but also accepts the SBOM of a failed tool",
+        Fix.CORRECTION,  # for an image without packages, the usual command writes the same SBOM again
+        step="check what the SBOM generator has scanned, and correct your pipeline; if the image really has no packages, "
+        "ask the platform team for a policy that accepts an empty SBOM",
+        owner_hint="sbom.allowEmpty: true suits a policy for static programs or images with only data, but also accepts "
+        "the SBOM of a failed tool",
         when_failed=(Trait.NO_COMPONENTS,),
     )
     INCOMPLETE_SBOM = Definition(
@@ -357,6 +359,13 @@ class Kind(Enum):
         denies_content=True,
         when_failed=(Code.LICENSE_DENIED,),
     )
+    LICENSE_OF_CHOICE = Definition(
+        "it contains {items}, whose license is not allowed, because OR is read as AND in Docker Scout's SBOM",
+        Fix.NEW_IMAGE,
+        step=_REMOVE,
+        denies_content=True,
+        when_failed=(Clue.OR_READ_AS_AND,),
+    )
     UNKNOWN_LICENSE = Definition(
         "it contains {items}, whose license is not recognized",
         Fix.NEW_IMAGE,
@@ -370,9 +379,16 @@ class Kind(Enum):
         addition=", and the policy allows only listed licenses",
         step="add the license to the package's metadata or use another SBOM generator, and run your pipeline again; "
         "or ask the platform team to exempt the package",
-        owner_hint="to exempt a package whose license you have reviewed, add it to sbom.licenses.ignore",
         denies_content=True,
         when_failed=(Clue.MISSING_LICENSE,),
+    )
+    NO_LICENSES = Definition(
+        "its SBOM states no license for any package",
+        Fix.CORRECTION,
+        addition=", so the license rules had nothing to check",
+        step="have your SBOM generator collect licenses, and build a new image; if it cannot, tell the platform team",
+        owner_hint="licenses.onUnrecognized: Ignore turns this warning off, also for packages that have a denied license",
+        when_passed=(Clue.NO_LICENSES,),
     )
     TOLERATED_LICENSE = Definition(
         "it contains {items}, whose license Sigward does not recognize",

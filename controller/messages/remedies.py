@@ -79,6 +79,7 @@ _BY_CLUE: Final[Mapping[Clue, str]] = {
 """`{0}` is the value of the clue, and `{need}` is what Sigward needs."""
 
 _CHANGE_CONFIG: Final = "build the image again with {0} that the rule requires"
+_REPLACE_PACKAGES: Final = "replace the affected packages, and run your pipeline again"
 _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     Remedy.SPLIT_WORKLOAD: "split the workload, or ask the platform team whether this limit can be raised",
     Remedy.PIN_STATIC_POD: "name the image by its digest in the manifest on the node",
@@ -127,12 +128,29 @@ _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
         "write the statement with the image as its subject; with BuildKit, name the image (--tag), or add "
         "oci-artifact=true to --output. Then run the pipeline again"
     ),
+    # The usual step would print the command that has made this very report.
+    Remedy.SCAN_PACKAGES: (
+        "check that Trivy scans this image with --scanners vuln; only if the image really has no packages, scan it with "
+        "Grype instead. Then run your pipeline again"
+    ),
+    Remedy.ALLOW_OR_EXEMPT: _REPLACE_PACKAGES + "; or ask the platform team to allow the license or exempt the package",
+    Remedy.ALLOW_LICENSE: _REPLACE_PACKAGES + "; or ask the platform team to allow the license",
+    Remedy.EXEMPT_CHOICE: (
+        _REPLACE_PACKAGES + "; if a package really offers a choice, ask the platform team to add it to licenses.ignore"
+    ),
+    Remedy.USE_OTHER_GENERATOR: (
+        _REPLACE_PACKAGES + "; if a component really offers a choice, use another SBOM generator, because "
+        "licenses.ignore needs a package URL"
+    ),
+    Remedy.ALLOW_NOASSERTION: (
+        "ask the platform team to add NOASSERTION to licenses.allow; or use an SBOM generator that states these licenses, "
+        "and run your pipeline again"
+    ),
 }
 """These replace the usual step. `{0}` is the value of the remedy, and a name in braces is the value of that clue."""
 _OF_PIPELINE: Final[Mapping[Remedy, str]] = {
     Remedy.UPDATE_DATABASE: "update the scanner's database",
     Remedy.WRAP_REPORT: "cosign drops a plain report: put it into scanner.result (Trivy: --format cosign-vuln)",
-    Remedy.SCAN_PACKAGES: "scan with --scanners vuln; only if the image really has no packages, scan it with Grype",
     Remedy.UNWRAP_DOCUMENT: "take the document out of its wrapper",
 }
 """These come before the step that asks for new evidence."""
@@ -155,6 +173,7 @@ _COMMAND_BY_CODE: Final[Mapping[Code, str]] = {
     Code.UNMATCHED: COVER_IMAGE,
     Code.UNAUTHORIZED: "log in to this registry with an account that may pull the image: docker login",
     Code.RATE_LIMITED: "try again later, or log in with an account that has a higher rate limit",
+    Code.EXPRESSION_FAILED: "supply the claims, labels or fields in the form that the rule reads, or correct the rule",
     Code.DEADLINE: "raise --timeout, or check that the registry responds",
     Code.FEED_STALE: "check this AdvisoryFeed, the job that builds it, and that you can pull its image",
     Code.FEED_UNAVAILABLE: "create or correct this feed; with --policy, add its AdvisoryFeed to the policy files",

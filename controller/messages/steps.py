@@ -249,9 +249,11 @@ def _remedy(cause: Cause, *, for_command: bool) -> str:
         owner = f"an administrator of namespace {namespace}" if namespace else "the platform team"
         return f"ask {owner} to correct this policy"
     if cause.kind is Kind.REJECTED_CREDENTIALS and not for_command:
-        if cause.pull_secrets:
-            return "correct this pull secret, and try again in a few seconds"
-        return "correct the pull secret of its ServiceAccount; if there is none, tell the platform team"
+        of_account = "correct the pull secret of its ServiceAccount; if there is none, tell the platform team"
+        return "correct this pull secret, and try again in a few seconds" if cause.pull_secrets else of_account
+    if cause.kind is Kind.MISSING_FIELD and cause.result.kind == "attestation" and for_command:  # it has printed the rule
+        attest = "build a new image, and attest" if stays_failing(cause) else "attest"
+        return f'{attest} a document with the field "{cause.root.value_of(Clue.MISSING_FIELD)}", or correct the rule'
     if cause.fix is Fix.CORRECTION and cause.kind.definition.step:
         return cause.kind.definition.step
     if cause.result.outcome is Outcome.PASS:  # the evidence is accepted, so asking for it again would not help

@@ -207,8 +207,15 @@ async def test_a_cached_pass_ends_with_the_ignore(site: Site, identifier: str) -
     site.attest_sbom(WORM)
     assert await site.result(feed(MALWARE, ignore=ignoring("MAL-2026-2"))) == AFFECTED
     assert await site.result(feed(MALWARE, ignore=ignoring(identifier))) == ALLOWED
+    assert (await site.report()).policies[0].requirements[0].note == "`ignore` of the feed daily waives MAL-2026-1 (ours)"
     site.gate.clock.pass_(60)
     assert await site.result() == AFFECTED
+
+
+@pytest.mark.parametrize(("in_record", "in_sbom"), [("stdlib", "go"), ("go", "go"), ("go", "stdlib")])
+async def test_every_name_of_gos_standard_library_matches(site: Site, in_record: str, in_sbom: str) -> None:
+    site.attest_sbom(DemoComponent(in_sbom, "1.26.8", "golang"))
+    assert await site.result(feed(osv_record("GO-2026-1", "Go", in_record, versions=["1.26.8"]))) == AFFECTED
 
 
 async def test_an_ignore_counts_only_for_its_own_feed(site: Site) -> None:
@@ -350,6 +357,7 @@ async def test_an_exploited_finding_is_ignored_until_the_time(site: Site, place:
     ignore: dict[str, Any] = {"ignore": ignoring("CVE-2026-1")}
     site.attest_scan(scans.trivy_vulnerability(severity="LOW"), **(ignore if place == "policy" else {}))
     assert await site.result(feed(exploited=["CVE-2026-1"], **(ignore if place == "feed" else {}))) == ALLOWED
+    assert (await site.report()).policies[0].requirements[0].note.endswith(" waives CVE-2026-1 (ours)")
     site.gate.clock.pass_(60)
     assert await site.result() == VULNERABLE
 

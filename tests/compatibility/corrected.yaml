@@ -386,3 +386,19 @@
   test: tests/integration/cli/test_rehearsing_deny.py::test_warn_counts_and_announces_exactly_what_deny_refuses
 - reason: For an uncovered image, the commands advised a requirement in a policy that only revokes, which would have admitted all unknown images.
   test: tests/unit/cli/test_command_advice.py::TestUnmatched::test_a_policy_that_only_revokes_changes_no_word
+- reason: A denied license passed if Trivy had replaced the spaces in its name with hyphens.
+  test: tests/attacks/test_license_passes_unseen.py::test_words_that_trivy_joins_with_hyphens_are_denied
+- reason: A denied package passed under the name go for Go's standard library, or with its source package in source or sourcerpm.
+  test: tests/attacks/test_license_passes_unseen.py::test_another_spelling_hides_no_denied_package
+- reason: An advisory for Go's standard library did not match the name go.
+  test: tests/attacks/test_document_judged_by_outdated_feed.py::test_every_name_of_gos_standard_library_matches
+- reason: Docker Scout's list of licenses counted as a choice, so a package under the GPL passed.
+  test: tests/attacks/test_license_passes_unseen.py::test_all_licenses_that_docker_scout_joins_with_or_apply
+- reason: An SBOM without any license passed license rules without a warning. The verdict is Warn instead of Allow.
+  test: tests/attacks/test_license_passes_unseen.py::test_an_sbom_without_any_license_passes_with_a_warning
+- reason: In an SPDX document without relationships, the image counted as a package, and its digest was not compared.
+  test: tests/attacks/test_license_passes_unseen.py::test_an_spdx_document_without_relationships_keeps_its_image
+- reason: licenses.ignore exempted a pre-release of an excluded version, and did not exempt the exact version 0.0.0.
+  test: tests/unit/policy/predicates/test_license_exemptions.py::test_only_a_certain_match_is_exempt
+- reason: find found nothing for an npm scope without its @.
+  test: tests/integration/cli/find/test_whole_image.py::test_an_npm_scope_is_found_without_its_sign

@@ -18,7 +18,7 @@ from controller.base.wording import first_few
 from controller.gate.decision.findings import Findings
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
-from controller.policy.predicates.scans.check import ScanRule, vulnerable_reason, worst_first
+from controller.policy.predicates.scans.check import ScanRule, vulnerable_reason, waiver_note, worst_first
 from controller.policy.predicates.scans.model import ScanFinding
 
 if TYPE_CHECKING:  # every replica imports this module, and only one with a feed needs the reader of its file
@@ -60,7 +60,13 @@ def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Ve
         found = feed.loaded.matches(sbom.listed, feed.max_lookups) if feed.loaded else []
         if isinstance(found, Reason):
             return replace(sbom, problem=replace(found, trait=Trait.VIOLATION))
-        matches += [(match, feed) for match in found if not feed.ignores(match.names, now)]
+        ignored = []
+        for match in found:
+            if feed.ignores(match.names, now):
+                ignored.append((match.id, feed.reason_to_ignore((match.id, *match.aliases), now)))
+            else:
+                matches.append((match, feed))
+        sbom = _noting(sbom, waiver_note(f"`ignore` of the feed {feed.name}", ignored))
     if affected := [_describe(match, feed) for match, feed in matches if match.is_certain and not match.namesake]:
         message, expected = "a package in the image has an advisory", "no affected version"
         problem = Reason(Code.ADVISORY_MATCH, message, expected, first_few(affected), trait=Trait.VIOLATION)
@@ -73,6 +79,10 @@ def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Ve
         doubts.append(f"an advisory names {first_few(namesakes, limit=1)}")
     warnings = (Reason(Code.ADVISORY_UNCERTAIN, doubt) for doubt in doubts)
     return replace(sbom, warnings=(*warnings, *sbom.warnings)) if doubts else sbom
+
+
+def _noting(fact: Verified, note: str) -> Verified:
+    return replace(fact, note=f"{fact.note}; {note}" if fact.note else note) if note else fact
 
 
 def _describe(match: "Match", feed: CompiledFeed) -> str:
@@ -96,12 +106,21 @@ def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, n
         if isinstance(found, Reason):
             return replace(scan, problem=replace(found, trait=Trait.VIOLATION), content=())
         minor_findings += found
+        if feed.ignored:
+            scan = _noting(scan, waiver_note(f"`ignore` of the feed {feed.name}", _ignored_by_feed(feed, found, now)))
     not_ignored = [finding for finding in dict.fromkeys(minor_findings) if rule.ignored_until(finding) <= now]
+    ignored = (finding for finding in minor_findings if rule.ignored_until(finding) > now)
+    scan = _noting(scan, rule.ignored_note(ignored, now))
     counting += filter(None, (_as_exploited(rule, feeds, finding, now) for finding in not_ignored))
     counting.sort(key=worst_first)
     if len(counting) > rule.max_blocking_findings:  # too many for the comparison with OpenVEX
         return replace(scan, problem=vulnerable_reason(counting, rule.expected), content=())
     return replace(scan, content=tuple(counting), in_grace=tuple(in_grace))
+
+
+def _ignored_by_feed(feed: CompiledFeed, exploited: Sequence[ScanFinding], now: float) -> list[tuple[str, str]]:
+    """Return the identifiers of the exploited findings that the feed ignores, each with the reason."""
+    return [(each.id, feed.reason_to_ignore(each.names, now)) for each in exploited if feed.ignores(each.names, now)]
 
 
 def _as_exploited(

@@ -167,7 +167,7 @@ def _select_any(facts: Sequence[Verified]) -> Selection:
         return Selection(failing=tuple(facts), needs_all=False)
     # The pass must be based on an SBOM with components: left alone, an empty SBOM would not outvote a failing SBOM.
     not_empty = tuple(fact for fact in passing if fact.content != EMPTY_SBOM_CONTENT)
-    return Selection(passing=passing[:1], deciding=not_empty[:1], needs_all=False)
+    return Selection(passing=(not_empty or passing)[:1], deciding=not_empty[:1], needs_all=False)
 
 
 def _select_all(facts: Sequence[Verified]) -> Selection:

@@ -7,7 +7,7 @@ The `content` of a fact has the vulnerabilities of a scan, or the statements of 
 it fails. The type `Findings` is not about vulnerabilities: it holds all verified evidence of the image.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from controller.policy.predicates.scans import check as vulnerabilities
     from controller.policy.predicates.scans import vex_explanation, vex_matching
     from controller.policy.predicates.scans.model import ScanFinding
+    from controller.policy.predicates.scans.openvex import VexStatement
 else:
     vex_explanation = on_demand.module("controller.policy.predicates.scans.vex_explanation")
     vex_matching = on_demand.module("controller.policy.predicates.scans.vex_matching")
@@ -120,22 +121,43 @@ class VexStatements:
 
     def apply(self, scan: Verified) -> Verified:
         """Return the scan without suppressed findings. It fails if a finding remains, and warns of one in its grace."""
-        if self._grace and (in_grace := [finding for finding in scan.in_grace if not self._vex.suppresses(finding)]):
+        waived: list[tuple[ScanFinding, Sequence[VexStatement]]] = []
+
+        def remains(finding: "ScanFinding") -> bool:
+            if statements := self._vex.suppressors(finding):
+                waived.append((finding, statements))
+            return not statements
+
+        if self._grace and (in_grace := [finding for finding in scan.in_grace if remains(finding)]):
             scan = replace(scan, warnings=(vulnerabilities.grace_warning(in_grace, self._grace), *scan.warnings))
         if scan.problem is None and (warning := self._dropped_statement_warning((*scan.content, *scan.in_grace))):
             scan = replace(scan, warnings=(warning, *scan.warnings))
-        if scan.problem is not None or not scan.content:
+        if scan.problem is not None or not (scan.content or waived):
             return scan
-        remaining = tuple(finding for finding in scan.content if not self._vex.suppresses(finding))
+        remaining = tuple(finding for finding in scan.content if remains(finding))
         if remaining:
             reason = vulnerabilities.vulnerable_reason(remaining, self._expected)
             if self._unreadable_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
                 remark = f"OpenVEX cannot be read: {self._unreadable_reason.message}"
                 reason = replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)
             return replace(scan, problem=vex_explanation.add_explanation(reason, remaining, self._vex))
-        # The pass is based on the statements, so their warnings are shown, too.
-        warnings = dict.fromkeys(warning for fact in (scan, *self._facts) for warning in fact.warnings)
-        return replace(scan, warnings=tuple(warnings))
+        # If the pass is based on the statements, their warnings are shown, too.
+        facts = (scan, *self._facts) if scan.content else (scan,)
+        warnings = dict.fromkeys(warning for fact in facts for warning in fact.warnings)
+        return replace(
+            scan, warnings=tuple(warnings), note="; ".join(filter(None, (scan.note, *self._waiver_notes(waived))))
+        )
+
+    def _waiver_notes(self, waived: Sequence[tuple["ScanFinding", Sequence["VexStatement"]]]) -> Iterator[str]:
+        """Yield for each signer the vulnerabilities that its statements suppress."""
+        signers = {fact.evidence: f"{fact.authority} ({fact.signer.name})" for fact in self._facts}
+        evidence_by_statement = {id(statement): evidence for statement, evidence in self._statements_with_evidence}
+        by_signer: dict[str, list[tuple[str, str]]] = {}
+        for finding, statements in waived:
+            for statement in statements:
+                by_signer.setdefault(signers[evidence_by_statement[id(statement)]], []).append((finding.id, ""))
+        for signer, names in sorted(by_signer.items()):
+            yield vulnerabilities.waiver_note(f"OpenVEX by {signer}", names)
 
     def _dropped_statement_warning(self, scan_findings: Iterable["ScanFinding"]) -> Reason | None:
         """Warn about findings that only an earlier edition of a document suppresses, and name the edition without them."""

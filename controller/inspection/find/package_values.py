@@ -62,8 +62,8 @@ _ONLY_VERSION: Final = re.compile(r"v?\d+(\.\d+)+")
 _SEVERAL: Final = re.compile(r".+@.*[\s,;|]\S+@")
 _WORD: Final = re.compile(r"[a-z0-9_.-]+")
 _SEPARATORS: Final = re.compile(r"[-_.]+")
-_RENAMED_WORDS: Final = frozenset({"std", "stdlib"})
-"""Names that `canonical_name` replaces by another word."""
+_RENAMED_WORDS: Final = frozenset({"std", *package_urls.GO_STANDARD_LIBRARY})
+"""Names that also match a package with another word as its name."""
 
 
 class PackageValue(Struct, frozen=True, dict=True):
@@ -88,6 +88,8 @@ class PackageValue(Struct, frozen=True, dict=True):
             return self.url_entries
         names = [self.name] if self.name.startswith("@") else [self.name, f"*/{self.name}"]  # `@` starts an npm scope
         urls = [f"pkg:{kind}/{name}" for kind in _KINDS for name in names]
+        if self.name.count("/") == 1 and not self.name.startswith(("@", "*")):
+            urls.append(f"pkg:npm/@{self.name}")
         entries = [_with_versions(url, self.versions) for url in urls if package_urls.parse_purl(url)]
         if not self.versions:  # an entry for Go covers additional major versions, such as `NAME/v5`, only with `@*`
             entries += [_with_versions(entry.text, "*") for entry in entries if entry.kind == "golang"]
@@ -263,7 +265,7 @@ def _with_versions(url: str, versions: str) -> DeniedPackage:
 
 
 def _entries_of_url(text: str) -> tuple[DeniedPackage, ...]:
-    """Return the entry for a package URL. If it does not have its namespace, add an entry for every namespace."""
+    """Return the entry for a package URL. Add a second one if its namespace, or the `@` of its npm scope, is missing."""
     entry = DeniedPackage.parse(text, "--package")
     if entry_mistakes.has_mistaken_type(entry):
         raise _invalid("has an unknown type", f"{entry_mistakes.corrected_name(entry)}, or only the name", text)
@@ -272,7 +274,9 @@ def _entries_of_url(text: str) -> tuple[DeniedPackage, ...]:
     if entry.versions.mistake not in _ACCEPTED_MISTAKES:
         raise _invalid("has unclear versions", f"a range such as @{entry.versions.correction}", text)
     if entry_mistakes.lacks_namespace(entry):
-        return entry, DeniedPackage.parse(entry_mistakes.in_any_namespace(entry), "--package")
+        return entry, DeniedPackage.parse(entry_mistakes.with_prefix(entry, "*/"), "--package")
+    if entry_mistakes.lacks_scope_sign(entry):
+        return entry, DeniedPackage.parse(entry_mistakes.with_prefix(entry, "@"), "--package")
     return (entry,)
 
 

@@ -76,6 +76,7 @@ class QueryAnswer(Struct, frozen=True):
         scanned_at: When the scan or its database was made, whichever is earlier (POSIX seconds), if it says so.
         similar: Packages or images that do not match, but have a similar name.
         title: The name of an SBOM. It tells the SBOM of a build stage from that of the image.
+        unlicensed: In a search for licenses, the number of packages that state none.
     """
 
     hits: tuple[Hit, ...] = ()
@@ -83,6 +84,7 @@ class QueryAnswer(Struct, frozen=True):
     scanned_at: float | None = None
     similar: tuple[str, ...] = ()
     title: str = ""
+    unlicensed: int = 0
 
 
 def inconclusive_reason(why: str) -> Reason:

@@ -13,7 +13,7 @@ from typing import Any, ClassVar, Final
 
 import msgspec
 
-from controller.base.errors import Code, Invalid, Reason, Refused, Trait
+from controller.base.errors import Code, Invalid, Refused, Trait
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.inspection.find import listed
@@ -29,9 +29,7 @@ from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import generators, spdx
 from controller.policy.predicates.sbom.check import SbomRule, components, read_sbom
-from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
-from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
 _DENIAL_CODES: Final = frozenset({Code.PACKAGE_DENIED, Code.LICENSE_DENIED})
@@ -75,12 +73,16 @@ class SbomQuery(PredicateQuery):
         Raises:
             Refused: The reader refuses it.
         """
-        result = rule.read(predicate, context)
         sbom = read_sbom(predicate)
+        licenses = rule.license_evaluation(sbom)
+        result = rule.read_document(sbom, context, licenses)
         problem = result.problem
         hits: tuple[Hit, ...] = ()
         if problem is None:  # the rule passes: there is no hit
-            problem = ONLY_GO_MODULES if generators.is_by_ko(sbom) else self._why_inconclusive(sbom)
+            if generators.is_by_ko(sbom):
+                problem = ONLY_GO_MODULES
+            elif rule.licenses and not licenses.coverage.has_licensed:  # such an SBOM passes every list of denied licenses
+                problem = inconclusive_reason("the SBOM states no license of any package")
         elif problem.trait is Trait.NO_COMPONENTS:
             problem = inconclusive_reason(problem.message)
         else:
@@ -88,9 +90,9 @@ class SbomQuery(PredicateQuery):
             # A denied package or license is a hit. Only a defect of the SBOM remains a problem.
             if hits and problem.code in _DENIAL_CODES:
                 problem = None
-        # The rule leaves a note only if it met licenses that it does not recognize.
-        note = "some licenses are not recognized, and may be the one you look for" if result.note else ""
-        return ReadResult(problem, content=(QueryAnswer(hits, note),), subject_digests=result.subject_digests)
+        note = "some licenses are not recognized, and may be the one you look for" if licenses.unrecognized else ""
+        answer = QueryAnswer(hits, note, unlicensed=licenses.coverage.unlicensed)
+        return ReadResult(problem, content=(answer,), subject_digests=result.subject_digests)
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:  # noqa: ARG002 - for subclasses
         """Return the list `deny` for `--print-policy`. `hit_entries` are the deny entries that matched a component."""
@@ -101,11 +103,7 @@ class SbomQuery(PredicateQuery):
 
     def _candidates(self, rule: SbomRule, sbom: Mapping[str, Any]) -> Iterator[Component]:
         """Return the components that may violate the rule."""
-        return components(sbom, rule.max_components, rule.component_filter())
-
-    def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:  # noqa: ARG002 - for subclasses
-        """Return why an SBOM that passes the rule proves nothing."""
-        return None
+        return components(sbom, rule.max_components, rule.component_filter(rule.license_evaluation(sbom)))
 
     def _similar(self, document: Mapping[str, Any]) -> tuple[str, ...]:  # noqa: ARG002 - for subclasses
         """Return the packages with a similar name, for an SBOM without a hit."""
@@ -221,20 +219,18 @@ class LicenseQuery(SbomQuery):
             ),
         )
 
-    def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:
-        """Return a problem if no package states a license: such an SBOM passes every list of denied licenses."""
-        for component in components(sbom, self._rule.max_components, ComponentFilter.skipping_nothing()):
-            if component.is_package and is_stated(component.licenses):
-                return None
-        return inconclusive_reason("the SBOM states no license of any package")
-
     def _candidates(self, rule: SbomRule, sbom: Mapping[str, Any]) -> Iterator[Component]:
         # SPDX lists files with their licenses apart from the packages. `bomFormat` marks CycloneDX, which does not.
         return chain(super()._candidates(rule, sbom), () if "bomFormat" in sbom else spdx.files(sbom, "the SBOM"))
 
-    def _list_hits(self, rule: SbomRule, sbom: Mapping[str, Any], candidates: Iterable[Component]) -> Iterator[Hit]:  # noqa: ARG002 - inherited
-        evaluation = LicenseEvaluation(rule.licenses)
+    def _list_hits(self, rule: SbomRule, sbom: Mapping[str, Any], candidates: Iterable[Component]) -> Iterator[Hit]:
+        try:
+            evaluation: LicenseEvaluation = rule.license_evaluation(sbom)
+        except Refused:  # the generators of a defective SBOM may be unreadable
+            evaluation = LicenseEvaluation(rule.licenses)
+        remark = "; OR is read as AND in Docker Scout's SBOM" if evaluation.lists.reads_or_as_and else ""
         for component in candidates:
             for license in component.licenses:
                 if denied := evaluation.problem(license):
-                    yield Hit(f"{denied} ({component})")
+                    is_choice = remark and not rule.licenses.problem(license)
+                    yield Hit(f"{denied} ({component}{remark if is_choice else ''})")

@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from controller.policy.predicates.sbom.package_urls import canonical_name, with_slashes
+from controller.policy.predicates.sbom.package_urls import GO_STANDARD_LIBRARY, canonical_name, with_slashes
 
 KINDS: Final[Mapping[str, str]] = {
     "ConanCenter": "conan",
@@ -48,6 +48,8 @@ def folded_name(kind: str, name: str) -> str:
     """Return the name in lower case, and with one spelling for the separators that the ecosystem treats as equal."""
     if kind == "swift":
         return name.lower()  # `canonical_name` would shorten `github.com/vapor/vapor`
+    if kind == "golang" and name.lower() in GO_STANDARD_LIBRARY:
+        return "stdlib"
     return canonical_name(kind, name.replace("_", "-") if kind == "cargo" else name)
 
 

@@ -161,15 +161,16 @@ class LicenseRules(Part):
         default=(),
         max_length=256,
         description=(
-            "The only SPDX licenses that components may have. A component without a license fails. By default all licenses "
-            "are allowed."
+            "The only SPDX licenses that components may have. A component without a license fails, unless the list has "
+            "`NOASSERTION`. By default all licenses are allowed."
         ),
     )
     on_unrecognized: OnFinding | None = Field(
         default=None,
         description=(
             "Effect of a license that Sigward does not recognize, so that `deny` may miss it. By default it is ignored, and "
-            "the result of `deny` contains the number of such licenses."
+            "the result of `deny` contains the number of such licenses. `Ignore` also turns off the warning about an SBOM "
+            "that states no license at all."
         ),
     )
     ignore: Annotated[tuple[IgnoredPackage, ...], Field(max_length=256)] | None = Field(
@@ -194,7 +195,8 @@ class Sbom(Part):
     licenses: LicenseRules = Field(default_factory=LicenseRules, description="Rules for licenses.")
     require_supplier: Flag = Field(default=False, description="Require that every component has a supplier.")
     allow_empty: Flag = Field(
-        default=False, description="Accept an SBOM without components, as tools write it for a single static program."
+        default=False,
+        description="Accept an SBOM without components, as tools write it for a static program or an image with only data.",
     )
     max_age: Age | None = Field(
         default=None,

@@ -11,7 +11,6 @@ every authority that the requirement lists in `of`. From the inside out:
 This module is imported at its first use, so a process without such a requirement never loads the parsers of SBOMs and scans.
 """
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
@@ -36,7 +35,7 @@ from controller.policy.compile.requirements import (
 from controller.policy.predicates import described_image
 from controller.policy.predicates.content_check import ContentAuthority, ContentReader, ContentRule
 from controller.policy.predicates.licenses.check import LicenseLists
-from controller.policy.predicates.licenses.identifiers import parse_list_entry
+from controller.policy.predicates.licenses.identifiers import parse_allowed_entry, parse_list_entry
 from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance import check as provenance
 from controller.policy.predicates.provenance.check import ProvenanceRule
@@ -122,8 +121,8 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
     denied_packages = tuple(
         DeniedPackage.parse(text, f"{field}.packages.deny[{index}]") for index, text in enumerate(rule.packages.deny)
     )
-    allowed_licenses = _parse_licenses(rule.licenses.allow, f"{field}.licenses.allow")
-    denied_licenses = _parse_licenses(rule.licenses.deny, f"{field}.licenses.deny")
+    allowed_licenses = _parse_licenses(rule.licenses.allow, f"{field}.licenses.allow", parse_allowed_entry)
+    denied_licenses = _parse_licenses(rule.licenses.deny, f"{field}.licenses.deny", parse_list_entry)
     license_lists = LicenseLists(allowed_licenses, denied_licenses, rule.licenses.on_unrecognized)
     license_exemptions = tuple(
         parse_exemption(entry.package, f"{field}.licenses.ignore[{index}].package")
@@ -160,8 +159,8 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
     )
 
 
-def _parse_licenses(texts: Sequence[str], field: str) -> tuple[str, ...]:
-    return tuple(name for index, text in enumerate(texts) for name in parse_list_entry(text, f"{field}[{index}]"))
+def _parse_licenses(texts: Sequence[str], field: str, parse: Callable[[str, str], tuple[str, ...]]) -> tuple[str, ...]:
+    return tuple(name for index, text in enumerate(texts) for name in parse(text, f"{field}[{index}]"))
 
 
 def _compile_provenance(rule: requirements.Provenance, context: RequirementContext, field: str) -> CompiledProvenance:
@@ -185,14 +184,14 @@ def _compile_provenance(rule: requirements.Provenance, context: RequirementConte
 def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: RequirementContext) -> CompiledVulnerabilities:
     limits = context.limits
     authority_indexes = context.authority_indexes(rule.of)
-    ignored_until: dict[str, float] = {}
-    for entry in rule.ignore:  # if a vulnerability is listed twice, the later time applies
-        vulnerability_id = entry.id.lower()
-        ignored_until[vulnerability_id] = max(entry.until.timestamp(), ignored_until.get(vulnerability_id, -math.inf))
+    # If a vulnerability is listed twice, the later time applies.
+    ignored = {entry.id.lower(): entry for entry in sorted(rule.ignore, key=lambda entry: entry.until.timestamp())}
     scan_rule = ScanRule(
         fail_on=ScanSeverity[rule.fail_on.name],
         only_fixable=rule.only_fixable,
-        ignored=ignored_until,  # a plain dict, because the rule is pickled for the worker process
+        # These are plain dicts, because the rule is pickled for the worker process.
+        ignored={name: entry.until.timestamp() for name, entry in ignored.items()},
+        reasons={name: entry.reason for name, entry in ignored.items()},
         max_age=rule.max_age,
         max_findings=limits.scan_vulnerabilities,
         max_blocking_findings=limits.vulnerabilities_kept,

@@ -83,6 +83,7 @@ class CompiledFeed(Struct, frozen=True):
         max_age: Seconds from the build time after which the file is stale.
         denies_if_stale: Whether `onStale` is `Deny`.
         ignored: The end of each entry of `ignore` (POSIX seconds), by its identifier in lower case.
+        reasons: The reason of each of these entries.
         max_lookups: The setting `limits.advisoryLookups`. Documents are evaluated on the event loop, so the work is limited.
         loaded: The file; None if none was fetched.
         fetch_failure: Why no file was fetched; None if one was, or if there was no attempt.
@@ -96,6 +97,7 @@ class CompiledFeed(Struct, frozen=True):
     max_age: float = 0.0
     denies_if_stale: bool = False
     ignored: Mapping[str, float] = msgspec.field(default_factory=dict)
+    reasons: Mapping[str, str] = msgspec.field(default_factory=dict)
     max_lookups: int = 0
     loaded: LoadedFeed | None = None
     fetch_failure: Reason | None = None
@@ -119,6 +121,10 @@ class CompiledFeed(Struct, frozen=True):
     def ignores(self, names: Iterable[str], now: float) -> bool:
         """Whether `ignore` has one of the identifiers of an entry, and its time has not expired."""
         return any(now < self.ignored.get(name.lower(), -math.inf) for name in names)
+
+    def reason_to_ignore(self, names: Iterable[str], now: float) -> str:
+        """Return the reason of the entry because of which `ignores` is true."""
+        return next((self.reasons.get(name.lower(), "") for name in names if self.ignores((name,), now)), "")
 
     @property
     def unavailable_reason(self) -> Reason:

@@ -6,7 +6,6 @@ the policy of `signer_snapshot`, and compiles again with `feed_documents` among 
 
 import hashlib
 import json
-import math
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final
@@ -163,9 +162,8 @@ def _compile(document: Document, limits: Limits, roots: Roots) -> tuple[Compiled
     problems.check()
     signer = _signer_policy(document.name, spec, AuthorityContext(Mode.ENFORCE, "", frozenset(), roots, problems, limits))
     problems.check()
-    ignored: dict[str, float] = {}
-    for entry in spec.ignore:  # if an identifier is listed twice, the later time applies
-        ignored[entry.id.lower()] = max(entry.until.timestamp(), ignored.get(entry.id.lower(), -math.inf))
+    # If an identifier is listed twice, the later time applies.
+    ignored = {entry.id.lower(): entry for entry in sorted(spec.ignore, key=lambda entry: entry.until.timestamp())}
     compiled = CompiledFeed(
         document.name,
         image=image,
@@ -173,7 +171,8 @@ def _compile(document: Document, limits: Limits, roots: Roots) -> tuple[Compiled
         trust=signer.authorities[0].verifier.fingerprint,
         max_age=spec.max_age,
         denies_if_stale=spec.on_stale is OnUnavailable.DENY,
-        ignored=ignored,
+        ignored={name: entry.until.timestamp() for name, entry in ignored.items()},
+        reasons={name: entry.reason for name, entry in ignored.items()},
         max_lookups=limits.advisory_lookups,
     )
     return compiled, signer

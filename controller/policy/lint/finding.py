@@ -362,7 +362,8 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "ecosystem-exempted": LintRule(
             _WARNING,
             "the pattern exempts a whole ecosystem from the license rules, including packages that nobody has reviewed",
-            "name each package, or your own scope or group: pkg:npm/@acme/*",
+            "for a distribution, put licenses.deny into a second requirement without this entry; otherwise name each "
+            "package, or your own scope or group: pkg:npm/@acme/*",
         ),
         "denied-package-passes": LintRule(
             _WARNING,

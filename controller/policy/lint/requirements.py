@@ -22,7 +22,7 @@ from controller.policy.lint.patterns import overlap
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.provenance.check import LEVELS
-from controller.policy.predicates.sbom import entry_mistakes, license_exemptions
+from controller.policy.predicates.sbom import entry_mistakes, license_exemptions, source_packages
 from controller.policy.predicates.sbom.packages import DeniedPackage
 from controller.policy.predicates.sbom.version_ranges import RangeMistake
 from controller.policy.quorum import maximum_matching
@@ -157,7 +157,10 @@ def _check_versionless_licenses(policy: LintedPolicy, requirement: Requirement, 
 
 
 def _check_license_exemptions(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
-    """Report entries of `licenses.ignore` that exempt nothing, or every package of a type or distribution."""
+    """Report entries of `licenses.ignore` that exempt nothing, or every package of a type or distribution.
+
+    A distribution has too many packages to name. Its exemption is accepted if another requirement still denies licenses.
+    """
     licenses = requirement.sbom.licenses if requirement.sbom else None
     if licenses is None or not licenses.ignore:
         return
@@ -167,11 +170,22 @@ def _check_license_exemptions(policy: LintedPolicy, requirement: Requirement, fi
         entry_field = f"{field}.sbom.licenses.ignore[{number}].package"
         package = DeniedPackage.parse(entry.package, entry_field)
         if license_exemptions.covers_ecosystem(package):
-            yield policy.finding("ecosystem-exempted", entry_field, entry.package[:MAX_FOUND_LENGTH])
+            if package.kind not in source_packages.KINDS or not _denies_licenses_of(policy, package.kind):
+                yield policy.finding("ecosystem-exempted", entry_field, entry.package[:MAX_FOUND_LENGTH])
         elif package.kind == "golang" and entry_mistakes.lacks_namespace(package):
             continue  # a program's own module needs no host in its name, and often states no license
         elif corrected := entry_mistakes.corrected_name(package):
             yield policy.finding("exemption-without-effect", entry_field, _instead_of(entry.package, corrected))
+
+
+def _denies_licenses_of(policy: LintedPolicy, kind: str) -> bool:
+    """Whether a requirement denies licenses, and exempts no whole distribution with this type of packages."""
+    for requirement in policy.spec.require or ():
+        if requirement.sbom and requirement.sbom.licenses.deny:
+            entries = (DeniedPackage.parse(entry.package, "") for entry in requirement.sbom.licenses.ignore or ())
+            if not any(entry.kind == kind and license_exemptions.covers_ecosystem(entry) for entry in entries):
+                return True
+    return False
 
 
 def _check_denied_packages(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

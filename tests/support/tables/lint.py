@@ -90,8 +90,11 @@ def without(package: str) -> dict[str, Any]:
 
 
 def exempting(package: str, *, has_rules: bool = True) -> dict[str, Any]:
-    rules = {"allow": ["MIT"]} if has_rules else {}
+    rules = {"allow": ["MIT"], "deny": ["AGPL-*"]} if has_rules else {}
     return {"name": "bill", "sbom": {"licenses": {**rules, "ignore": [{"package": package, "reason": "reviewed"}]}}}
+
+
+NO_AGPL = {"name": "never", "sbom": {"licenses": {"deny": ["AGPL-*"]}}}
 
 
 def denying(*licenses: str) -> dict[str, Any]:
@@ -209,6 +212,11 @@ CASES: list[tuple[str, Documents, Documents]] = [
     ("ecosystem-exempted", require(exempting("pkg:npm/*")), require(exempting("pkg:npm/@acme/*"))),
     ("ecosystem-exempted", require(exempting("pkg:maven/*/*@<9")), require(exempting("pkg:maven/*/guava"))),
     ("ecosystem-exempted", require(exempting("pkg:deb/debian/*")), require(exempting("pkg:deb/debian/libssl*"))),
+    ("ecosystem-exempted", require(exempting("pkg:deb/*"), {**exempting("pkg:deb/debian/*"), "name": "never"}),
+     require(exempting("pkg:deb/*"), NO_AGPL)),
+    ("ecosystem-exempted", require(exempting("pkg:npm/*"), NO_AGPL), require(exempting("pkg:apk/*"), NO_AGPL)),
+    ("denied-package-passes", require(without("pkg:npm/acme/widget")), require(without("pkg:npm/@acme/widget"))),
+    ("denied-package-passes", require(without("pkg:golang/net")), require(without("pkg:golang/go"))),
     ("denied-package-passes", require(without("pkg:maven/log4j-core")), require(without("pkg:maven/*/log4j-core"))),
     ("denied-package-passes", require(without("pkg:mvn/org.acme/web")), require(without("pkg:maven/org.acme*"))),
     ("denied-package-passes", require(without("pkg:golang/x/net")), require(without("pkg:golang/stdlib"))),

@@ -28,7 +28,7 @@ LICENSES = [
     ("Commercial License v2", "a pattern with * for other words"),
     ("GPL-2.0-only WITH No-such-exception", "LicenseRef-…"),
     ("(MIT)", "MIT (did you mean it?)"),
-    ("NOASSERTION", "LicenseRef-…"),
+    ("NONE", "LicenseRef-…"),
     ("GPL-3.0-only OR AGPL-3.0-only", "an entry of its own for each license"),
     ("(MIT OR ISC) AND GPL-*", "an entry of its own for each license"),
 ]

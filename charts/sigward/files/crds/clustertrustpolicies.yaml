@@ -1387,7 +1387,8 @@ spec:
                               x-kubernetes-list-type: atomic
                             allow:
                               description: The only SPDX licenses that components may have. A component without a license
-                                fails. By default all licenses are allowed. At most 256 entries.
+                                fails, unless the list has `NOASSERTION`. By default all licenses are allowed. At most 256
+                                entries.
                               type: array
                               maxItems: 256
                               items:
@@ -1398,7 +1399,8 @@ spec:
                               x-kubernetes-list-type: atomic
                             onUnrecognized:
                               description: Effect of a license that Sigward does not recognize, so that `deny` may miss it.
-                                By default it is ignored, and the result of `deny` contains the number of such licenses.
+                                By default it is ignored, and the result of `deny` contains the number of such licenses. `Ignore`
+                                also turns off the warning about an SBOM that states no license at all.
                               type: string
                               enum:
                               - Deny
@@ -1438,7 +1440,8 @@ spec:
                           type: boolean
                           default: false
                         allowEmpty:
-                          description: Accept an SBOM without components, as tools write it for a single static program.
+                          description: Accept an SBOM without components, as tools write it for a static program or an image
+                            with only data.
                           type: boolean
                         maxAge:
                           description: Maximum age of the SBOM, counted from its proven signing time. At most 87600h. By default

@@ -205,12 +205,18 @@ def _notes(answers: Sequence[TargetAnswer]) -> Iterator[str]:
     if count := _count_images(answer for answer in answers if answer.image.relies_on_unverified):
         yield f"{_images_text(count)}: searched only in unverified documents, which everybody with push access can write"
     images_by_note: dict[str, set[Hashable]] = {}
+    unlicensed = Counter[Hashable]()  # an image may have several SBOMs of the same packages, so the largest number counts
     for answer in answers:
         for _, document in answer.image.documents:
             if document.answer.note:
                 images_by_note.setdefault(document.answer.note, set()).add(answer.identity)
+            if document.answer.unlicensed:
+                unlicensed[answer.identity] = max(unlicensed[answer.identity], document.answer.unlicensed)
     for text, images in sorted(images_by_note.items()):
         yield f"{_images_text(len(images))}: {text}"
+    if unlicensed:
+        packages = counted(unlicensed.total(), "package states", "packages state")
+        yield f"{_images_text(len(unlicensed))}: {packages} no license, and may have the one you look for"
     if times := [answer.image.scanned_at for answer in answers if answer.image.scanned_at is not None]:
         oldest = f"the oldest scan is of {format_time(min(times))} (counted from its database, if it states a date)"
         yield f"{oldest}, and knows no vulnerability that was published later"

@@ -18,11 +18,11 @@ from msgspec import Struct
 
 from controller.base.errors import Clue, Code, Reason
 from controller.base.structs import replace
-from controller.base.wording import first_few
+from controller.base.wording import MAX_WAIVED, first_few
 from controller.policy.api.field_types import OnFinding
 from controller.policy.predicates.licenses.enumerations import split_into_names
 from controller.policy.predicates.licenses.expression import MAX_EXPRESSION_LENGTH, NoExpressionError, is_satisfied
-from controller.policy.predicates.licenses.identifiers import is_known
+from controller.policy.predicates.licenses.identifiers import NOASSERTION, is_known
 from controller.policy.predicates.licenses.list_matching import (
     covers,
     covers_family,
@@ -33,14 +33,13 @@ from controller.policy.predicates.licenses.list_matching import (
     fedora_name,
 )
 from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
-from controller.policy.predicates.licenses.stated import NO_LICENSE_VALUES, License, StatedLicense, is_exact
+from controller.policy.predicates.licenses.stated import NO_LICENSE_VALUES, License, StatedLicense, is_exact, is_stated
 from controller.policy.predicates.licenses.texts import licenses_in_text
 from controller.policy.predicates.patterns import matches_wildcard
 
 ONLY_RECOGNIZED: Final = "only recognized licenses"
 NO_LICENSE: Final = "no license"
 """The problem of a component that states no license."""
-_MAX_EXEMPTED_NAMES: Final = 50
 _IDENTIFIER: Final = re.compile(r"[A-Za-z0-9.-]+\+?(:[A-Za-z0-9.-]+)?", re.ASCII)
 _IDENTIFIER_ENTRY: Final = re.compile(r"[a-z0-9.*+:-]+")
 """An entry of a list (in lower case) that can only mean identifiers."""
@@ -58,14 +57,16 @@ class LicenseLists(Struct, frozen=True):
     """The license lists of a policy, with entries as `parse_list_entry` returns them. `*` stands for any part of a name.
 
     Args:
-        allow: The only allowed licenses; empty if the policy does not restrict them.
+        allow: The only allowed licenses; empty if the policy does not restrict them. It may have the entry `NOASSERTION`.
         deny: The denied licenses.
         unrecognized: The policy's action for a stated license that is not recognized; None if the policy does not set it.
+        reads_or_as_and: Whether all licenses of `A OR B` must be accepted. It depends on the document's generator.
     """
 
     allow: tuple[str, ...] = ()
     deny: tuple[str, ...] = ()
     unrecognized: OnFinding | None = None
+    reads_or_as_and: bool = False
 
     def __bool__(self) -> bool:
         return bool(self.allow or self.deny or self.unrecognized)
@@ -84,6 +85,11 @@ class LicenseLists(Struct, frozen=True):
     def _denies_unrecognized(self) -> bool:
         return self.unrecognized is OnFinding.DENY
 
+    @property
+    def only_deny(self) -> "LicenseLists":
+        """The lists without `allow` and `unrecognized`."""
+        return LicenseLists(deny=self.deny, reads_or_as_and=self.reads_or_as_and)
+
     def problem(self, license: License) -> str:
         """Return the license that is not accepted; empty if there is no problem.
 
@@ -100,7 +106,7 @@ class LicenseLists(Struct, frozen=True):
 
     def _deny_problem(self, license: License) -> str:
         """Return the problem of a license if only the `deny` list is applied."""
-        return LicenseLists(deny=self.deny).problem(license)
+        return self.only_deny.problem(license)
 
     def _inexact_name_problem(self, license: StatedLicense) -> str:
         """Return the problem of a license with a name such as `BSD License`. Its address and text are evaluated, too.
@@ -156,7 +162,8 @@ class LicenseLists(Struct, frozen=True):
                 problems.append(problem)
             return bool(problem)
 
-        return "" if is_satisfied(expression, is_accepted, is_denied, references) else problems[0]
+        satisfied = is_satisfied(expression, is_accepted, is_denied, references, reads_or_as_and=self.reads_or_as_and)
+        return "" if satisfied else problems[0]
 
     def _operand_denial(self, license: str, references: Mapping[str, StatedLicense]) -> str:
         """Return the problem if a single license of an expression, or the license that it refers to, is denied."""
@@ -295,7 +302,7 @@ class LicenseEvaluation:
         """The exempted components, and the number of unrecognized licenses if the policy has no setting for them."""
         notes = []
         if self.exempted:
-            notes.append(f"`licenses.ignore` exempts {first_few(self.exempted, _MAX_EXEMPTED_NAMES)}")
+            notes.append(f"`licenses.ignore` exempts {first_few(self.exempted, MAX_WAIVED)}")
         if self.unrecognized and not self.lists.unrecognized:
             pronoun = "it" if len(self.unrecognized) == 1 else "them"
             notes.append(f"{self._unrecognized_summary}: `licenses.deny` may not cover {pronoun}")
@@ -327,6 +334,9 @@ class _LicenseResult(NamedTuple):
 
 
 def _evaluate(lists: LicenseLists, license: License) -> _LicenseResult:
+    # `NOASSERTION` stands only for a whole value, and not for an operand or for what a `LicenseRef-…` refers to.
+    if NOASSERTION in lists.allow and not is_stated((license,)):
+        return _LicenseResult()
     if problem := lists.problem(license):
         return _LicenseResult(problem=problem)
     if not _reports_unrecognized(lists):

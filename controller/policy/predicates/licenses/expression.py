@@ -25,7 +25,12 @@ def is_identifier(word: str) -> bool:
 
 
 def is_satisfied(
-    text: str, is_accepted: Callable[[str], bool], is_denied: Callable[[str], bool], references: Collection[str] = ()
+    text: str,
+    is_accepted: Callable[[str], bool],
+    is_denied: Callable[[str], bool],
+    references: Collection[str] = (),
+    *,
+    reads_or_as_and: bool = False,
 ) -> bool:
     """Whether the licenses of an expression are accepted: of `A OR B` at least A or B, of `A AND B` both.
 
@@ -35,11 +40,12 @@ def is_satisfied(
         is_denied: Whether a license is denied. It is called for `A WITH B`, which fails if `A` or `A WITH B` is denied.
         references: Names (in lower case) that stand for licenses which the caller knows, such as `licenseref-acme` or
             `license#1`. They count as identifiers whatever their form, and are passed to the callbacks as written.
+        reads_or_as_and: Whether `A OR B` needs both, too.
 
     Raises:
         NoExpressionError: The text is not an expression.
     """
-    return _Reader(text, is_accepted, is_denied, references).read()
+    return _Reader(text, is_accepted, is_denied, references, all if reads_or_as_and else any).read()
 
 
 def licenses_in_expression(text: str) -> list[str]:
@@ -63,7 +69,12 @@ class _Reader:
     """A recursive descent parser. Every `_read_…` method returns whether the part that it has read is satisfied."""
 
     def __init__(
-        self, text: str, is_accepted: Callable[[str], bool], is_denied: Callable[[str], bool], references: Collection[str]
+        self,
+        text: str,
+        is_accepted: Callable[[str], bool],
+        is_denied: Callable[[str], bool],
+        references: Collection[str],
+        combine_choices: Callable[[list[bool]], bool],
     ) -> None:
         if len(text) > MAX_EXPRESSION_LENGTH:
             raise NoExpressionError
@@ -72,6 +83,7 @@ class _Reader:
         self._next_word = next(self._tokens, "")
         self._is_accepted = is_accepted
         self._is_denied = is_denied
+        self._combine_choices = combine_choices
         self._depth = 0
 
     def read(self) -> bool:
@@ -89,7 +101,7 @@ class _Reader:
         while self._next_word.upper() == "OR":
             self._advance()
             results.append(self._read_and())
-        return any(results)
+        return self._combine_choices(results)
 
     def _read_and(self) -> bool:
         results = [self._read_operand()]

@@ -10,6 +10,8 @@ from packaging.licenses import InvalidLicenseExpression, canonicalize_license_ex
 from controller.base.errors import Code, Invalid
 from controller.policy.predicates.patterns import matches_wildcard
 
+NOASSERTION: Final = "NOASSERTION"
+"""The entry of `allow` for components without a license. Names are compared in lower case, so it matches none of them."""
 _DEPRECATED_GNU: Final = re.compile(r"((?:a|l)?gpl-[0-9.]+|gfdl-[0-9.]+)(\+?)(?= with |$)")
 """Identifiers that SPDX's license list 3.0 deprecated: `GPL-3.0` is `GPL-3.0-only`, and `GPL-3.0+` is `GPL-3.0-or-later`."""
 _SHORT_NAME: Final = re.compile(r"(a|l)?gpl[-_ ]?v?([1-3])(?:\.([01]))?(\+?)", re.IGNORECASE | re.ASCII)
@@ -78,6 +80,11 @@ def is_exception(name: str) -> bool:
     return is_known(f"mit with {name.lower()}")
 
 
+def parse_allowed_entry(text: str, field: str) -> tuple[str, ...]:
+    """Read an entry of `allow`: `NOASSERTION`, or what `parse_list_entry` accepts."""
+    return (NOASSERTION,) if text.strip().upper() == NOASSERTION else parse_list_entry(text, field)
+
+
 def parse_list_entry(text: str, field: str) -> tuple[str, ...]:
     """Read an entry of a policy's license list, and return the names or patterns that it stands for, in lower case.
 
@@ -118,6 +125,8 @@ def is_known(words: str) -> bool:
 
 def _suggestion(words: str) -> str:
     """Return the `expected` text of the error for an unknown identifier: a similar common one, or the permitted forms."""
+    if words.upper() == NOASSERTION:
+        return f"a license, because only licenses.allow accepts {NOASSERTION}"
     common_identifiers = {identifier.lower(): identifier for identifier in _COMMON}
     similar = difflib.get_close_matches(words.replace(" ", "-"), common_identifiers, n=1, cutoff=0.7)
     if similar:

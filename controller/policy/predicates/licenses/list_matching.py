@@ -6,12 +6,19 @@ functions add looser comparisons, because a hint at a denied license is enough t
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Final
 
 from controller.policy.predicates.licenses.enumerations import identifiers_in_parts
-from controller.policy.predicates.licenses.expression import WITH
-from controller.policy.predicates.licenses.identifiers import current_form, expand_short_name, expand_short_names_in
+from controller.policy.predicates.licenses.expression import WITH, is_identifier
+from controller.policy.predicates.licenses.identifiers import (
+    current_form,
+    expand_short_name,
+    expand_short_names_in,
+    is_known,
+)
 from controller.policy.predicates.licenses.names import identifier_of, mentioned_identifiers, possible_identifiers
+from controller.policy.predicates.licenses.spdx_list import IDENTIFIERS
 from controller.policy.predicates.licenses.texts import LicenseGroup
 from controller.policy.predicates.patterns import matches_wildcard
 
@@ -19,6 +26,10 @@ _WORD: Final = re.compile(r"[A-Za-z0-9.-]+\+?")
 _OR_LATER: Final = re.compile(r"-or-later$", re.IGNORECASE)
 _REFERENCE: Final = re.compile(r"licenseref-(?P<fedora>callaway-)?(?P<name>.+?)-*", re.IGNORECASE)
 """A `LicenseRef-NAME`. Fedora writes its former short names as `LicenseRef-Callaway-NAME`."""
+_LESSER_GPL: Final = re.compile(r"(?<![a-z])(?:lesser|library)-+gpl", re.IGNORECASE)
+_MAX_CACHED_LENGTH: Final = 200
+_MAX_PARTS_OF_IDENTIFIER: Final = 6
+"""How many neighboring words are tried as an identifier. `CC-BY-NC-SA-3.0-IGO` has six."""
 
 
 def covers(entries: tuple[str, ...], license: str) -> bool:
@@ -59,18 +70,66 @@ def denies_by_name(entries: tuple[str, ...], license: str) -> bool:
 
 
 def denies(entries: tuple[str, ...], license: str) -> bool:
-    """Whether the entries deny the license by its name, or deny the license that the name most likely means."""
+    """Whether the entries deny the license by its name, by its likely meaning, or by the words between its hyphens."""
+    return bool(entries) and (_denies_name(entries, license) or _denies_joined_words(entries, license))
+
+
+def _denies_name(entries: tuple[str, ...], license: str) -> bool:
+    is_short = len(license) <= _MAX_CACHED_LENGTH
+    return _denies_meaning_cached(entries, license) if is_short else _denies_meaning(entries, license)
+
+
+def _denies_meaning(entries: tuple[str, ...], license: str) -> bool:
     if denies_by_name(entries, license):
         return True
-    without_exception = license.partition(f" {WITH} ")[0]
-    bare_name = without_exception.rpartition(":")[2]
+    bare_name = _bare_name(license)
     # If a name without a version fits exactly one SPDX identifier, compare that identifier.
     candidates = possible_identifiers(bare_name)
     if len(candidates) == 1 and covers(entries, candidates[0]):
         return True
     # `LicenseRef-GPL-3.0` is taken for `GPL-3.0`.
     reference = _REFERENCE.fullmatch(bare_name)
-    return reference is not None and denies(entries, reference["name"])
+    return reference is not None and _denies_name(entries, reference["name"])
+
+
+_denies_meaning_cached: Final = lru_cache(maxsize=4096)(_denies_meaning)  # a distribution's packages repeat their names
+
+
+def _bare_name(license: str) -> str:
+    """Return a license without `WITH exception`, and without a prefix `DocumentRef-…:`."""
+    return license.partition(f" {WITH} ")[0].rpartition(":")[2]
+
+
+def _denies_joined_words(entries: tuple[str, ...], license: str) -> bool:
+    """Whether the entries deny an unknown identifier if its hyphens are spaces."""
+    name = _bare_name(license)
+    if reference := _REFERENCE.fullmatch(name):
+        name = reference["name"]
+    if "-" not in name or not is_identifier(name):
+        return False
+    names = _names_in_words_cached(name) if len(name) <= _MAX_CACHED_LENGTH else _names_in_words(name)
+    return any(_denies_name(entries, each) for each in names)
+
+
+def _names_in_words(name: str) -> tuple[str, ...]:
+    """Return the licenses that the words between the hyphens of an identifier may name; none if the identifier is known.
+
+    Trivy replaces the spaces in a name that it does not know: `Dual-Licensed---GNU-AFFERO-GPL-3.0`. The words may include an
+    identifier, which keeps its hyphens.
+    """
+    if identifier_of(name) or is_known(name.rstrip("+")):
+        return ()
+    parts = _LESSER_GPL.sub("LGPL", name).split("-")
+    words = []
+    while parts:
+        runs = range(min(len(parts), _MAX_PARTS_OF_IDENTIFIER), 1, -1)
+        length = next((length for length in runs if "-".join(parts[:length]).lower() in IDENTIFIERS), 1)
+        words.append("-".join(parts[:length]))
+        del parts[:length]
+    return tuple(dict.fromkeys(_candidate_names(" ".join(filter(None, words)))))
+
+
+_names_in_words_cached: Final = lru_cache(maxsize=1024)(_names_in_words)
 
 
 def denies_group(entries: tuple[str, ...], group: LicenseGroup) -> bool:

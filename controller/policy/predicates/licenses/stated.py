@@ -88,6 +88,16 @@ License = str | StatedLicense
 """An expression, identifier or name, or a license with more details."""
 
 
+def name_of(license: License) -> str:
+    """Return the expression, identifier or name of a license."""
+    return license if isinstance(license, str) else license.name
+
+
+def is_stated(licenses: Iterable[License]) -> bool:
+    """Whether there is a real license, and not only `NOASSERTION` or a similar value."""
+    return any(name_of(license).lower() not in NO_LICENSE_VALUES for license in licenses)
+
+
 def is_exact(name: str) -> bool:
     """Whether it is certain which licenses a name or expression means.
 

@@ -16,6 +16,7 @@ from msgspec.structs import FieldInfo, fields
 
 from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.policy.api.field_types import OnFinding
@@ -29,7 +30,8 @@ from controller.policy.predicates.sbom import cyclonedx, generators, package_url
 from controller.policy.predicates.sbom.component_table import ComponentFilter, PackageRows
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.image_lists import lists_only_images
-from controller.policy.predicates.sbom.license_exemptions import is_exempt
+from controller.policy.predicates.sbom.license_coverage import NO_LICENSES, LicenseCoverage
+from controller.policy.predicates.sbom.license_exemptions import can_be_exempted, is_exempt
 from controller.policy.predicates.sbom.package_lists import LISTED_KINDS, PackageList
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
@@ -52,6 +54,14 @@ _FIELDS_IN_FILTER: Final = frozenset(
     {"denied", "licenses", "requires_supplier", "max_components", "allow_empty", "lists_packages", "license_exemptions"}
 )
 """The fields of `SbomRule` that `ComponentFilter` takes into account. If a policy sets another field, nothing is skipped."""
+
+
+class SbomLicenses(LicenseEvaluation):
+    """The evaluation of the licenses of an SBOM, and its `coverage`: the packages with and without a license."""
+
+    def __init__(self, lists: LicenseLists, exemptions: Sequence[DeniedPackage]) -> None:
+        super().__init__(lists)
+        self.coverage = LicenseCoverage(exemptions)
 
 
 class SbomRule(Fingerprinted, frozen=True):
@@ -83,8 +93,18 @@ class SbomRule(Fingerprinted, frozen=True):
             Refused: `Malformed`, `Ambiguous`, `LimitExceeded`.
         """
         sbom = read_sbom(predicate)
+        return self.read_document(sbom, context, self.license_evaluation(sbom))
+
+    def license_evaluation(self, sbom: Mapping[str, Any]) -> SbomLicenses:
+        """Return a new evaluation, which reads the licenses as the document's generator means them."""
+        lists = self.licenses
+        if lists and generators.joins_licenses_with_or(sbom):
+            lists = replace(lists, reads_or_as_and=True)
+        return SbomLicenses(lists, self.license_exemptions)
+
+    def read_document(self, sbom: Mapping[str, Any], context: ReadContext, evaluation: SbomLicenses) -> ReadResult:
+        """Do the same as `read` for a result of `read_sbom`. `evaluation` then tells what was seen of its licenses."""
         _check_format(sbom, context.predicate_type)
-        evaluation = LicenseEvaluation(self.licenses)
         rows = PackageRows() if self.lists_packages else None
         # The SBOM of a multi-platform image may list only the images of its platforms, and no software. The problem
         # `_LISTS_ONLY_IMAGES` counts as a missing SBOM, not as a failing one. An SBOM with a denied image fails below.
@@ -103,6 +123,8 @@ class SbomRule(Fingerprinted, frozen=True):
         digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)
         listed = PackageList.of_rows(rows, sbom).data if rows else b""
         warnings = tuple(each if problem else self._with_packages(each, sbom) for each in evaluation.warnings)
+        if not problem and evaluation.coverage.has_only_unlicensed and self.licenses.unrecognized is not OnFinding.IGNORE:
+            warnings = (NO_LICENSES, *warnings)
         if rows and not problem and not is_empty and not (listed and self._has_comparable_package(sbom)):
             warnings = (_NOTHING_COMPARED, *warnings)
         return ReadResult(
@@ -110,7 +132,7 @@ class SbomRule(Fingerprinted, frozen=True):
             content=content,
             subject_digests=digests,
             warnings=warnings,
-            note=evaluation.note,
+            note="; ".join(filter(None, (evaluation.note, evaluation.coverage.note))),
             listed=listed,
         )
 
@@ -120,22 +142,20 @@ class SbomRule(Fingerprinted, frozen=True):
         Raises:
             Refused: For the reasons that `read` lists.
         """
-        return self._first_violation(read_sbom(predicate), LicenseEvaluation(self.licenses), allow_empty=self.allow_empty)
+        sbom = read_sbom(predicate)
+        return self._first_violation(sbom, self.license_evaluation(sbom), allow_empty=self.allow_empty)
 
-    def component_filter(
-        self, evaluation: LicenseEvaluation | None = None, rows: PackageRows | None = None
-    ) -> ComponentFilter:
+    def component_filter(self, evaluation: SbomLicenses, rows: PackageRows | None = None) -> ComponentFilter:
         """Return a filter that skips the components that certainly meet these rules."""
         further_fields = _fields_outside_filter(type(self))
         if any(getattr(self, field.name) != field.default for field in further_fields):
             return ComponentFilter.skipping_nothing()
-        license_evaluation = evaluation or LicenseEvaluation(self.licenses)
 
         def accepts_licenses(licenses: Sequence[License]) -> bool:
             if self.license_exemptions:  # only reading a component shows whether its unrecognized license is reported
-                return _are_flawless(licenses, license_evaluation)
+                return _are_flawless(licenses, evaluation)
             # With `map`, a stray StopIteration would end the loop and accept the licenses.
-            return not any(license_evaluation.problem(license) for license in licenses or _WITHOUT_LICENSE)
+            return not any(evaluation.problem(license) for license in licenses or _WITHOUT_LICENSE)
 
         return ComponentFilter(
             denied=DeniedPackages(self.denied) if self.denied else None,
@@ -143,6 +163,7 @@ class SbomRule(Fingerprinted, frozen=True):
             is_supplier=_is_supplier if self.requires_supplier else None,
             max_components=self.max_components,
             rows=rows,
+            coverage=evaluation.coverage if self.licenses else None,
         )
 
     def _has_comparable_package(self, sbom: Mapping[str, Any]) -> bool:
@@ -160,7 +181,7 @@ class SbomRule(Fingerprinted, frozen=True):
         return self._denied_package_problem(components(sbom, self.max_components, no_filter), sbom) is None
 
     def _first_violation(
-        self, sbom: Mapping[str, Any], evaluation: LicenseEvaluation, *, allow_empty: bool, rows: PackageRows | None = None
+        self, sbom: Mapping[str, Any], evaluation: SbomLicenses, *, allow_empty: bool, rows: PackageRows | None = None
     ) -> Reason | None:
         """Return the first violation: an incomplete document, a denied package, a license, a missing supplier."""
         component_filter = self.component_filter(evaluation, rows)
@@ -179,6 +200,8 @@ class SbomRule(Fingerprinted, frozen=True):
         packages_needing_license = [package for package in packages if not package.is_system_or_layer]
         if not packages_needing_license and not has_skipped_package:
             packages_needing_license = packages
+        if self.licenses:
+            evaluation.coverage.add_packages(packages_needing_license)
         violation = self._component_problem(sbom, candidates, packages_needing_license, evaluation)
         if violation is None:
             return defect or self._unreadable_purl_problem(candidates)
@@ -259,7 +282,7 @@ class SbomRule(Fingerprinted, frozen=True):
     def _with_packages(self, warning: Reason, sbom: Mapping[str, Any]) -> Reason:
         """Add to the warning about unrecognized licenses the packages that `onUnrecognized: Deny` would refuse."""
         strict = replace(self, licenses=replace(self.licenses, unrecognized=OnFinding.DENY))
-        refusal = strict._first_violation(sbom, LicenseEvaluation(strict.licenses), allow_empty=True)  # noqa: SLF001 - a copy
+        refusal = strict._first_violation(sbom, strict.license_evaluation(sbom), allow_empty=True)  # noqa: SLF001 - a copy
         return replace(warning, items=refusal.items, item_count=refusal.item_count) if refusal else warning
 
     def _without_exempted(self, candidates: Sequence[Component], evaluation: LicenseEvaluation) -> Sequence[Component]:
@@ -279,32 +302,32 @@ class SbomRule(Fingerprinted, frozen=True):
             return None
         found = first_few([f"{NO_LICENSE} ({package})" for package in unlicensed])
         reason = Reason(Code.LICENSE_DENIED, f"{_LABEL} states no license for a package", str(self.licenses), found)
-        return reason.listing(map(_name_and_version, unlicensed)).noting(Clue.MISSING_LICENSE)
+        reason = reason.listing(map(_name_and_version, unlicensed)).noting(Clue.MISSING_LICENSE)
+        return reason if all(map(can_be_exempted, unlicensed)) else reason.noting(Remedy.ALLOW_NOASSERTION)
 
     def _license_problem(self, candidates: Iterable[Component], evaluation: LicenseEvaluation) -> Reason | None:
         """Find components with a license that `evaluation` does not accept."""
         descriptions: list[str] = []
         items: list[str] = []
-        licenses_of_refused_components: list[License] = []
+        refused: list[Component] = []
         for component in candidates:
-            licenses = component.licenses or _WITHOUT_LICENSE
-            for license in licenses:
+            for license in component.licenses or _WITHOUT_LICENSE:
                 if problem := evaluation.problem(license):
                     descriptions.append(f"{problem} ({component})")
                     items.append(f"{_name_and_version(component)} ({problem})")
-                    licenses_of_refused_components += licenses
+                    refused.append(component)
                     break
         if not descriptions:
             return None
         found = first_few(descriptions)
         # The message differs if the policy's `onUnrecognized` is the only cause. So evaluate again without that setting.
-        lists_only = LicenseEvaluation(replace(self.licenses, unrecognized=None))
-        if any(lists_only.problem(license) for license in licenses_of_refused_components):
-            return Reason(Code.LICENSE_DENIED, "a license in the image is not accepted", str(self.licenses), found).listing(
-                items
-            )
-        reason = Reason(Code.LICENSE_DENIED, "a license in the image is not recognized", ONLY_RECOGNIZED, found)
-        return reason.listing(items).noting(Clue.UNRECOGNIZED_LICENSE)
+        lists = evaluation.lists
+        if _refused_under(replace(lists, unrecognized=None), refused):
+            reason = Reason(Code.LICENSE_DENIED, "a license in the image is not accepted", str(self.licenses), found)
+        else:
+            reason = Reason(Code.LICENSE_DENIED, "a license in the image is not recognized", ONLY_RECOGNIZED, found)
+            reason = reason.noting(Clue.UNRECOGNIZED_LICENSE)
+        return _with_way_out(reason.listing(items), lists, refused)
 
     def _non_package_license_problem(
         self, candidates: Iterable[Component], sbom: Mapping[str, Any], evaluation: LicenseEvaluation
@@ -320,7 +343,7 @@ class SbomRule(Fingerprinted, frozen=True):
         non_packages = [component for component in (*candidates, *files) if not component.is_package and component.licenses]
         if len(non_packages) > self.max_components:
             raise _over_limit(self.max_components)
-        deny_only = LicenseEvaluation(LicenseLists(deny=self.licenses.deny))
+        deny_only = LicenseEvaluation(evaluation.lists.only_deny)
         checked = self._without_exempted(non_packages, deny_only)
         evaluation.exempted += deny_only.exempted
         return self._license_problem(checked, deny_only)
@@ -339,6 +362,23 @@ class SbomRule(Fingerprinted, frozen=True):
 
 def _are_flawless(licenses: Sequence[License], evaluation: LicenseEvaluation) -> bool:
     return all(evaluation.is_flawless(license) for license in licenses or _WITHOUT_LICENSE)
+
+
+def _refused_under(lists: LicenseLists, candidates: Iterable[Component]) -> list[Component]:
+    evaluation = LicenseEvaluation(lists)
+    return [each for each in candidates if any(evaluation.problem(license) for license in each.licenses or _WITHOUT_LICENSE)]
+
+
+def _with_way_out(reason: Reason, lists: LicenseLists, refused: Sequence[Component]) -> Reason:
+    """Note what the policy's owner could change for these components. An exemption is only proposed if it can be written."""
+    are_exemptible = all(map(can_be_exempted, refused))
+    if lists.reads_or_as_and and len(_refused_under(replace(lists, reads_or_as_and=False), refused)) < len(refused):
+        reason = replace(reason, message=f"{reason.message} (OR is read as AND in Docker Scout's SBOM)", clues=())
+        reason = reason.noting(Clue.OR_READ_AS_AND)
+        return reason.noting(Remedy.EXEMPT_CHOICE if are_exemptible else Remedy.USE_OTHER_GENERATOR)
+    if lists.allow and not reason.has(Clue.UNRECOGNIZED_LICENSE) and not _refused_under(lists.only_deny, refused):
+        return reason.noting(Remedy.ALLOW_OR_EXEMPT if are_exemptible else Remedy.ALLOW_LICENSE)
+    return reason
 
 
 def _only_lacks_license(package: Component, evaluation: LicenseEvaluation) -> bool:

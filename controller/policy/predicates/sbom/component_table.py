@@ -12,6 +12,7 @@ To *read* a component is to parse it and check it against every rule. A *positio
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import filterfalse
 from operator import itemgetter
 from typing import Any, Final
 
@@ -20,8 +21,9 @@ from msgspec import Struct
 
 from controller.base.errors import Refused
 from controller.policy.predicates.fields import text
-from controller.policy.predicates.licenses.stated import License
+from controller.policy.predicates.licenses.stated import License, is_stated
 from controller.policy.predicates.sbom.components import Component
+from controller.policy.predicates.sbom.license_coverage import LicenseCoverage
 from controller.policy.predicates.sbom.packages import DeniedPackages
 
 _MAX_ROWS: Final = 4096
@@ -154,6 +156,7 @@ class ComponentFilter:
         max_components: The limit for the document. From this number on, nothing is skipped, so that the caller can count
             the remaining components and refuse a document that has too many.
         rows: Gets the columns of every table, so that the skipped components are listed, too.
+        coverage: Counts the skipped packages with and without a license.
 
     Attributes:
         has_skipped_package: Whether any skipped component is a package (and not, for example, a file). It tells the
@@ -168,8 +171,11 @@ class ComponentFilter:
         is_supplier: Callable[[str], bool] | None,
         max_components: int,
         rows: PackageRows | None = None,
+        *,
+        coverage: LicenseCoverage | None = None,
     ) -> None:
         self._rows = rows
+        self._coverage = coverage
         self._denied = denied
         self._accepts_licenses = accepts_licenses
         self._is_supplier = is_supplier
@@ -193,18 +199,25 @@ class ComponentFilter:
                 yield from batch
                 continue
             columns = build_columns(table)
-            positions_to_read = self._positions_to_read(columns)
+            with_refused_license, unlicensed = self._positions_by_licenses(columns)
+            positions_to_read = self._positions_to_read(columns) | with_refused_license
             if self._rows is not None:
                 self._rows.add_skipped(table, columns, positions_to_read)
             self.skipped += len(batch) - len(positions_to_read)
-            skipped_package_count = len(batch) - len(positions_to_read | columns.non_packages)
-            if skipped_package_count > 0:
+            others = positions_to_read | columns.non_packages  # all but the skipped packages
+            if len(others) < len(batch):
                 self.has_skipped_package = True
+            if self._coverage is not None:
+                unlicensed -= others
+                licensed = filterfalse((others | unlicensed).__contains__, range(len(batch)))
+                self._coverage.add_skipped(
+                    columns.names, columns.versions, columns.purls, unlicensed=unlicensed, licensed=licensed
+                )
             for position in sorted(positions_to_read):
                 yield batch[position]
 
     def _positions_to_read(self, columns: Columns) -> set[int]:
-        """Return the positions of the components that may violate a rule."""
+        """Return the positions of the components that may violate a rule other than those for licenses."""
         positions = set(columns.must_read)
         # A package without a name is an error.
         if "" in columns.names:
@@ -223,22 +236,25 @@ class ComponentFilter:
             suppliers = columns.read_suppliers()
             refused_suppliers = {name for name in set(suppliers) if not self._is_supplier(name)}
             positions |= _positions_of(suppliers, refused_suppliers)
-        return positions | self._positions_with_refused_licenses(columns)
+        return positions
 
-    def _positions_with_refused_licenses(self, columns: Columns) -> set[int]:
+    def _positions_by_licenses(self, columns: Columns) -> tuple[set[int], set[int]]:
+        """Return the positions of the components with a refused license, and of those that pass without one."""
         # Check each distinct value only once. The values are lists and objects, which cannot be hashed, so their JSON is
         # the key. The split leaves an empty last line, hence `strict=False`.
         json_lines = _JSON_ENCODER.encode_lines(columns.licenses).split(b"\n")
         licenses_by_json = dict(zip(json_lines, columns.licenses, strict=False))
-        refused_lines = set()
-        for line, licenses in licenses_by_json.items():
+        refused_lines, unlicensed_lines = set(), set()
+        for line, value in licenses_by_json.items():
             try:
-                is_accepted = self._accepts_licenses(columns.read_licenses(licenses))
+                licenses = columns.read_licenses(value)
+                if not self._accepts_licenses(licenses):
+                    refused_lines.add(line)
+                elif self._coverage is not None and not is_stated(licenses):
+                    unlicensed_lines.add(line)
             except Refused:
-                is_accepted = False
-            if not is_accepted:
                 refused_lines.add(line)
-        return _positions_of(json_lines, refused_lines)
+        return _positions_of(json_lines, refused_lines), _positions_of(json_lines, unlicensed_lines)
 
 
 def _positions_of(column: Sequence[Any], values: set[Any]) -> set[int]:

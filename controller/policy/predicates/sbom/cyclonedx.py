@@ -10,10 +10,10 @@ from typing import Any, Final
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.digests import sha256_in_hash, sha256_in_purl, sha256_in_text
 from controller.policy.predicates.fields import as_list, as_object, member, text
-from controller.policy.predicates.licenses.stated import License
+from controller.policy.predicates.licenses.stated import License, is_stated
 from controller.policy.predicates.sbom.component_table import ChooseComponents, Columns, ComponentRows, choose_all
 from controller.policy.predicates.sbom.components import Component
-from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated, read_licenses
+from controller.policy.predicates.sbom.cyclonedx_licenses import read_licenses
 from controller.policy.predicates.sbom.package_urls import is_web_address
 from controller.policy.predicates.sbom.source_packages import source_in_properties, source_names_in_properties
 
@@ -146,9 +146,9 @@ def _build_columns(table: ComponentRows) -> Columns:
             may_have_licenses = not isinstance(evidence, dict) or "licenses" in evidence
             if may_have_licenses or not licenses[position]:
                 must_read.add(position)
-    # A component that `choose` leaves out counts as software, so a component that is not software must be read.
-    if present_kinds & _NON_SOFTWARE_TYPES:
-        must_read |= {position for position, kind in enumerate(kinds) if kind in _NON_SOFTWARE_TYPES}
+    # A component that `choose` leaves out counts as a software package that needs a license, so other types must be read.
+    if special_kinds := present_kinds & {*_NON_SOFTWARE_TYPES, _OPERATING_SYSTEM}:
+        must_read |= {position for position, kind in enumerate(kinds) if kind in special_kinds}
     non_packages = frozenset[int]()
     if present_kinds & _NON_PACKAGE_TYPES:
         non_packages = frozenset(position for position, kind in enumerate(kinds) if kind in _NON_PACKAGE_TYPES)

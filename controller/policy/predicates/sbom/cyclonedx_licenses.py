@@ -18,13 +18,14 @@ from controller.policy.predicates.licenses.identifiers import is_exception
 from controller.policy.predicates.licenses.names import identifier_of
 from controller.policy.predicates.licenses.osgi import parse_bundle_header
 from controller.policy.predicates.licenses.stated import (
-    NO_LICENSE_VALUES,
     License,
     StatedLicense,
     create_stated_license,
     is_exact,
     is_referring,
+    is_stated,
     licenses_by_reference,
+    name_of,
 )
 
 _OPERATORS: Final = frozenset({"and", "or", "with"})
@@ -54,11 +55,6 @@ def read_licenses(value: Any) -> tuple[License, ...]:
         licenses = _join_split_expression(licenses)
         return tuple(_link_inexact_names(licenses))
     return tuple(licenses)
-
-
-def is_stated(licenses: Iterable[License]) -> bool:
-    """Whether there is a real license, and not only `NOASSERTION` or a similar value."""
-    return any(_name(license).lower() not in NO_LICENSE_VALUES for license in licenses)
 
 
 def _prefer_concluded(entries: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
@@ -126,25 +122,21 @@ def _attachment_text(attachment: Mapping[str, Any]) -> str:
         return ""
 
 
-def _name(license: License) -> str:
-    return license if isinstance(license, str) else license.name
-
-
 def _join_split_expression(licenses: list[License]) -> list[License]:
     """Join an expression that was split into its words: Syft splits the expressions of Alpine packages (anchore/syft#1817).
 
     The order of the words is lost. If `OR` is the only operator, any of the licenses is enough; else all of them apply.
     """
-    names = [_name(license).lower() for license in licenses]
+    names = [name_of(license).lower() for license in licenses]
     operators = _OPERATORS.intersection(names)
     if not operators:
         return licenses
     operands = [_strip_brackets(license) for license, name in zip(licenses, names, strict=True) if name not in _OPERATORS]
     if "with" in operators:  # an exception is not a license, and it is unknown to which license it belonged
-        operands = [license for license in operands if not is_exception(_name(license))]
+        operands = [license for license in operands if not is_exception(name_of(license))]
     are_single_words = all(isinstance(license, str) and len(license.split()) == 1 for license in operands)
     if operators == {"or"} and are_single_words:
-        return [" OR ".join(map(_name, operands))]
+        return [" OR ".join(map(name_of, operands))]
     return operands
 
 
@@ -159,13 +151,13 @@ def _link_inexact_names(licenses: Iterable[License]) -> Iterator[License]:
     With `sibling_identifiers=("Apache-2.0",)`, the evaluation can tell that the classifier means the same license.
     """
     distinct_licenses = tuple(dict.fromkeys(licenses))
-    exact_names = [name for name in map(_name, distinct_licenses) if is_exact(name)]
+    exact_names = [name for name in map(name_of, distinct_licenses) if is_exact(name)]
     if not exact_names:
         yield from distinct_licenses
         return
     identifiers = tuple(identifier_of(name) or name for name in exact_names)
     for license in distinct_licenses:
-        name = _name(license)
+        name = name_of(license)
         if name in exact_names:
             yield license
         elif isinstance(license, str):

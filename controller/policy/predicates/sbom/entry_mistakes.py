@@ -6,7 +6,7 @@ from typing import Final
 
 from controller.base.structs import replace
 from controller.policy.predicates.sbom import source_packages
-from controller.policy.predicates.sbom.package_urls import REGISTERED_PREFIXES, parse_purl
+from controller.policy.predicates.sbom.package_urls import GO_STANDARD_LIBRARY, REGISTERED_PREFIXES, parse_purl
 from controller.policy.predicates.sbom.packages import DeniedPackage
 
 _REGISTERED_TYPES: Final = frozenset(prefix.removeprefix("pkg:") for prefix in REGISTERED_PREFIXES)
@@ -21,7 +21,6 @@ _MISTAKEN_TYPES: Final = {
 }
 """Words that people write as the type of a package URL, although no such type exists, and the type that they mean."""
 _ALWAYS_NAMESPACED: Final = frozenset({"bitbucket", "composer", "github", "maven", "swift"})
-_GO_STANDARD_LIBRARY: Final = frozenset({"std", "stdlib"})
 _MORE_THAN_A_NAME: Final = re.compile(r"[<>=,|^]|[/ ][~\[(]?v?[0-9]+\.[0-9*x][^/]*$|\.jar$")
 """A list, a name with a version, or the name of a file."""
 _VERSION_WITHOUT_AT: Final = re.compile(r"(?:[/: -]|(?=[<>=!~^\[(]))(?P<versions>[<>=!~^\[( ]*v?[0-9]+(?:[.,][^/]*)?)$")
@@ -60,7 +59,7 @@ def corrected_name(entry: DeniedPackage) -> str:
 
     A list of names becomes a list of entries.
     """
-    if not (has_mistaken_type(entry) or has_version_in_name(entry) or lacks_namespace(entry)):
+    if not (has_mistaken_type(entry) or has_version_in_name(entry) or lacks_namespace(entry) or lacks_scope_sign(entry)):
         return ""
     kind, name, versions = _intended_type(entry), _written_name(entry), entry.versions.text
     if has_version_in_name(entry):
@@ -69,8 +68,9 @@ def corrected_name(entry: DeniedPackage) -> str:
             name, versions = name[: match.start()].strip(), match["versions"].strip()
     entries = []
     for single_name in filter(None, map(str.strip, re.split("[,|]", name))):
-        is_incomplete = lacks_namespace(replace(entry, kind=kind, name=single_name.lower()))
-        entries.append(f"pkg:{kind}/{'*/' * is_incomplete}{single_name}{'@' * bool(versions)}{versions}")
+        single = replace(entry, kind=kind, name=single_name.lower())
+        prefix = "*/" * lacks_namespace(single) + "@" * lacks_scope_sign(single)
+        entries.append(f"pkg:{kind}/{prefix}{single_name}{'@' * bool(versions)}{versions}")
     return " and ".join(entries) or f"pkg:{kind}/NAME"
 
 
@@ -85,13 +85,18 @@ def lacks_namespace(entry: DeniedPackage) -> bool:
     if first_part.startswith("*"):
         return False
     if entry.kind == "golang":  # the name of a Go module begins with a host, such as github.com
-        return "." not in first_part and first_part not in _GO_STANDARD_LIBRARY
+        return "." not in first_part and first_part not in {"std", *GO_STANDARD_LIBRARY}
     is_pattern_of_groups = "." in first_part and "*" in first_part  # such as org.springframework*
     return entry.kind in _ALWAYS_NAMESPACED and not slash and not is_pattern_of_groups
 
 
-def in_any_namespace(entry: DeniedPackage) -> str:
-    """Return the text of the entry with `*` as its namespace: `pkg:maven/log4j@1.2` becomes `pkg:maven/*/log4j@1.2`."""
+def lacks_scope_sign(entry: DeniedPackage) -> bool:
+    """Whether the name of an npm package has a scope without the `@` that begins every scope: `acme/widget`."""
+    return entry.kind == "npm" and "/" in entry.name and not entry.name.startswith(("@", "*"))
+
+
+def with_prefix(entry: DeniedPackage, prefix: str) -> str:
+    """Return the entry's text with a prefix to its name: with `*/`, `pkg:maven/log4j@1` becomes `pkg:maven/*/log4j@1`."""
     without_scheme = entry.text.partition(":")[2].lstrip("/")
     _type, _, name_and_version = without_scheme.partition("/")
-    return f"pkg:{entry.kind}/*/{name_and_version}"
+    return f"pkg:{entry.kind}/{prefix}{name_and_version}"

@@ -1,4 +1,4 @@
-"""The generators of an SBOM, and whether they guess the groups of Java archives."""
+"""The generators of an SBOM, and the habits of some of them that change what a document means."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -17,10 +17,23 @@ def generator_names(sbom: Mapping[str, Any]) -> frozenset[str]:
     """Return the names of all generators of a CycloneDX or SPDX document, in lower case with hyphens, without versions."""
     if "bomFormat" in sbom:
         return frozenset(name.replace(" ", "-") for name in cyclonedx.tools(sbom))
-    # SPDX writes `Tool: syft-1.4.1`.
+    return frozenset(name.rpartition("-")[0] or name for name in _spdx_tools(sbom))
+
+
+def _spdx_tools(sbom: Mapping[str, Any]) -> list[str]:
+    """Return `syft-1.4.1` for the creator `Tool: syft-1.4.1`."""
     creators = (creator.lower() for creator in texts(member(sbom, "creationInfo").get("creators")))
-    tools = (creator.removeprefix("tool:").strip() for creator in creators if creator.startswith("tool:"))
-    return frozenset(name.rpartition("-")[0] or name for name in tools)
+    return [creator.removeprefix("tool:").strip() for creator in creators if creator.startswith("tool:")]
+
+
+def joins_licenses_with_or(sbom: Mapping[str, Any]) -> bool:
+    """Whether Docker Scout is among the generators. It joins all licenses of a package with `OR`, even if they all apply.
+
+    For Debian's acl, whose programs are under the GPL and whose library is under the LGPL, Scout 1.18 writes
+    `GPL-2.0-only OR GPL-2.0-or-later OR LGPL-2.0-or-later OR LGPL-2.1-only`.
+    """
+    tools = cyclonedx.tools(sbom) if "bomFormat" in sbom else _spdx_tools(sbom)
+    return any(tool.replace(" ", "-").startswith("docker-scout") for tool in tools)
 
 
 def knows_groups(sbom: Mapping[str, Any]) -> bool:

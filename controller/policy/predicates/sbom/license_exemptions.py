@@ -15,10 +15,10 @@ def parse_exemption(text: str, field: str) -> DeniedPackage:
     """Read the `package` of an entry, such as `pkg:pypi/jinja2` or `pkg:pypi/jinja2@>=3.1,<4`.
 
     Raises:
-        Invalid: `InvalidPolicy`, also for versions that `packages.deny` would accept with a warning.
+        Invalid: `InvalidPolicy`, also for a range that `packages.deny` would accept with a warning.
     """
     entry = DeniedPackage.parse(text, field)
-    if entry.versions.mistake:
+    if entry.versions.mistake and not entry.versions.is_unordered_version:
         expected = f"versions of {entry.kind} such as @{entry.versions.correction[:80]}"
         found = repr(entry.versions.text[:80])
         raise Invalid(Code.INVALID_POLICY, "not a clear version range", field=field, expected=expected, found=found)
@@ -27,11 +27,18 @@ def parse_exemption(text: str, field: str) -> DeniedPackage:
 
 def is_exempt(component: Component, entries: Sequence[DeniedPackage]) -> bool:
     """Whether the component has a package URL that certainly matches an entry. If it has several, all of them must match."""
+    if not entries:
+        return False
     packages = [parse_purl(purl) for purl in component.purls]
     return bool(packages) and all(
         package is not None and any(entry.certainly_matches(package, component.version) for entry in entries)
         for package in packages
     )
+
+
+def can_be_exempted(component: Component) -> bool:
+    """Whether any entry could match the component. That needs a valid package URL."""
+    return bool(component.purls) and all(map(parse_purl, component.purls))
 
 
 def covers_ecosystem(entry: DeniedPackage) -> bool:

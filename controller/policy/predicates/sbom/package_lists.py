@@ -16,7 +16,7 @@ from msgspec import Struct
 from controller.policy.predicates.sbom import package_origins
 from controller.policy.predicates.sbom.component_table import PackageRows
 from controller.policy.predicates.sbom.components import Component
-from controller.policy.predicates.sbom.package_urls import parse_purl, with_slashes
+from controller.policy.predicates.sbom.package_urls import GO_STANDARD_LIBRARY, parse_purl, with_slashes
 
 LISTED_KINDS: Final = frozenset(
     {
@@ -46,7 +46,7 @@ _SLASHES_IN_REPOSITORY: Final = 2
 _SEGMENT: Final = r"[\w-][\w.-]{0,99}+"
 _USUAL_PURL: Final = re.compile(
     r"^(?:pkg:("
-    r"(?:npm/(?:%40(?=[\w.-]++/))?|maven/|pypi/|golang/(?!(?i:std)@)|cargo/|gem/|nuget/|composer/)"
+    r"(?:npm/(?:%40(?=[\w.-]++/))?|maven/|pypi/|golang/(?!(?i:std|go)@)|cargo/|gem/|nuget/|composer/)"
     rf"{_SEGMENT}(?:/{_SEGMENT}){{0,4}}+@[\w.+%-]{{1,128}}+"
     r")(?:\?[^#\n]{0,4096}+)?$|.*)",
     re.ASCII | re.MULTILINE,
@@ -133,8 +133,8 @@ def _line(purl: str, component_name: str, component_version: str) -> str:
     name = package.original_name
     if package.kind == "swift":  # HOST/OWNER/REPOSITORY, without the name that Syft repeats behind it
         name = (package.name if name.count("/") > _SLASHES_IN_REPOSITORY else name).removesuffix(".git")
-    elif package.kind == "golang" and package.name == "stdlib":
-        name = package.name
+    elif package.kind == "golang" and package.name in GO_STANDARD_LIBRARY:
+        return line_of(package.kind, "stdlib", package.version or component_version)
     # Until 2025, Syft wrote the Go module `repo/api` as `repo#api`. The component's name tells a module from a directory.
     if package.kind == "golang" and package.subpath and component_name.lower() == f"{name}/{package.subpath}".lower():
         name = component_name

@@ -22,6 +22,11 @@ _REGISTERED_TYPES: Final = frozenset(
 """Types that the specification registers (purl-spec, types)."""
 REGISTERED_PREFIXES: Final = frozenset(f"pkg:{kind}" for kind in _REGISTERED_TYPES)
 """Beginnings of package URLs of these types, before the first slash."""
+GO_STANDARD_LIBRARY: Final = frozenset({"stdlib", "go"})
+"""The canonical names of Go's standard library. OSV-Scalibr writes `go`, which may also mean the toolchain.
+
+So `canonical_name` keeps both: they are the same for what denies a package, and differ for exemptions and OpenVEX.
+"""
 _VALID_TYPE: Final = re.compile(r"[a-z][a-z0-9.+-]*", re.ASCII)
 _INVALID_IN_NAME: Final = re.compile(
     r"(?<=.)@"  # an `@` that does not begin an npm scope
@@ -36,7 +41,7 @@ _CANONICAL_SEGMENT: Final = r"[a-z0-9_-][a-z0-9._-]*+"
 _SHORT_NAME_IN_LINE: Final = re.compile(
     r"^(?:pkg:"
     rf"(?!(?:{'|'.join(TYPE_ALIASES)})/)"  # no alias of a type
-    r"(?:(?!pypi/|golang/std(?![^@?#\n]))[a-z]++"  # any type but pypi, and not Go's `std`, which becomes `stdlib`
+    r"(?:(?!pypi/|golang/(?:std|go)(?![^@?#\n]))[a-z]++"  # any type but pypi, and not Go's other names for `stdlib`
     r"|pypi(?!/@|/[^@?#\n]*(?:[_.]|--)))/"  # or pypi, unless the name has `_`, `.` or `--`, which become `-`
     rf"(?:(?:%40|@){_CANONICAL_SEGMENT}/)?"  # an npm scope
     rf"(?:{_CANONICAL_SEGMENT}/)*+"  # the namespace

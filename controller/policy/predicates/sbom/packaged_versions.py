@@ -71,6 +71,7 @@ _JDK_BUILD_NUMBERS: Final[Mapping[str, re.Pattern[str]]] = {
     ),
 }
 """The build number behind a version of Java: `17.0.12.0.7` is build 7 of 17.0.12 (openjdk.org/jeps/322)."""
+_PLAIN_RELEASE: Final = re.compile(r"(?P<epoch>\d{1,9}[:!])?(?:go|[vV])?(?P<numbers>\d{1,18}(?:\.\d{1,18})*)", re.ASCII)
 Bounds = Sequence[tuple[str, str]]
 """Operators, each with a version: `<`, `<=`, `>`, `>=`, `!=` or `=`."""
 
@@ -79,13 +80,16 @@ def within(kind: str, name: str, version: str, bounds: Bounds, *, is_strict: boo
     """Whether a version of the package `name` meets all bounds; None if the versions cannot be compared.
 
     The build number of a JDK is ignored, unless a limit has a build number. A snapshot such as `13.2.1_git20240309` also
-    meets the bounds if `13.2.1` meets them, unless a limit is a snapshot. With `is_strict`, both must meet them.
+    meets the bounds if `13.2.1` meets them, unless a limit is a snapshot. With `is_strict`, both must meet them, and a
+    pre-release of a version that `<` or `!=` excludes does not meet them.
     """
     limits = [limit for _, limit in bounds]
     build_number = _JDK_BUILD_NUMBERS.get(kind) if _JDK_NAME.search(name) else None
     if build_number and not _occurs_in_any(build_number, limits):
         version = build_number.sub(_version_before_build_number, version)
 
+    if is_strict and any(_is_pre_release_of(kind, version, limit) for operator, limit in bounds if operator in {"<", "!="}):
+        return False
     is_within = _meets_bounds(kind, version, bounds)
     snapshot = _SNAPSHOTS.get(kind)
     if snapshot and snapshot.search(version) and not _occurs_in_any(snapshot, limits):
@@ -95,6 +99,14 @@ def within(kind: str, name: str, version: str, bounds: Bounds, *, is_strict: boo
         if is_base_within:
             return True
     return is_within
+
+
+def _is_pre_release_of(kind: str, version: str, limit: str) -> bool:
+    release = _PLAIN_RELEASE.fullmatch(limit)
+    if release is None or compare_versions(kind, version, limit) != -1:
+        return False
+    first = versions.first_pre_release(kind, [int(number) for number in release["numbers"].split(".")])
+    return compare_versions(kind, version, (release["epoch"] or "") + first) != -1
 
 
 def _occurs_in_any(addition: re.Pattern[str], limits: Sequence[str]) -> bool:

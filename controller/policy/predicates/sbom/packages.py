@@ -21,6 +21,7 @@ from controller.policy.predicates.patterns import matches_wildcard
 from controller.policy.predicates.sbom import go_versions, java_groups, source_packages
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import (
+    GO_STANDARD_LIBRARY,
     REGISTERED_PREFIXES,
     PackageUrl,
     canonical_name,
@@ -124,6 +125,8 @@ class DeniedPackage(Struct, frozen=True):
             return True
 
         def is_in_range(version: str, with_epoch: str = "") -> bool:
+            if self.versions.names_exactly(version):  # even if it looks like a placeholder, or has no order
+                return True
             matches = (
                 self._match_bounds(each, version, with_epoch, package.name, is_strict=True)
                 for each in self.versions.alternatives
@@ -148,7 +151,7 @@ class DeniedPackage(Struct, frozen=True):
         # pattern looks for: the Go module `std` becomes `stdlib`.
         if "*" in self.name and matches_wildcard(self.name, package.original_name.lower()):
             return True
-        if self.reaches_go_module(package.name):
+        if self.reaches_go_module(package.name) or self._matches_standard_library(package):
             return True
         namespace, _, short_name = self.name.rpartition("/")
         if not matches_wildcard(short_name, package.short_name):
@@ -156,6 +159,12 @@ class DeniedPackage(Struct, frozen=True):
         if self.kind in _TYPES_WITH_VENDOR:
             return not namespace or package.name == package.short_name  # the policy or the package names no vendor
         return self.kind == "maven" and self._may_match_group(package, is_group_certain=is_group_certain)
+
+    def _matches_standard_library(self, package: PackageUrl) -> bool:
+        """Whether the entry and the package have different names for Go's standard library."""
+        if self.kind != "golang" or package.name not in GO_STANDARD_LIBRARY:
+            return False
+        return self.name in GO_STANDARD_LIBRARY or matches_wildcard(self.name, "stdlib")
 
     def reaches_go_module(self, name: str) -> bool:
         """Whether `name` is another major version of this entry's Go module, and the entry's versions include it."""
@@ -260,9 +269,12 @@ class DeniedPackages:
             if "*" in entry.name:
                 self._wildcard_entries.append(entry)
                 continue
+            names = {with_slashes(entry.name), _short_name(entry.name)}
             if entry.kind == "golang":
                 self._go_entries.setdefault(_go_key(entry.name), []).append(entry)
-            for name in {with_slashes(entry.name), _short_name(entry.name)}:
+                if entry.name in GO_STANDARD_LIBRARY:
+                    names |= GO_STANDARD_LIBRARY
+            for name in names:
                 self._entries_by_name.setdefault(_without_separators(name), []).append(entry)
 
     def hits(self, component: Component) -> Iterator[str]:
@@ -293,15 +305,13 @@ class DeniedPackages:
 
     def _source_hits(self, package: PackageUrl, component_source: str) -> Iterator[str]:
         """Describe the matches of the source package from which a distribution builds this package."""
-        source = source_packages.source_of(package, component_source)
-        if source is None:
-            return
-        source_without_vendor = replace(source, name=source.short_name)
-        for entry in self._entries_for(source):
-            has_vendor = "/" in entry.name
-            if match := entry.match(source if has_vendor else source_without_vendor):
-                doubt = f"; {match.doubt}" if match.doubt else ""
-                yield f"{package} (built from {source}{doubt})"
+        for source in source_packages.possible_sources(package, component_source):
+            source_without_vendor = replace(source, name=source.short_name)
+            for entry in self._entries_for(source):
+                has_vendor = "/" in entry.name
+                if match := entry.match(source if has_vendor else source_without_vendor):
+                    doubt = f"; {match.doubt}" if match.doubt else ""
+                    yield f"{package} (built from {source}{doubt})"
 
     def _entries_for(self, package: PackageUrl) -> Iterator[DeniedPackage]:
         """Yield the entries that may match a package."""

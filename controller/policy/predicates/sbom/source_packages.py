@@ -5,8 +5,8 @@ Security trackers name the source package. Syft writes the source package into t
 writes it outside of the package URL: in CycloneDX as properties (github.com/aquasecurity/trivy, pkg/sbom/io/encode.go), in
 SPDX as `sourceInfo` (pkg/sbom/spdx/marshal.go).
 
-`source_of` finds the source of a single package. For a large SBOM, `find_candidates` first selects the packages that are
-worth this work. It reads *columns*: lists with one value per package, in the order of the SBOM.
+`source_of` and `possible_sources` find the source of a single package. For a large SBOM, `find_candidates` first selects the
+packages that are worth this work. It reads *columns*: lists with one value per package, in the order of the SBOM.
 """
 
 import re
@@ -23,6 +23,9 @@ KINDS: Final = frozenset({"alpm", "apk", "deb", "rpm"})
 """Types of package URLs for packages that are built from source packages with their own names."""
 _SOURCE_QUALIFIERS: Final = ("upstream=", "origin=")
 """Qualifiers with the source package: Syft's, and Wolfi's (https://github.com/wolfi-dev/wolfictl/pull/333)."""
+_FURTHER_QUALIFIERS: Final = ("source=", "sourcerpm=")
+"""Those of OSV-Scalibr and Amazon Inspector's generator. They only deny packages, and OpenVEX does not use them."""
+_SOURCE_VERSION: Final = "sourceversion="
 _TRIVY_PREFIX: Final = "aquasecurity:trivy:Src"
 _TRIVY_NAME_PROPERTY: Final = f"{_TRIVY_PREFIX}Name"
 _BUILT_FROM: Final = re.compile(r"built package from: (\S+)(?: (\S+))?")
@@ -76,9 +79,28 @@ def source_of(package: PackageUrl, component_source: str = "") -> PackageUrl | N
     """
     if package.kind not in KINDS:
         return None
-    sources_in_url = [detail.partition("=")[2] for detail in package.details if detail.startswith(_SOURCE_QUALIFIERS)]
-    # `details` is the set of the URL's qualifiers. If it has several sources, `min` chooses the same source every time.
-    source_text = min(sources_in_url) if sources_in_url else component_source
+    # If the URL has several sources, `min` chooses the same source every time.
+    return _read_source(package, min(_qualifier_values(package, _SOURCE_QUALIFIERS), default=component_source))
+
+
+def possible_sources(package: PackageUrl, component_source: str) -> list[PackageUrl]:
+    """Return the result of `source_of`, and the source packages in the qualifiers of other generators."""
+    if package.kind not in KINDS:
+        return []
+    sources = [source_of(package, component_source)]
+    version = min(_qualifier_values(package, (_SOURCE_VERSION,)), default="")
+    for source_text in sorted(_qualifier_values(package, _FURTHER_QUALIFIERS)):
+        has_version = "@" in source_text or _SOURCE_RPM.fullmatch(source_text)
+        sources.append(_read_source(package, source_text if has_version else f"{source_text}@{version}"))
+    return list(filter(None, sources))
+
+
+def _qualifier_values(package: PackageUrl, qualifiers: tuple[str, ...]) -> list[str]:
+    return [detail.partition("=")[2] for detail in package.details if detail.startswith(qualifiers)]
+
+
+def _read_source(package: PackageUrl, source_text: str) -> PackageUrl | None:
+    """Read `NAME`, `NAME@VERSION` or the file name of a source RPM as the source of `package`."""
     source_rpm = _SOURCE_RPM.fullmatch(source_text)
     if source_rpm:
         name, version = source_rpm.groups()
@@ -137,9 +159,10 @@ def find_candidates(denied: Collection[tuple[str, str]], purls: Sequence[str], c
         purl_lines = unquote_to_bytes(purl_lines.replace(b"%0a", b"")).lower()
     source_lines = _JSON_ENCODER.encode_lines(component_sources).lower()
 
+    qualifiers = [each for each in (*_SOURCE_QUALIFIERS, *_FURTHER_QUALIFIERS) if each.encode() in purl_lines]
     positions = set[int]()
     for kind, name in denied:
-        for qualifier in _SOURCE_QUALIFIERS:
+        for qualifier in qualifiers:
             positions |= _search_lines(purl_lines, _search_bytes(name, prefix=qualifier), purls, kind)
         positions |= _search_lines(source_lines, _search_bytes(name), purls, kind)
     return positions

@@ -88,7 +88,7 @@ def components(document: Mapping[str, Any], label: str, choose: ChooseComponents
 
 def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_licenses: LicensesByReference) -> Component:
     identifier = text(package.get("SPDXID"))
-    purpose = text(package.get("primaryPackagePurpose")).upper()
+    purpose = _purpose(package)
     purls = tuple(_purls(package))
     is_root = identifier in roots
     license_values = (package.get("licenseConcluded"), package.get("licenseDeclared"))
@@ -154,7 +154,7 @@ def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licens
     """Return a list per field, such as all names, in the order of the packages. `table` has a row per package.
 
     `must_read` has the positions of the packages that a filter must not skip: roots, entries with the purpose FILE or
-    DEVICE, and packages with unusual references.
+    DEVICE, those that may be an operating system or a layer, and packages with unusual references.
     """
     purls, must_read = _purl_column(table.column("externalRefs"))
     purposes = table.texts("primaryPackagePurpose")
@@ -163,6 +163,10 @@ def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licens
         non_packages = frozenset(
             position for position, purpose in enumerate(purposes) if purpose.upper() in _NON_PACKAGE_PURPOSES
         )
+        if systems := {purpose for purpose in set(purposes) if purpose.upper() in _SYSTEM_PURPOSES}:
+            must_read |= {position for position, purpose in enumerate(purposes) if purpose in systems}
+    if "oci/" in "".join(purls).lower():
+        must_read |= {position for position, purl in enumerate(purls) if "oci/" in purl.lower()}
     root_positions = set[int]()
     if roots:
         root_positions = {position for position, identifier in enumerate(table.texts("SPDXID")) if identifier in roots}
@@ -234,7 +238,8 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
     """Return the identifiers of the packages that the document describes.
 
     If it describes several packages, only images among them are returned. Otherwise a document could describe all its
-    packages, and none of them would need a license.
+    packages, and none of them would need a license. If it describes nothing, because a pipeline has removed its
+    relationships, its only package with the purpose CONTAINER is the image.
     """
     described_ids = {
         identifier
@@ -253,7 +258,11 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
         elif kind == "DESCRIBED_BY" and target == document_id:
             described_ids.add(text(origin))
     described_ids.discard("")
-    if len(described_ids) <= 1:
+    if not described_ids:
+        packages = _objects(document.get("packages"))
+        containers = [package for package in packages if _purpose(package) == _CONTAINER_PURPOSE]
+        return frozenset({text(containers[0].get("SPDXID"))} - {""}) if len(containers) == 1 else frozenset()
+    if len(described_ids) == 1:
         return frozenset(described_ids)
     images = (package for package in _objects(document.get("packages")) if _is_image(package))
     return frozenset(described_ids & {text(package.get("SPDXID")) for package in images})
@@ -262,7 +271,11 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
 def _is_image(package: Mapping[str, Any]) -> bool:
     """Whether a package has a SHA-256 digest in its package URL or version, or has the purpose CONTAINER."""
     has_digest = any(sha256_in_purl(purl) for purl in _purls(package)) or bool(sha256_in_text(package.get("versionInfo")))
-    return has_digest or text(package.get("primaryPackagePurpose")).upper() == _CONTAINER_PURPOSE
+    return has_digest or _purpose(package) == _CONTAINER_PURPOSE
+
+
+def _purpose(package: Mapping[str, Any]) -> str:
+    return text(package.get("primaryPackagePurpose")).upper()
 
 
 def _package_digests(package: Mapping[str, Any]) -> set[str]:

@@ -97,7 +97,7 @@ class VersionRange(Struct, frozen=True):
         try:
             return cls(text, _read(kind, " ".join(text.translate(_TYPOGRAPHIC_SIGNS).split())))
         except _NotationError as error:
-            correction = error.correction or _guess(text)
+            correction = error.correction or _guess(kind, text)
             if literal is None:
                 is_word = _SINGLE_WORD.fullmatch(text) is not None
                 return cls(text, (), RangeMistake.UNORDERED if is_word else RangeMistake.UNREADABLE, correction)
@@ -108,6 +108,16 @@ class VersionRange(Struct, frozen=True):
     def has_all_versions(self) -> bool:
         """Whether the range has no bounds."""
         return () in self.alternatives
+
+    @property
+    def is_unordered_version(self) -> bool:
+        """Whether the text is a single version that has no place in the order of its type: `21.0.3+9-LTS`."""
+        is_loose = not any(map(str.isdigit, self.text)) or self.text.endswith("+") or ".." in self.text
+        return self.mistake is RangeMistake.UNORDERED and not is_loose
+
+    def names_exactly(self, version: str) -> bool:
+        """Whether the range is this single version, letter by letter, or a list with it."""
+        return (("=", version),) in self.alternatives or (version == self.text and self.is_unordered_version)
 
 
 def is_empty(kind: str, bounds: Sequence[Bound]) -> bool:
@@ -355,11 +365,12 @@ def _as_alternatives(kind: str, terms: Sequence[Bound]) -> str:
     return _spelling(groups)
 
 
-def _guess(text: str) -> str:
+def _guess(kind: str, text: str) -> str:
     """Return a range of the versions in a string that cannot be read, as an example for its author."""
     found = _VERSION_IN_TEXT.findall(text.replace("..", " "))
-    if len(found) > 1:
-        return f">={found[0]},<={found[-1]}"
+    if len(found) > 1 and "+" not in text.rstrip("+"):  # behind `+` is the number of a build
+        lower, upper = found[0], found[-1]
+        return f">={upper},<={lower}" if versions.order(kind, lower, upper) == 1 else f">={lower},<={upper}"
     if not found:
         return "*"
     if re.search(r"\+$|later|newer|above|since", text):

@@ -7,25 +7,34 @@ signers.
 """
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.model.validity import format_time
 from controller.base.remedy import Remedy
-from controller.base.wording import first_few
+from controller.base.wording import MAX_WAIVED, first_few
 from controller.policy.api import predicate_types
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.scans import openvex
 from controller.policy.predicates.scans import reports as scan_reports
-from controller.policy.predicates.scans.model import NoScanError, Scan, ScanFinding, ScanSeverity, pack_findings
+from controller.policy.predicates.scans.fixes import with_later_fixes
+from controller.policy.predicates.scans.model import (
+    MAX_VALUE_LENGTH,
+    NoScanError,
+    Scan,
+    ScanFinding,
+    ScanSeverity,
+    pack_findings,
+)
 
 TYPES: Final = (predicate_types.VULN, predicate_types.CYCLONEDX, *predicate_types.IN_TOTO_VULNS)
 _NOT_IGNORED: Final = -math.inf
 """The time until which a finding is ignored if the policy does not ignore it: earlier than any time."""
 _USUAL_DATABASE_AGE: Final = 5 * 86400.0
 """A database of this age (seconds) never gets a warning. It is Grype's own limit (`db.max-allowed-built-age`)."""
+_MAX_REASON_LENGTH: Final = 200
 _FUTURE: Final = "its time is in the future"
 _READERS: Final[Mapping[str, Callable[[Any], Scan]]] = {
     predicate_types.VULN: scan_reports.read_cosign,
@@ -47,6 +56,7 @@ class ScanRule(Fingerprinted, frozen=True):
         grace: For how many seconds after its publication a blocking finding only warns, or None. The decision applies it.
         lists_minor: Whether the result lists the *minor* findings, which `fail_on` or `only_fixable` leaves out. They count
             if a feed says that they are exploited.
+        reasons: The policy's reason for each identifier in `ignored`.
     """
 
     fail_on: ScanSeverity
@@ -57,6 +67,7 @@ class ScanRule(Fingerprinted, frozen=True):
     max_blocking_findings: int
     grace: float | None = None
     lists_minor: bool = False
+    reasons: Mapping[str, str] = {}
 
     @property
     def expected(self) -> str:
@@ -95,10 +106,11 @@ class ScanRule(Fingerprinted, frozen=True):
         except NoScanError as error:
             return ReadResult(error.reason)
         try:
-            blocking, minor, until = self._sort_findings(scan, context.now)
+            blocking, minor, ignored = self._sort_findings(scan, context.now)
         except Refused as error:
             # Return the error with the digests of the scanned image, so that only that platform of an index fails.
             return ReadResult(error.reason, subject_digests=scan.subject_digests)
+        until = min(map(self.ignored_until, ignored), default=math.inf)
         problem = None
         if len(blocking) > self.max_blocking_findings:
             problem = vulnerable_reason(blocking, self.expected)
@@ -113,6 +125,7 @@ class ScanRule(Fingerprinted, frozen=True):
             created=scan.created,
             subject_digests=scan.subject_digests,
             warnings=warnings,
+            note=self.ignored_note(ignored, context.now),
             database_built=scan.database_built,
             listed=pack_findings(minor),
             content_until=until,
@@ -129,9 +142,9 @@ class ScanRule(Fingerprinted, frozen=True):
         warning = Reason(Code.TOO_OLD, message, trait=Trait.REPLACEABLE)
         return (warning.noting(Remedy.UPDATE_DATABASE),), math.inf
 
-    def _sort_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], list[ScanFinding], float]:
-        """Return the blocking findings with the worst first, the minor ones, and when an ignored one becomes blocking."""
-        blocking, minor, until = [], [], math.inf
+    def _sort_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], list[ScanFinding], list[ScanFinding]]:
+        """Return the blocking findings with the worst first, the minor ones, and those that would block unless ignored."""
+        blocking, minor, ignored = [], [], []
         for number, finding in enumerate(scan.findings):
             if number >= self.max_findings:
                 expected = f"at most {self.max_findings} vulnerabilities"
@@ -141,12 +154,20 @@ class ScanRule(Fingerprinted, frozen=True):
                 if self.lists_minor:
                     minor.append(finding)
                 continue
-            ignored_until = self.ignored_until(finding)
-            if ignored_until <= now:
+            if self.ignored_until(finding) <= now:
                 blocking.append(finding)
             else:
-                until = min(until, ignored_until)
-        return sorted(blocking, key=worst_first), minor, until
+                ignored.append(finding)
+        return sorted(blocking, key=worst_first), minor, ignored
+
+    def ignored_note(self, findings: Iterable[ScanFinding], now: float) -> str:
+        """Name the vulnerabilities of ignored findings, each with the policy's reason."""
+        waived = []
+        for finding in {finding.id: finding for finding in findings}.values():
+            names = (name.lower() for name in (finding.id, *finding.aliases, *finding.advisories, *finding.parts))
+            reasons = (self.reasons.get(name, "") for name in names if self.ignored.get(name, _NOT_IGNORED) > now)
+            waived.append((finding.id, next(reasons, "")))
+        return waiver_note("`vulnerabilities.ignore`", waived)
 
     def ignored_until(self, finding: ScanFinding) -> float:
         """Return the time until which the policy ignores a finding, or `_NOT_IGNORED`."""
@@ -160,6 +181,12 @@ class ScanRule(Fingerprinted, frozen=True):
         # An advisory about several vulnerabilities (`parts`) is also ignored while all of them are ignored.
         by_parts = min(self.ignored.get(name.lower(), _NOT_IGNORED) for name in finding.parts)
         return max(by_identifier, by_parts)
+
+
+def waiver_note(who: str, waived: Iterable[tuple[str, str]]) -> str:
+    """Return the note of a pass for identifiers of vulnerabilities, each with a reason or an empty text."""
+    items = [name[:MAX_VALUE_LENGTH] + (f" ({why[:_MAX_REASON_LENGTH]})" if why else "") for name, why in waived]
+    return f"{who} waives {first_few(items, MAX_WAIVED)}" if items else ""
 
 
 def worst_first(finding: ScanFinding) -> tuple[bool, int, str, str]:
@@ -204,6 +231,7 @@ def grace_warning(in_grace: Sequence[ScanFinding], grace: float) -> Reason:
 
 def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:
     """Return the reason against a scan with these blocking findings, which are sorted with the worst first."""
+    blocking = with_later_fixes(blocking)
     found = [str(finding) for finding in blocking]
     message = "it has vulnerabilities that the policy denies"
     reason = Reason(Code.VULNERABLE, message, expected, first_few(found), trait=Trait.VIOLATION)

@@ -63,6 +63,7 @@ class ScanFinding(Struct, frozen=True, array_like=True):
             a module. An empty text stands for an unknown program.
         published: When the vulnerability was published (POSIX seconds); None if the report does not say.
         exploited: A phrase for messages about the feed that lists it as exploited. Only the decision sets it.
+        later_fix: For messages, the later version that other findings in the package need.
     """
 
     id: str
@@ -77,6 +78,7 @@ class ScanFinding(Struct, frozen=True, array_like=True):
     programs: tuple[str, ...] = ()
     published: float | None = None
     exploited: str = ""
+    later_fix: str = ""
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -87,6 +89,8 @@ class ScanFinding(Struct, frozen=True, array_like=True):
     def __str__(self) -> str:
         severity = "severity unknown" if self.severity is ScanSeverity.UNKNOWN else self.severity.name.capitalize()
         fix = f", fixed in {self.fixed[:MAX_VALUE_LENGTH]}" if self.fixed else ""
+        if self.later_fix:
+            fix += f" (other findings need {self.later_fix[:MAX_VALUE_LENGTH]})"
         unknown = ", unknown whether it is fixed" if self.fixable is None else ""
         package = self.package[:MAX_VALUE_LENGTH] or "a package without name"
         exploited = f", {self.exploited}" if self.exploited else ""

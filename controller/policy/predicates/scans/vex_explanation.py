@@ -83,7 +83,7 @@ def _as_if_by_digest(statement: VexStatement) -> VexStatement:
 def _unsuppressed_occurrence(finding: ScanFinding, vex: TrustedVex) -> Occurrence:
     """Return the first occurrence at which a remaining finding is not suppressed."""
     for occurrence in occurrences_of(finding):
-        if not vex.suppresses_at(finding, occurrence):
+        if not vex.suppressors_at(finding, occurrence):
             return occurrence
     return Occurrence(package=None)  # not expected: the finding would not have remained
 

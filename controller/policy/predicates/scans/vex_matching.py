@@ -4,7 +4,7 @@ A vulnerability has several names: a CVE identifier, a GHSA identifier, advisori
 for a single vulnerability, an advisory may cover several. Therefore two statements with different CVE identifiers are about
 different vulnerabilities, even if they share an advisory among their aliases.
 
-`gate/decision/vex.py` asks `TrustedVex.suppresses` for each finding. The decision takes three steps:
+`gate/decision/vex.py` asks `TrustedVex.suppressors` for each finding. The decision takes three steps:
 
 1. `_statements_about` finds the statements about the finding's vulnerability, by its names.
 2. `match` compares their products with the `Occurrence`: the vulnerable package within a program that contains it.
@@ -50,6 +50,10 @@ class _VexOutcome(Enum):
     NO_STATEMENT = auto()
 
 
+_Decision = tuple[_VexOutcome, Sequence[VexStatement]]
+"""An outcome, and if it is `SUPPRESSED`, the statements that suppress."""
+
+
 class _AliasSearchResult(NamedTuple):
     """The statements and the names that are connected through aliases."""
 
@@ -89,10 +93,20 @@ class TrustedVex:
 
     def suppresses(self, finding: ScanFinding) -> bool:
         """Whether the statements suppress a finding, in every program that contains its package."""
-        return bool(self._by_name) and all(self.suppresses_at(finding, occurrence) for occurrence in occurrences_of(finding))
+        return bool(self.suppressors(finding))
 
-    def suppresses_at(self, finding: ScanFinding, occurrence: Occurrence) -> bool:
-        """Whether the statements suppress a finding at one of its occurrences.
+    def suppressors(self, finding: ScanFinding) -> list[VexStatement]:
+        """Return the statements that suppress a finding; none unless it is suppressed at all its occurrences."""
+        found: list[VexStatement] = []
+        for occurrence in occurrences_of(finding) if self._by_name else ():
+            statements = self.suppressors_at(finding, occurrence)
+            if not statements:
+                return []
+            found += statements
+        return found
+
+    def suppressors_at(self, finding: ScanFinding, occurrence: Occurrence) -> Sequence[VexStatement]:
+        """Return the statements that suppress a finding at one of its occurrences; none if it remains.
 
         The newest statement about a vulnerability and package decides. If several statements have that time, all must
         suppress the finding. An advisory about several vulnerabilities is suppressed as a whole, or if all its
@@ -102,16 +116,17 @@ class TrustedVex:
         identifiers = frozenset(name.lower() for name in (finding.id, *finding.aliases))
         advisories = frozenset(name.lower() for name in finding.advisories)
         if not finding.parts:  # the finding is a single vulnerability; an advisory lists its vulnerabilities in `parts`
-            return self._decide(self._statements_about(identifiers, advisories), occurrence) is _VexOutcome.SUPPRESSED
+            return self._decide(self._statements_about(identifiers, advisories), occurrence)[1]
         parts = frozenset(name.lower() for name in finding.parts)
-        advisory_result = self._decide(self._statements_about_advisory(identifiers, parts), occurrence)
+        advisory_result, of_advisory = self._decide(self._statements_about_advisory(identifiers, parts), occurrence)
         # For each vulnerability in the advisory, the finding's own identifiers are the advisory that covers it.
-        part_results = {
-            self._decide(self._statements_about(frozenset({part}), advisories=identifiers), occurrence) for part in parts
-        }
+        decisions = [self._decide(self._statements_about(frozenset({part}), identifiers), occurrence) for part in parts]
+        part_results = {result for result, _ in decisions}
         if _VexOutcome.NOT_SUPPRESSED in {advisory_result, *part_results}:
-            return False
-        return advisory_result is _VexOutcome.SUPPRESSED or part_results == {_VexOutcome.SUPPRESSED}
+            return ()
+        if of_advisory or part_results != {_VexOutcome.SUPPRESSED}:
+            return of_advisory
+        return [statement for _, statements in decisions for statement in statements]
 
     def statements_naming(self, finding: ScanFinding) -> Iterator[VexStatement]:
         """Return all statements that name the finding, even if they have no effect."""
@@ -152,7 +167,7 @@ class TrustedVex:
             return True
         return any(is_same_package(package, occurrence.package) for package in statement.packages)
 
-    def _decide(self, statements: Iterable[VexStatement], occurrence: Occurrence) -> _VexOutcome:
+    def _decide(self, statements: Iterable[VexStatement], occurrence: Occurrence) -> _Decision:
         """Let the newest certain matches (`YES`) decide.
 
         An uncertain match (`PERHAPS`) is always a statement that does not suppress. It overrides only older statements.
@@ -165,13 +180,14 @@ class TrustedVex:
             elif product_match is ProductMatch.PERHAPS:
                 uncertain.append(statement)
         if not certain:
-            return _VexOutcome.NOT_SUPPRESSED if uncertain else _VexOutcome.NO_STATEMENT
+            return _VexOutcome.NOT_SUPPRESSED if uncertain else _VexOutcome.NO_STATEMENT, ()
         newest_time = max(statement.since for statement in certain)
-        if any(statement.since == newest_time and not statement.suppresses for statement in certain):
-            return _VexOutcome.NOT_SUPPRESSED
+        newest = [statement for statement in certain if statement.since == newest_time]
+        if not all(statement.suppresses for statement in newest):
+            return _VexOutcome.NOT_SUPPRESSED, ()
         if any(statement.since > newest_time for statement in uncertain):
-            return _VexOutcome.NOT_SUPPRESSED
-        return _VexOutcome.SUPPRESSED
+            return _VexOutcome.NOT_SUPPRESSED, ()
+        return _VexOutcome.SUPPRESSED, newest
 
     def _statements_about(self, identifiers: frozenset[str], advisories: frozenset[str]) -> Iterator[VexStatement]:
         """Return the statements about the vulnerability with these `identifiers`, which `advisories` cover."""

@@ -213,6 +213,62 @@ def missing_license(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario, DemoComponent("templates", "3.1.7", license="MIT"))
 
 
+@TABLE.row(Code.LICENSE_DENIED, "add NOASSERTION to licenses.allow")
+def missing_license_and_package_url(scenario: Scenario) -> Iterator[None]:
+    allowed = ["MIT"]
+    scenario.require(sbom={"licenses": {"allow": allowed}})
+    document = predicates.cyclonedx(scenario.image, moment(NOW), [DemoComponent("pip", "25.0", "pypi")])
+    document["components"].append({"type": "application", "name": "Simple Launcher", "version": "1.1.0.14"})
+    scenario.attest(CYCLONEDX, document)
+    yield
+    allowed.append("NOASSERTION")
+
+
+@TABLE.row(Code.LICENSE_DENIED, "allow the license or exempt the package")
+def license_outside_the_list(scenario: Scenario) -> Iterator[None]:
+    licenses: dict[str, object] = {"allow": ["MIT"]}
+    scenario.require(sbom={"licenses": licenses})
+    attest_sbom(scenario, DemoComponent("bash", "5.2", "deb", "GPL-3.0-only"))
+    yield
+    licenses["ignore"] = [{"package": "pkg:deb/bash", "reason": "operating system"}]
+
+
+@TABLE.row(Code.LICENSE_DENIED, "allow the license")
+def license_outside_the_list_without_package_url(scenario: Scenario) -> Iterator[None]:
+    allowed = ["MIT"]
+    scenario.require(sbom={"licenses": {"allow": allowed}})
+    component = {"type": "application", "name": "shop", "licenses": [{"expression": "ISC"}]}
+    scenario.attest(CYCLONEDX, predicates.cyclonedx(scenario.image, moment(NOW)) | {"components": [component]})
+    yield
+    allowed.append("ISC")
+
+
+def choice_of_licenses(scenario: Scenario, generator: str, **changes: object) -> None:
+    zstd = DemoComponent("zstd", "1.5.7", "apk", "BSD-3-Clause OR GPL-2.0-or-later")
+    document = predicates.spdx(scenario.image, moment(NOW), [zstd])
+    document["creationInfo"]["creators"] = [f"Tool: {generator}"]
+    document["packages"][-1] |= changes
+    scenario.attest(ALIASES["spdxjson"], document)
+
+
+@TABLE.row(Code.LICENSE_DENIED, "OR is read as AND", "licenses.ignore")
+def choice_in_docker_scouts_sbom(scenario: Scenario) -> Iterator[None]:
+    licenses: dict[str, object] = {"deny": ["GPL-*"]}
+    scenario.require(sbom={"licenses": licenses})
+    choice_of_licenses(scenario, "docker-scout-1.18.1")
+    yield
+    licenses["ignore"] = [{"package": "pkg:apk/zstd", "reason": "used under the BSD license"}]
+
+
+@TABLE.row(Code.LICENSE_DENIED, "use another SBOM generator")
+def choice_in_docker_scouts_sbom_without_package_url(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"licenses": {"deny": ["GPL-*"]}})
+    choice_of_licenses(scenario, "docker-scout-1.18.1", externalRefs=[])
+    yield
+    scenario.rebuild()
+    choice_of_licenses(scenario, "syft-1.44.0", externalRefs=[])
+
+
 @TABLE.row(Code.MALFORMED)
 def newer_cyclonedx(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={})

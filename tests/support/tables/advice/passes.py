@@ -33,6 +33,15 @@ def unrecognized_license_that_only_warns(scenario: Scenario) -> Iterator[None]:
     licenses["ignore"] = [{"package": "pkg:npm/libfoo", "reason": "reviewed"}]
 
 
+@TABLE.row(Code.SBOM_INCOMPLETE, "states no license for any package", warns=True)
+def sbom_without_any_license(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"licenses": {"deny": ["AGPL-*"]}, "select": "All"})
+    attest_sbom(scenario, DemoComponent("libfoo", "1.0.0", license="NOASSERTION"))
+    yield
+    scenario.rebuild()
+    attest_sbom(scenario)
+
+
 @TABLE.row(Code.ADVISORY_UNCERTAIN, warns=True)
 def no_package_that_a_feed_covers(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"advisories": ["daily"]})

@@ -46,6 +46,10 @@ PURLS = (
     *("pkg:npm//express@1", "pkg://npm/lodash@4.17.1", "pkg:npm/../express@1", "pkg:npm/express@1/2", "pkg:npm/x?y#z"),
     *(
         "pkg:golang/std@go1.22",
+        "pkg:golang/go@1.22",
+        "pkg:deb/debian/liblzma5@1?source=core&sourceversion=1",
+        "pkg:rpm/oracle/xz-libs@1-1?sourcerpm=libstdc%2B%2B-2-1.src.rpm",
+        "pkg:OCI/layer?mediaType=application/vnd.oci.image.layer.v1.tar",
         "pkg:golang/a/web@v1#Core",
         "pkg:maven/org.acme.Main/web@1",
         "pkg:rpm/amzn/core@1-1",
@@ -93,7 +97,16 @@ class Writer:
     def cyclonedx(self, depth: int = 2) -> Any:
         inner = {"components": lambda: self.several(lambda: self.cyclonedx(depth - 1), 2)} if depth else {}
         return self.record(
-            type=("library", "file", "application", "library", "application", "data", "cryptographic-asset"),
+            type=(
+                "library",
+                "file",
+                "application",
+                "library",
+                "application",
+                "data",
+                "cryptographic-asset",
+                "operating-system",
+            ),
             group=("acme", "org.acme"),
             name=NAMES,
             version=VERSIONS,
@@ -122,7 +135,7 @@ class Writer:
             name=NAMES,
             versionInfo=VERSIONS,
             supplier=("Organization: Acme", "Person: ", "NOASSERTION"),
-            primaryPackagePurpose=("LIBRARY", "file", "APPLICATION", "CONTAINER"),
+            primaryPackagePurpose=("LIBRARY", "file", "APPLICATION", "CONTAINER", "operating-system"),
             sourceInfo=tuple(f"built package from: {name} 1.0-1" for name in SOURCES),
             licenseConcluded=LICENSES,
             licenseDeclared=LICENSES,
@@ -148,6 +161,8 @@ RULES = st.builds(
                 "pkg:rpm/libstdc++",
                 "pkg:golang/stdlib@<1.23",
                 "pkg:golang/a/web/core",
+                "pkg:golang/go",
+                "pkg:golang/std*",
                 "pkg:maven/com.acme/web",
                 "pkg:maven/acme/w*",
                 "pkg:rpm/amazon/co*",
@@ -163,6 +178,7 @@ RULES = st.builds(
             LicenseLists(),
             LicenseLists(deny=("gpl-*",)),
             LicenseLists(allow=("mit", "the license")),
+            LicenseLists(allow=("mit", "NOASSERTION")),
             *(LicenseLists(deny=("gpl-*",), unrecognized=one) for one in OnFinding),
         ]
     ),
@@ -170,7 +186,11 @@ RULES = st.builds(
     st.sampled_from([1, 5, 9, *[10_000] * 6]),
     lists_packages=st.booleans(),
     license_exemptions=st.sampled_from(
-        [(), (), *((DeniedPackage.parse(f"pkg:{text}", ""),) for text in ("npm/*", "deb/*"))]
+        [
+            (),
+            (),
+            *((DeniedPackage.parse(f"pkg:{text}", ""),) for text in ("npm/*", "deb/*", "npm/express", "golang/a/web/core")),
+        ]
     ),
 )
 
@@ -255,7 +275,7 @@ def test_the_filter_skips_components_that_no_rule_denies(kind: str) -> None:
         requires_supplier=False,
         max_components=10_000,
     )
-    component_filter = rule.component_filter()
+    component_filter = rule.component_filter(rule.license_evaluation(document))
     assert len(list(components(document, rule.max_components, component_filter))) == 2
     assert component_filter.skipped == 98
 

@@ -39,6 +39,10 @@ def component(purl: str, license_name: str = "", **fields: str) -> dict[str, Any
         ("pkg:deb/widget@5.6.1", "pkg:deb/debian/widget@5.6.1-1?arch=amd64", "5.6.1-1", True),
         ("pkg:rpm/fedora/widget@>=1:5.6", "pkg:rpm/fedora/widget@5.6-1?epoch=1", "1:5.6-1", True),
         ("pkg:golang/acme.com/repo/api", "pkg:golang/acme.com/repo@v1.0.0#api", "", True),
+        ("pkg:npm/own@0.0.0", "pkg:npm/own@0.0.0", "0.0.0", True),
+        ("pkg:generic/oracle/openjdk@21.0.3+9-LTS", "pkg:generic/oracle/openjdk@21.0.3%2B9-LTS", "21.0.3+9-LTS", True),
+        ("pkg:generic/oracle/openjdk@21.0.3+9-LTS", "pkg:generic/oracle/openjdk@21.0.4%2B7-LTS", "", False),
+        ("pkg:npm/own@0.0.0", "pkg:npm/own@0.0.0", "2.0.0", False),
         # Another package, or a guess
         ("pkg:npm/widget", "pkg:pypi/widget@1.0", "", False),
         ("pkg:npm/widget", "pkg:npm/%40thief/widget@1.0.0", "", False),
@@ -57,6 +61,14 @@ def component(purl: str, license_name: str = "", **fields: str) -> dict[str, Any
         ("pkg:npm/widget@<2", "pkg:npm/widget@next1", "", False),
         ("pkg:npm/widget@^1.2.0", "pkg:npm/widget@%5E1.2.0", "", False),
         ("pkg:npm/widget@<2", "pkg:npm/widget@1.0.0", "3.0.0", False),
+        # A pre-release of an excluded version may already have its license.
+        ("pkg:npm/widget@<2.0.0", "pkg:npm/widget@2.0.0-beta.1", "", False),
+        ("pkg:npm/widget@!=2.0.0", "pkg:npm/widget@2.0.0-beta.1", "", False),
+        ("pkg:pypi/widget@<2", "pkg:pypi/widget@2.0rc1", "", False),
+        ("pkg:maven/a/widget@[1.0,2.0)", "pkg:maven/a/widget@2.0.0-M1", "", False),
+        ("pkg:deb/widget@<7.4", "pkg:deb/debian/widget@1:7.4~rc1-1", "", False),
+        ("pkg:npm/widget@<2.0.0", "pkg:npm/widget@1.9.0-beta.1", "", True),
+        ("pkg:npm/widget@<2.0.0-rc.1", "pkg:npm/widget@2.0.0-beta.1", "", True),
         # A snapshot may be its release or a later version, and so may have another license.
         ("pkg:deb/widget@<=7.2.4", "pkg:deb/debian/widget@7.2.4+git20240401-1", "", False),
         ("pkg:apk/widget@!=7.4.0", "pkg:apk/alpine/widget@7.4.0_git20240401-r1", "", False),
@@ -79,7 +91,9 @@ def test_a_second_package_url_must_match_too() -> None:
     assert [rule.problem(bill(SPDX, externalRefs=references[:count])) is None for count in (1, 2)] == [True, False]
 
 
-@pytest.mark.parametrize("versions", ["1.0 to 2.0", "latest", "4.1.0-4.1.2", "<1.2.5,<2.3.1", ">=2.0,<1.0", "<<1"])
+@pytest.mark.parametrize(
+    "versions", ["1.0 to 2.0", "latest", "4.1.0-4.1.2", "<1.2.5,<2.3.1", ">=2.0,<1.0", "<<1", "1.0..2.0"]
+)
 def test_an_unclear_range_is_invalid(versions: str) -> None:
     with pytest.raises(Invalid, match=r"ignore.*version range"):
         parse_exemption(f"pkg:npm/widget@{versions}", "ignore[0].package")
@@ -106,6 +120,10 @@ def test_every_license_rule_is_waived_for_that_package_alone(lists: LicenseLists
     assert (result.problem, result.warnings, result.note) == (None, (), "`licenses.ignore` exempts widget 1.0.0")
     result = read("pkg:npm/widget*", fine, widget, other, lists=lists)
     assert result.problem or result.warnings or "not recogni" in result.note
+
+
+def test_the_number_of_a_build_is_not_proposed_as_the_end_of_a_range() -> None:
+    assert DeniedPackage.parse("pkg:generic/oracle/openjdk@21.0.3+9-LTS", "").versions.correction == "21.0.3"
 
 
 def test_the_other_rules_still_apply() -> None:

@@ -335,6 +335,7 @@ UNRECOGNIZED = [
 def test_unrecognized_licenses(name: str, *, unknown: bool) -> None:
     """The default passes them and says so, `Warn` warns, `Deny` refuses."""
     document = stated(named(name))
+    document["components"] += stated(named("MIT"))["components"]  # an SBOM without any license has a warning of its own
     for wanted, expected in (
         (None, Verdict.ALLOW),
         ("Ignore", Verdict.ALLOW),

@@ -39,8 +39,8 @@ def codes(row: Row, predicate: Any) -> set[str]:
             policy_document(spec(require=[requirement])), *(attestation(one, signing_key()) for one in contents)
         )
     found = {code.value for code in reason_codes(report)}
-    if report.verdict.value == "Warn":  # a finding in its grace is admitted
-        assert found == {"VulnerableInGrace"}
+    if report.verdict.value == "Warn":  # a finding in its grace is admitted, and so is an SBOM without any license
+        assert found == ({"SbomIncomplete"} if "sbom" in row.require else {"VulnerableInGrace"})
         return set()
     assert bool(found) == (report.verdict.value == "Deny")
     return found

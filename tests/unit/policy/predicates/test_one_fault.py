@@ -122,7 +122,7 @@ def test_the_numbers_of_files_and_findings_are_limited(count: int, expected: set
     ]
     findings = [scans.trivy_vulnerability(f"CVE-2026-{number}", "LOW") for number in range(count)]
     rules: list[dict[str, Any]] = [{"sbom": {"licenses": _NO_GPL}}, {"vulnerabilities": {}}]
-    evidence = (scans.signed_document(SPDX, bill(SPDX) | {"files": files}), scans.scan(*findings))
+    evidence = (scans.signed_document(SPDX, bill(SPDX, licenseDeclared="MIT") | {"files": files}), scans.scan(*findings))
     for rule in rules:
         policy = policy_document(spec(require=[{"name": "read", **rule}]))
         snapshot = snapshot_of(policy, limits=Limits(sbom_components=2, scan_vulnerabilities=2))

@@ -89,7 +89,8 @@ def license_set(kind: str, *members: Any) -> dict[str, Any]:
 )
 def test_license_objects(licenses: list[Any], *, denied: bool, allowed: bool) -> None:
     nodes = (package(), related("hasDeclaredLicense", *licenses))
-    assert result({"licenses": {"deny": ["GPL-*"]}}, *nodes) == ("LicenseDenied" if denied else "")
+    only_deny = {"deny": ["GPL-*"], "onUnrecognized": "Ignore"}
+    assert result({"licenses": only_deny}, *nodes) == ("LicenseDenied" if denied else "")
     assert result({"licenses": {"allow": ["MIT"]}}, *nodes) == ("" if allowed else "LicenseDenied")
 
 
