@@ -435,6 +435,23 @@ def sbom_required(bench: ExampleBuilder) -> None:
             bench.bill(image, scanner)
 
 
+def permitted_licenses(bench: ExampleBuilder) -> None:
+    scanner = bench.key()
+    usual = (
+        DemoComponent("debian/bash", "5.2.15-2", "deb", "GPL-3.0-or-later"),
+        DemoComponent("shop", "1.0.0", license="NOASSERTION"),
+    )
+    additions = {
+        "usual": (),
+        "gpl": (DemoComponent("grapher", "1.0.0", license="GPL-3.0-only"),),
+        "ghostscript": (DemoComponent("debian/ghostscript", "10.0.0-11", "deb", "AGPL-3.0-or-later"),),
+    }
+    for tag, more in additions.items():
+        image = bench.image(f"products/shop:{tag}")
+        document = predicates.cyclonedx(image, _now(), (DemoComponent("express", "5.1.0"), *usual, *more))
+        bench.signer.attest(image, scanner, predicate_type=CYCLONEDX, predicate=document)
+
+
 def known_today(bench: ExampleBuilder) -> None:
     security, scanner = bench.key(), bench.key()
     hijacked = osv_record("ACME-2026-1", "npm", "@acme/widget", versions=["4.1.1"])
@@ -596,6 +613,7 @@ EXAMPLES: Final[dict[str, tuple[str, Callable[[ExampleBuilder], None]]]] = {
     "kms-key": ("registry.example.com", kms_key),
     "minimum-age": ("registry.vendor.example", minimum_age),
     "own-repository": ("ghcr.io", own_repository),
+    "permitted-licenses": ("registry.example.com", permitted_licenses),
     "post-quantum-hybrid": ("registry.example.com", hybrid),
     "provenance-level-3": ("ghcr.io", level_3),
     "red-hat": ("registry.access.redhat.com", red_hat),

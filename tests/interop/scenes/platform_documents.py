@@ -50,6 +50,8 @@ def push_files(repository: Repository, files: dict[str, bytes], architecture: st
         for path, content in files.items():
             entry = tarfile.TarInfo(path)
             entry.size = len(content)
+            if "/bin/" in path:  # Trivy reads only executable programs
+                entry.mode = 0o755
             archive.addfile(entry, io.BytesIO(content))
     platform = {"os": "linux", "architecture": architecture}
     config = {**platform, "config": {}, "rootfs": {"type": "layers", "diff_ids": [sha256(layer.getvalue())]}}
