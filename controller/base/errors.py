@@ -225,6 +225,8 @@ class Clue(Enum):
     OTHER_TYPES = auto()
     """The value lists the predicate types that a trusted signer has attested in place of the required one."""
     RULE_WITHOUT_MESSAGE = auto()
+    READS_NOW = auto()
+    """The violated rule reads the current time, so the same image may have passed it earlier."""
     MISSING_FIELD = auto()
     """The value is a field that a rule reads, and that the document or signature does not have."""
     LISTS_NO_IMAGE = auto()

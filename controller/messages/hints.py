@@ -9,6 +9,7 @@ from controller.base.remedy import Remedy
 from controller.gate.decision.report import Outcome, Report
 from controller.messages.causes import Cause, deciding_causes, in_full, is_accepted_elsewhere, results_of
 from controller.messages.commands import describes_one_platform
+from controller.messages.docker_builder import is_missing_from_builder, policy_cannot_pass
 from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Fix, Kind
 from controller.messages.remedies import trust_remedy
 from controller.messages.steps import stays_failing
@@ -18,7 +19,7 @@ from controller.policy.compile.requirements import SignerKind
 
 def hints_for(report: Report, *, for_owner: bool) -> list[str]:
     """Return the hints. `for_owner` adds those that change what a policy accepts, for `explain`. A bad image gets none."""
-    causes = in_full(report, deciding_causes(report))
+    causes = [cause for cause in in_full(report, deciding_causes(report)) if not policy_cannot_pass(cause)]
     rejections = [cause for cause in causes if cause.kind in DENIED_CONTENT | REVOKED_SIGNER | {Kind.REVOKED_IMAGE}]
     if not all(map(_is_other_build, rejections)):
         return []
@@ -37,6 +38,8 @@ def _is_other_build(cause: Cause) -> bool:
 
 def _about_pipeline(cause: Cause) -> Iterator[str]:
     result, demand = cause.result, cause.result.demand
+    if is_missing_from_builder(cause):  # its caller cannot change the pipeline
+        return
     if cause.kind is Kind.OTHER_INSTANCE:  # with flags instead of a policy, the user has only forgotten --root
         yield trust_remedy(cause.root)
     if result.kind == "provenance" and cause.is_definite:

@@ -13,7 +13,7 @@ from controller.base.model.document_places import StoredAs
 from controller.base.structs import replace
 from controller.base.wording import quoted
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, Report, Verdict
-from controller.messages import remedies
+from controller.messages import docker_builder, remedies
 from controller.messages.causes import Cause, deciding_causes, in_full, is_signed, refusals, results_of, warning_causes
 from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import Fix, Kind
@@ -108,7 +108,9 @@ def _correct_what_prevents_a_pass(situation: _Situation, *, for_command: bool) -
         has_no_other_step = cause.fix is not Fix.NOTHING and not _lacks_evidence(cause, target)
         # If the image is replaced, only faults of the policy still matter.
         if blocks_any_image or (has_no_other_step and not situation.fatal):
-            yield Step(Action.CORRECT, target, _remedy(cause, for_command=for_command), cause.requirements)
+            is_for_builder = docker_builder.policy_cannot_pass(cause)
+            text = docker_builder.builder_step(cause) if is_for_builder else _remedy(cause, for_command=for_command)
+            yield Step(Action.CORRECT, target, text, cause.requirements)
 
 
 def _add_missing_evidence(situation: _Situation) -> list[Step]:
@@ -177,14 +179,31 @@ def _meant_image(report: Report) -> str:
 def _replacement(cause: Cause, *, is_signed: bool) -> str:
     """Return how to get a better image; empty if this cause can be fixed for the current one."""
     step = cause.kind.definition.step
+    if docker_builder.is_missing_from_builder(cause) and not docker_builder.policy_cannot_pass(cause):
+        return docker_builder.builder_step(cause)
     if cause.fix is Fix.NEW_IMAGE or (cause.fix is Fix.NEW_IMAGE_UNLESS_SIGNED and not is_signed):
-        return remedies.own_advice(cause.root) or step
+        step = remedies.own_advice(cause.root) or step
+        return _for_rule_about_time(cause, step) if cause.root.has(Clue.READS_NOW) else step
     is_about_origin = cause.result.kind in {"signature", "provenance"}
     if cause.fix is Fix.RIGHT_SIGNER and is_about_origin:
         return step.format(authorities=quoted((each.authority for each in cause.result.demand.signers), "or"))
     if _lacks_evidence(cause, Target.IMAGE) and stays_failing(cause):
         return "build an image with a new digest, because the failing attestation still applies to this one"
     return ""
+
+
+def _for_rule_about_time(cause: Cause, new_build: str) -> str:
+    """Return the step for a violated rule that reads `now`. The step `new_build` is only one of the ways."""
+    demand = cause.result.demand
+    why = "the rule reads the time, so an unchanged image can fail it"
+    if cause.result.kind == "config":  # no attestation can change the configuration
+        return f"{new_build}; {why}: if there can be no newer build, ask the platform team"
+    if demand.select is Select.ALL:
+        other_way = "ask the platform team, because a new attestation does not replace this one (select: All)"
+    else:
+        signers = quoted((each.authority for each in demand.signers), "or")
+        other_way = f"if the document is only too old, have {signers} attest a new one"
+    return f"{why}: {other_way}; otherwise {new_build}"
 
 
 def stays_failing(cause: Cause) -> bool:
@@ -211,7 +230,7 @@ def _lacking(causes: Iterable[Cause], target: Target) -> list[Cause]:
 def _lacks_evidence(cause: Cause, target: Target) -> bool:
     """Whether a pipeline must make evidence that it has not made, or not in the right way."""
     root, demand = cause.root, cause.result.demand
-    if cause.fix in {Fix.NEW_IMAGE, Fix.CORRECTION, Fix.NOTHING}:
+    if cause.fix in {Fix.NEW_IMAGE, Fix.CORRECTION, Fix.NOTHING} or docker_builder.is_missing_from_builder(cause):
         return False
     # With an unknown result, the evidence may exist. Without signers, nobody could make it.
     if not cause.is_definite or not demand.signers:

@@ -402,3 +402,7 @@
   test: tests/unit/policy/predicates/test_license_exemptions.py::test_only_a_certain_match_is_exempt
 - reason: find found nothing for an npm scope without its @.
   test: tests/integration/cli/find/test_whole_image.py::test_an_npm_scope_is_found_without_its_sign
+- reason: A suggested policy refused the signer's next release, and admitted a pull request that called the workflow at a release tag.
+  test: tests/integration/cli/test_suggest_next_release.py::test_an_unlisted_vendor
+- reason: suggest found no signer of an image whose attestation manifests are signed, and tree showed no signature.
+  test: tests/repository/docs/test_docker_builder.py::test_suggest_writes_a_policy_for_the_builder

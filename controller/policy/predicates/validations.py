@@ -294,6 +294,8 @@ def check_rule(
     except Exception as error:  # noqa: BLE001 - a rule that cannot be evaluated is violated (CVE-2026-44310)
         return Reason(Code.INTERNAL, _NOT_EVALUATED, expected=expression, found=type(error).__name__)
     violation = Reason(Code.VALIDATION_FAILED, message, expected=expression, found="false")
+    if "now" in rule.expression.variables:
+        violation = violation.noting(Clue.READS_NOW)
     if message == _VIOLATED:
         violation = violation.noting(Clue.RULE_WITHOUT_MESSAGE)
     return violation if rule.message else violation.noting(Clue.REMARK, f"the rule is {expression}")
