@@ -9,12 +9,14 @@ import pytest
 
 from controller.base.errors import Invalid, Undecided
 from controller.policy.api.files import Document
+from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo import payloads
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer, Style
 from controller.tools.signing.approvals import RequestEvaluator
 from controller.tools.signing.push import Pusher
 from controller.tools.signing.request import APPROVES, RESULT_OF, Object
+from tests.support.builders.evidence import bill
 from tests.support.drivers.signing import HOUR, PARTS, PEOPLE, PLACE, RELEASE, Release, revoke, withdraw
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers import rekor
@@ -259,6 +261,22 @@ async def test_a_requirement_that_only_warns_at_admission_must_pass(release: Rel
     await release.request()
     release.approve("alice", "bob")
     assert "bill: an SBOM" in await release.unsigned()
+
+
+@pytest.mark.parametrize(("name", "problem"), [("NOASSERTION", ""), ("Acme terms", "not recognized"), ("AGPL-3.0", "AGPL")])
+async def test_only_the_warning_about_an_sbom_without_licenses_prevents_no_signature(
+    release: Release, name: str, problem: str
+) -> None:
+    licenses = {"deny": ["AGPL-*"], "onUnrecognized": "Warn"}
+    release.spec["require"].append({"name": "bill", "sbom": {"of": ["carol"], "licenses": licenses}})
+    sbom = bill(CYCLONEDX, licenses=[{"license": {"name": name}}])
+    Signer(release.registry).attest(release.image, PEOPLE["carol"], predicate_type=CYCLONEDX, predicate=sbom)
+    await release.request()
+    release.approve("alice", "bob")
+    if problem:
+        assert problem in await release.unsigned()
+    else:
+        await release.signed()
 
 
 async def test_a_result_by_another_key_is_not_taken_for_the_signature(release: Release) -> None:

@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
+from controller.base.model.evidence import Evidence
 from controller.base.model.source import Source
 from controller.base.model.verified import Verified
 from controller.base.settings import Settings
@@ -26,6 +27,7 @@ from controller.gate.pipeline.gate import Gate
 from controller.policy.api.requirements import Signature
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
+from controller.policy.compile.requirements import CompiledRequirement, CompiledSbom
 from controller.policy.quorum import unify_signers
 from controller.tools.signing.approval_rule import ApprovalRule, FilteredVerifier, lists_signer
 from controller.tools.signing.people import Candidate, People
@@ -138,8 +140,24 @@ def _filtered_snapshot(signer: ValidSigner, rule: ApprovalRule) -> Snapshot:
         replace(authority, verifier=FilteredVerifier(authority.verifier, rule.filter_facts, rule.record_refusal))
         for authority in signer.policy.authorities
     )
-    filtered_policy = replace(signer.policy, authorities=authorities)
+    requirements = tuple(map(_accepting_sboms_without_licenses, signer.policy.requirements))
+    filtered_policy = replace(signer.policy, authorities=authorities, requirements=requirements)
     return replace(signer.revocations, policies=(filtered_policy, *signer.revocations.policies))
+
+
+def _accepting_sboms_without_licenses(requirement: CompiledRequirement) -> CompiledRequirement:
+    """Drop the warning about an SBOM without any license. It must refuse nothing, but any warning prevents a signature."""
+    rule = requirement.rule
+    if not isinstance(rule, CompiledSbom):
+        return requirement
+
+    def without_warning(_: Evidence, facts: tuple[Verified, ...]) -> tuple[Verified, ...]:
+        return tuple(
+            replace(fact, warnings=tuple(each for each in fact.warnings if not each.has(Clue.NO_LICENSES))) for fact in facts
+        )
+
+    wrapped = (replace(each, verifier=FilteredVerifier(each.verifier, without_warning)) for each in rule.wrapped_authorities)
+    return replace(requirement, rule=replace(rule, wrapped_authorities=tuple(wrapped)))
 
 
 def _why_unusable(fact: Verified, request: ParsedRequest, signer: ValidSigner) -> str:

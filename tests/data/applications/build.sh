@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the file systems of the images in README.md, as directories in the directory named first.
+# Builds the file systems of the images in README.md, as directories in the directory named first, which it replaces.
 # Needs root on Debian 12, mmdebstrap, pip, Node with npm, a JDK with Maven, and Go.
 set -euo pipefail
 rm -rf "$1" && mkdir -p "$1" && cd "$1"

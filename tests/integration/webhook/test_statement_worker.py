@@ -30,7 +30,9 @@ KEY = signing_key()
 LONG_SBOM = {**bill(CYCLONEDX), "components": syft_components(700)}
 DENIED = {"type": "library", "name": "event-stream", "version": "3.3.6", "purl": "pkg:npm/event-stream@3.3.6"}
 WITH_DENIED_PACKAGE = {**LONG_SBOM, "components": [*LONG_SBOM["components"], DENIED]}
-RULE = {"name": "sbom", "onMissing": "Deny", "onFailure": "Deny", "sbom": {"packages": {"deny": [DENIED["purl"]]}}}
+WITHOUT_LICENSES = {**LONG_SBOM, "components": [{**each, "licenses": []} for each in LONG_SBOM["components"]]}
+RULES = {"packages": {"deny": [DENIED["purl"]]}, "licenses": {"deny": ["AGPL-*"]}}
+RULE = {"name": "sbom", "onMissing": "Deny", "onFailure": "Deny", "sbom": RULES}
 POLICY = policy(authorities=[authority("release", KEY)], require=[RULE])
 
 
@@ -67,6 +69,8 @@ class Scene:
         denial = await self.admit(WITH_DENIED_PACKAGE)
         assert not denial.allowed
         assert "which the policy does not allow" in denial.message
+        warned = await self.admit(WITHOUT_LICENSES)
+        assert (warned.allowed, "states no license for any package" in str(warned.warnings)) == (True, True)
 
 
 @pytest.fixture
