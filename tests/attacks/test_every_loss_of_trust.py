@@ -84,7 +84,7 @@ class World:
 
     async def report(self, gate: RunningGate, number: int) -> Report:
         authorities = [{"name": "ci", **self.authority}, authority_for("other")]
-        revoked = {"revoked": self.revoked} if self.revoked else {}
+        revoked: dict[str, Any] = {"revoked": self.revoked} if self.revoked else {}
         written = policy(authorities=authorities, require=[{"name": "sbom", "sbom": self.rule}], **revoked)
         documents = [Document(written), *self.stores, *([trust_root("private", self.root)] if self.root else [])]
         snapshot = compile_policies(documents, number, gate.settings.limits)
@@ -95,6 +95,10 @@ class World:
 Loss = Callable[[], object]
 Losses = dict[str, Loss]
 """Ways to lose trust. Each name starts with the first words of a row, and may go on after a colon."""
+
+
+def both(first: Loss, second: Loss) -> Loss:
+    return lambda: (first(), second())
 
 
 def sha256(der: bytes) -> list[str]:
@@ -168,7 +172,7 @@ async def keyless_without_time(world: World) -> Losses:
     revoke = (await keyless(world, logs=()))["keyless The signer's own: certificate"]
     return {
         "keyless The certificate expires": lambda: world.clock.pass_(DAY),
-        "keyless The certificate expires: after its revocation": lambda: (revoke(), world.clock.pass_(DAY)),
+        "keyless The certificate expires: after its revocation": both(revoke, lambda: world.clock.pass_(DAY)),
     }
 
 
@@ -209,9 +213,8 @@ async def certificate(world: World) -> Losses:
         "x509 The CA revokes: list": lambda: publish(own="revoked", has_ocsp=False),
         "x509 A certificate of the chain expires": lambda: publish(after=11 * DAY),
         "x509 A certificate of the chain expires: CA": lambda: publish(after=21 * DAY),
-        "x509 A certificate of the chain expires: after its revocation": lambda: (
-            revoke(signer.der),
-            publish(after=11 * DAY),
+        "x509 A certificate of the chain expires: after its revocation": both(
+            lambda: revoke(signer.der), lambda: publish(after=11 * DAY)
         ),
         "x509 Its CA is revoked: policy": lambda: revoke(issuer.der),
         "x509 Its CA is revoked: OCSP": lambda: publish(ca="revoked"),
@@ -239,7 +242,9 @@ async def signing_profile(world: World) -> Losses:
     aws_signer.sign_with_profile(Signer(world.registry), world.image)
     world.authority = aws_signer.profile_authority(name="ci")
     return {
-        "x509 AWS Signer revokes": lambda: (setattr(services, "revoked", {aws_signer.JOB}), world.clock.pass_(3600)),
+        "x509 AWS Signer revokes": both(
+            lambda: setattr(services, "revoked", {aws_signer.JOB}), lambda: world.clock.pass_(3600)
+        ),
         "x509 No entry: profile": lambda: world.authority["x509"].update(signingProfiles=[aws_signer.OTHER_ACCOUNT]),
     }
 

@@ -237,21 +237,21 @@ def admit_without_access_to_the_key(day: Day) -> None:
     (pem,) = (entry["pem"] for entry in inline(day, "release"))
     authorities = [{"name": "vendor", "keys": inline(day, "vendor")}]
     authorities += [{"name": "release", "keys": [{"secretKeyRef": {**secret, "key": "cosign.pub"}}]}]
-    spec = day.shop.cluster.get("ctp", "corp")["spec"]
-    spec |= {"authorities": authorities, "require": [*spec["require"], SBOM]}
+    usual = day.shop.cluster.get("ctp", "corp")["spec"]
+    spec = usual | {"authorities": authorities, "require": [*usual["require"], SBOM]}
     bad, urgent = day.shop.unsigned("shop/bad"), day.shop.unsigned("shop/urgent")
     attest(day, bad, "release", syft_cyclonedx(DENIED))
     attest(day, urgent, "release", syft_cyclonedx(CLEAN))
     day.shop.cluster.apply(
         {"apiVersion": "v1", "kind": "Secret", "metadata": secret, "stringData": {"cosign.pub": pem}}, policy("corp", **spec)
     )
-    day.shop.settles(bad, admitted=False, saying=DENIED)
+    day.shop.settles(bad, admitted=False, saying="event-stream")
     day.shop.settles(urgent, admitted=False, saying='requirement "signed"')
 
     for image in (bad, urgent):
         assert_no_exception(day, image.pinned, 3, f"may get Secret release in namespace {INSTALLATION}")
     with day.as_reader(access_to_secret("`get`")):
-        day.check(f"sigward verify {bad.pinned} {PRINT_EXCEPTION} > /dev/null", f"…the exception waives…{DENIED}…")
+        day.check(f"sigward verify {bad.pinned} {PRINT_EXCEPTION} > /dev/null", "…the exception waives…event-stream…")
 
     before = dict(day.values)
     day.values = {"shop/web:hotfix": "shop/urgent:1", "shop/web": "shop/urgent", **before}
@@ -260,6 +260,7 @@ def admit_without_access_to_the_key(day: Day) -> None:
     day.follow(section_of(BREAK_GLASS, "2."))
     day.shop.settles(urgent, admitted=True)
     day.values = before
+    day.shop.cluster.apply(policy("corp", **usual))
 
 
 def test_break_glass(tmp_path: Path, loop: Loop) -> None:

@@ -50,6 +50,7 @@ def following_with_vault(page: str, folder: Path, loop: Loop) -> Iterator[Day]:
         match = {"images": [f"{day.shop.registry.host}/shop/**"]}
         trusted = authorities(day, {"kms": "hashivault://release/1"})
         day.shop.enforce(day.shop.corp(match=match, authorities=trusted, require=REQUIRE))
+        day.deploy("tool", day.shop.unsigned("other/tool"))
         day.values |= {f"--key {name}.key": "--key hashivault://release" for name in ("release", "next")}
         day.values["cosign generate-key-pair --output-key-prefix next"] = "true"
         day.values["ConfigMap sigward-system/trusted-keys, entry release.pub"] = "… hashivault://release/1"

@@ -9,6 +9,10 @@ controller/verify/authorities/identity.py:
   - function: read
     checks: ["names[0].kind not in _NAME_KINDS"]
     reason: A name of another kind is parsed with an empty value, which the same condition refuses.
+controller/verify/authorities/keyless.py:
+  - function: KeylessAuthority.verify
+    checks: ["refusal.reason.code not in _REVOKED_OR_EXPIRED"]
+    reason: It only avoids a second verification that would fail again. The evidence is refused in any case.
 controller/verify/authorities/keyring.py:
   - function: KeyRing.parse
     checks: ["b'PRIVATE KEY BLOCK' in data"]
@@ -26,6 +30,10 @@ controller/verify/authorities/notation_certificates.py:
   - function: check
     checks: ["usage is None"]
     reason: "`_check_leaf_usage` and `_check_issuers` have refused a certificate without a key usage."
+controller/verify/authorities/openpgp.py:
+  - function: OpenPgpAuthority.verify
+    checks: ["refusal.reason.code not in {Code.REVOKED, Code.OUTSIDE_VALIDITY}"]
+    reason: It only avoids a second verification that would fail again. The evidence is refused in any case.
 controller/verify/authorities/openpgp_certificate.py:
   - function: _read_primary
     checks: ["not _is_supported(key)"]
@@ -50,7 +58,10 @@ controller/verify/authorities/stored_documents.py:
 controller/verify/authorities/x509.py:
   - function: X509Authority.verify
     checks: ["not is_revoked and (not self._has_expired(refusal))"]
-    reason: They only choose whether a refusal carries the content. The evidence is refused in any case.
+    reason: It only chooses whether a refusal carries the content. The evidence is refused in any case.
+  - function: X509Authority._verify_distrusted
+    checks: ["not self._has_expired(refusal)"]
+    reason: The result is only the content of a refusal. The evidence is refused in any case.
   - function: _is_listed_profile
     checks: ["not profile_arn"]
     reason: A trusted ARN is not empty and does not start with a slash, so an empty name matches none.
