@@ -406,3 +406,11 @@
   test: tests/integration/cli/test_suggest_next_release.py::test_an_unlisted_vendor
 - reason: suggest found no signer of an image whose attestation manifests are signed, and tree showed no signature.
   test: tests/repository/docs/test_docker_builder.py::test_suggest_writes_a_policy_for_the_builder
+- reason: verify --print-exception waived requirements unread if its user could not read a key, a trusted root or a feed.
+  test: tests/integration/cli/test_exceptions_without_access.py::test_nothing_is_waived_that_only_the_user_cannot_read
+- reason: verify --where-trusted exited with 3 for a user who may not list a kind that is not installed.
+  test: tests/integration/cli/test_exceptions_without_access.py::test_a_kind_that_is_not_installed_is_not_unread
+- reason: A failing document became missing after its certificate or OpenPGP key had expired or was revoked by its issuer, or before its key's notBefore.
+  test: tests/attacks/test_every_loss_of_trust.py::test_a_row_of_the_table
+- reason: lint did not report revoked.digests for every registry in the modes Audit and Warn, which refuses unrelated images.
+  test: tests/unit/policy/test_lint.py::test_revoked_digests_for_every_registry_refuse_unreadable_images

@@ -50,6 +50,7 @@ class LintFinding(Struct, frozen=True):
         field: The path of the field, such as `spec.match.images[0]`.
         found: The offending value; empty if the finding quotes none.
         severity: Usually the severity of the rule.
+        special_case: Replaces the explanation and the correction of the rule.
     """
 
     rule: str
@@ -58,6 +59,7 @@ class LintFinding(Struct, frozen=True):
     field: str
     found: str = ""
     severity: LintSeverity = LintSeverity.WARNING
+    special_case: LintRule | None = None
 
     def __str__(self) -> str:
         """Return the finding as one line. Field and problem come first, because the end of a long warning is cut off."""
@@ -77,12 +79,12 @@ class LintFinding(Struct, frozen=True):
     @property
     def why(self) -> str:
         """The effect of the mistake."""
-        return RULES[self.rule].why
+        return (self.special_case or RULES[self.rule]).why
 
     @property
     def fix(self) -> str:
         """The correction."""
-        return RULES[self.rule].fix
+        return (self.special_case or RULES[self.rule]).fix
 
 
 class LintedPolicy(Struct, frozen=True):

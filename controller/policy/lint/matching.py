@@ -7,9 +7,10 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from controller.base.structs import replace
 from controller.policy.api.field_types import OnUnavailable
 from controller.policy.lint import wildcards
-from controller.policy.lint.finding import MAX_FOUND_LENGTH, LintedPolicy, LintFinding
+from controller.policy.lint.finding import MAX_FOUND_LENGTH, LintedPolicy, LintFinding, LintRule, LintSeverity
 from controller.policy.lint.patterns import covers
 
 _TENANT_FIELDS: Final = re.compile(r"\bobject\.metadata\.(?:labels|annotations)\b|\bobject\.spec\b|\brequest\.userInfo\b")
@@ -17,6 +18,11 @@ _TENANT_FIELDS: Final = re.compile(r"\bobject\.metadata\.(?:labels|annotations)\
 _DIGEST_IN_NAME: Final = re.compile(r"""image\.name\.(?:contains|find)\(['"](?:@|sha(?:256|512|\[0-9\]\+):)""")
 """Uses of `image.name` that read only the digest, which has a single spelling."""
 _LIST_OF_SPELLINGS: Final = re.compile(r"\[.*?\]\.exists\(", re.DOTALL)
+_WITH_REVOKED_DIGESTS: Final = LintRule(
+    LintSeverity.WARNING,
+    "with revoked.digests, the policy refuses every image that Sigward cannot read (in Audit and Warn, only some)",
+    "list each digest in the policy that already covers its image, or name your registries",
+)
 
 
 def check(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[LintFinding]:
@@ -34,10 +40,13 @@ def check(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[Li
         for index in fully_excluded_indexes:
             yield policy.finding("pattern-excluded", f"spec.match.images[{index}]", match.images[index])
     may_refuse = policy.enforces and not policy.compiled.only_revokes_signers
+    # A cluster policy denies a revoked digest in every mode, so it needs the digest of each image that it matches.
+    revokes_digests = bool(policy.compiled.revoked.digests) and (policy.compiled.is_cluster or policy.enforces)
     for index, pattern in enumerate(match.images):
         # A cluster policy (it has no namespace) for every registry also matches system images, such as CoreDNS.
-        if pattern.startswith("*/") and may_refuse and not policy.compiled.id.namespace:
-            yield policy.finding("matches-every-registry", f"spec.match.images[{index}]", pattern)
+        if pattern.startswith("*/") and (revokes_digests or (may_refuse and policy.compiled.is_cluster)):
+            found = policy.finding("matches-every-registry", f"spec.match.images[{index}]", pattern)
+            yield replace(found, special_case=_WITH_REVOKED_DIGESTS) if revokes_digests else found
     if policy.spec.on_unavailable is OnUnavailable.WARN and policy.enforces:
         yield policy.finding("unavailable-passes", "spec.onUnavailable", "Warn")
     if policy.spec.unsafe_keep_tag:

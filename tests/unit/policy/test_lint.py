@@ -266,6 +266,16 @@ def test_the_period_for_soon_expiring_trust_can_be_set() -> None:
     assert "trust-ends-soon" not in names(certified, soon=ends - NOW - 86400)
 
 
+@pytest.mark.parametrize("mode", ["Enforce", "Warn", "Audit"])
+def test_revoked_digests_for_every_registry_refuse_unreadable_images(tmp_path: Path, mode: str) -> None:
+    document = match(images=["*/**"])
+    document["spec"] |= {"mode": mode, "revoked": {"digests": [f"sha256:{'ab' * 32}"]}}
+    (tmp_path / "policy.json").write_text(json.dumps(document))
+    said = " ".join(run("lint", tmp_path).out.split())
+    assert "refuses every image that Sigward cannot read" in said
+    assert ("matches-every-registry" in said, "already covers its image" in said) == (True, True)
+
+
 class TestCommand:
     @pytest.fixture
     def folder(self, tmp_path: Path) -> Path:
