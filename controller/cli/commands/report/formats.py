@@ -100,7 +100,8 @@ def _template_values(report: ClusterReport) -> dict[str, Any]:
     return {
         "report": report,
         "looks": {**LOOKS, "Refused": _look_of_refused(report)},
-        "warnings": [omission for omission in report.left_out if not is_usual(omission)],
+        # Other settings are the user's own choice, and the sentence below the headline names them.
+        "warnings": [omission for omission in report.left_out if not is_usual(omission) and omission != OTHER_SETTINGS],
         "headline": _headline(report),
         "consequences": _consequences(report),
         "left_out_label": left_out.label,
