@@ -21,7 +21,7 @@ LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 .DEFAULT_GOAL := help
 # A failed `python -m venv` leaves its bin/python, which the next run would take for a complete environment.
 .DELETE_ON_ERROR:
-.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e test-newest nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -197,6 +197,18 @@ e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES),$(E2E_FILES))
 
 e2e-1 e2e-2 e2e-3: dev
 	$(PYTEST) --durations=10 $($@_FILES)
+
+# The files of tests/interop that run cosign 3.
+COSIGN_FILES = $(shell grep -rlE 'Cosign|cosign3' tests/interop --include='test_*.py' | sort)
+.PHONY: interop-cosign
+
+interop-cosign: dev
+	$(PYTEST) -k 'not cosign2' $(COSIGN_FILES)
+
+test-newest: dev ## Build the newest Kubernetes and cosign, and run e2e and cosign's interop tests with them (needs `make tools`)
+	$(MAKE) -C tests/tools newest
+	SIGWARD_NEWEST=1 SIGWARD_REQUIRE_E2E=1 SIGWARD_REQUIRE_INTEROP=1 \
+	  $(MAKE) --no-print-directory --keep-going --jobs=4 --output-sync e2e-3 e2e-2 e2e-1 interop-cosign
 
 # As root, the suite starts its own nodes and needs the image as an archive. With kind it builds the image itself.
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)
