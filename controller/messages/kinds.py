@@ -335,6 +335,7 @@ class Kind(Enum):
             Code.LOG_UNTRUSTED,
             Code.LOG_PROOF_MISSING,
             Code.TIMESTAMP_UNTRUSTED,
+            Clue.UNSUITABLE_TIMESTAMP,
             Code.OPINION_UNSUPPORTED,
             Code.WRONG_ALGORITHM,
             Code.UNKNOWN_CRITICAL,
