@@ -20,7 +20,7 @@ from controller.base import on_demand
 from controller.base.errors import Clue, Code, Reason, Refused, Trait, Undecided
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim
-from controller.base.model.verified import Verified
+from controller.base.model.verified import Signer, Verified
 from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.gate.decision import reasons
@@ -30,6 +30,7 @@ from controller.gate.decision.report import Check, DecidingEvidence, Evaluation,
 from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.statement_selection import (
     NO_PROVEN_TIME,
+    Selection,
     outvoted_statements,
     refusing_select,
     select_statements,
@@ -71,6 +72,71 @@ _MAX_DIGESTS_IN_MESSAGE: Final = 2
 _MAX_TYPES_IN_MESSAGE: Final = 2
 
 
+class _Vex(Struct, frozen=True):
+    """The OpenVEX statements that were applied to scans. Empty for other documents.
+
+    Attributes:
+        results: The results of the authorities for OpenVEX.
+        checks: What the report says about their evidence.
+        deciding: The statements that have changed the result of a scan.
+    """
+
+    results: Sequence[AuthorityResult] = ()
+    checks: tuple[Check, ...] = ()
+    deciding: DecidingEvidence = DecidingEvidence()
+
+    @property
+    def signers(self) -> tuple[Signer, ...]:
+        """The signers of the deciding statements."""
+        facts = (fact for result in self.results for fact in result.facts if fact.evidence in self.deciding.evidence)
+        return tuple(dict.fromkeys(fact.signer for fact in facts))
+
+
+_NO_VEX: Final = _Vex()
+
+
+class _Situation(Struct, frozen=True):
+    """Everything on which the outcome of a requirement depends.
+
+    Attributes:
+        rule: The requirement.
+        findings: All evidence for the image.
+        results: The results of the requirement's authorities.
+        documents: The statements of the required type, each with its `problem`.
+        selection: Those of them that decide, as `select` says.
+        vex: The OpenVEX statements.
+        checks: What the report says about each piece of evidence.
+        expected: The required evidence, for messages.
+        undecided_reason: Why evidence is unread for the moment; None if every lookup has a response.
+    """
+
+    rule: CompiledAttestation
+    findings: Findings
+    results: Sequence[AuthorityResult]
+    documents: Sequence[Verified]
+    selection: Selection
+    vex: _Vex
+    checks: tuple[Check, ...]
+    expected: str
+    undecided_reason: Reason | None
+
+    @property
+    def limit_reason(self) -> Reason | None:
+        """Why a limit hides a statement on which the outcome depends; None if there is no such statement."""
+        return reasons.too_much_evidence_reason(self.findings, self.expected) if self.selection.needs_all else None
+
+    @property
+    def deciding_evidence(self) -> DecidingEvidence:
+        """The statements on which a pass or a failure is based."""
+        evidence = frozenset(fact.evidence for fact in self.selection.deciding)
+        return self.vex.deciding | DecidingEvidence(evidence, needs_all_statements=self.selection.needs_all)
+
+    @property
+    def has_document(self) -> bool:
+        """Whether a document describes the image."""
+        return any(describes_image(fact, self.findings) and not _is_empty_sbom(fact) for fact in self.documents)
+
+
 def evaluate_attestation(
     policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: RevokedSigners
 ) -> Evaluation:
@@ -80,93 +146,154 @@ def evaluate_attestation(
     `All` also depend on failing statements. So they do not pass while evidence is unread: otherwise an attacker could push
     so much evidence that a limit hides a failing statement. A registry that hides a statement is not detected.
     """
+    situation = _situation(policy, rule, findings, revoked)
+    return (
+        _passed(situation)
+        or _undecided(situation)
+        or _failed_by_content(situation)
+        or _failed_by_unusable_evidence(situation)
+        or _missing(situation)
+    )
+
+
+def _situation(policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: RevokedSigners) -> _Situation:
     results = statement_results(policy, rule, findings, revoked)
+    documents, manifest_error = _find_documents(rule, results, findings)
+    documents, vex = _apply_openvex(rule, documents, findings, revoked)
+    selection = select_statements(rule, documents)
+    checks = _report_checks(rule, results, documents, selection, vex, revoked)
+    types = " or ".join(rule.predicate_types[:_MAX_TYPES_IN_MESSAGE])
+    expected = f"{_KINDS[type(rule)].description} of type {types} by {reasons.describe_authorities(policy, rule.of)}"
+    undecided_reason = reasons.undecided_reason(findings, (*results, *vex.results), expected, manifest_error)
+    return _Situation(rule, findings, results, documents, selection, vex, checks, expected, undecided_reason)
 
-    # 1. Find the statements of the required type. Fail them if their document is about another image, and apply OpenVEX.
+
+def _find_documents(
+    rule: CompiledAttestation, results: Sequence[AuthorityResult], findings: Findings
+) -> tuple[list[Verified], Undecided | None]:
+    """Return the statements of the required type, and the error of `_check_subjects`. Those about another image fail."""
     documents = [fact for result in results for fact in result.facts if is_document(rule, fact)]
-    facts, manifest_error = _check_subjects(documents, findings)
+    checked, manifest_error = _check_subjects(documents, findings)
     if isinstance(rule, CompiledSbom):
-        facts = _join_inventories(rule, results, documents, facts)
-    deciding_vex = DecidingEvidence()
-    vex_results: Sequence[AuthorityResult] = ()
-    vex_checks: tuple[Check, ...] = ()
-    if isinstance(rule, CompiledVulnerabilities):
-        vex = VexStatements(rule, findings, revoked)
-        deciding_vex = vex.deciding_evidence(facts)
-        facts = [vex.apply(fact) for fact in facts]
-        if vex.is_incomplete:
-            # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
-            # not fetched may take that back. So drop the scans that pass only because of a suppression.
-            facts = [scan for scan in facts if not _passes_by_suppression(scan)]
-        vex_results, vex_checks = vex.results, vex.checks
+        checked = _join_inventories(rule, results, documents, checked)
+    return checked, manifest_error
 
-    # 2. Choose the statements that decide, as `select` says.
-    selection = select_statements(rule, facts)
-    deciding_ids = frozenset(fact.evidence for fact in selection.deciding)
-    deciding_evidence = deciding_vex | DecidingEvidence(deciding_ids, needs_all_statements=selection.needs_all)
-    # `cosign sign` may write a plain signature as a statement. It is not an attestation, so the report leaves it out.
-    attestation_results = [result for result in results if reasons.stated_type(result) != COSIGN_SIGN_PREDICATE]
-    own_checks = document_checks(attestation_results, partial(is_document, rule), facts, selection.failing)
+
+def _apply_openvex(
+    rule: CompiledAttestation, documents: list[Verified], findings: Findings, revoked: RevokedSigners
+) -> tuple[list[Verified], _Vex]:
+    """Return scans without the vulnerabilities that OpenVEX suppresses. Other documents stay as they are."""
+    if not isinstance(rule, CompiledVulnerabilities):
+        return documents, _NO_VEX
+    statements = VexStatements(rule, findings, revoked)
+    deciding = statements.deciding_evidence(documents)
+    scans = [statements.apply(scan) for scan in documents]
+    if statements.is_incomplete:
+        # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
+        # not fetched may take that back. So drop the scans that pass only because of a suppression.
+        scans = [scan for scan in scans if not _passes_by_suppression(scan)]
+    return scans, _Vex(statements.results, statements.checks, deciding)
+
+
+def _report_checks(
+    rule: CompiledAttestation,
+    results: Sequence[AuthorityResult],
+    documents: Sequence[Verified],
+    selection: Selection,
+    vex: _Vex,
+    revoked: RevokedSigners,
+) -> tuple[Check, ...]:
+    """Return what the report says about each piece of evidence. No outcome depends on it."""
+    own_checks = document_checks(_without_signatures(results), partial(is_document, rule), documents, selection.failing)
     # A trusted OpenVEX document is not a scan, but not of a wrong type either.
-    trusted_vex = {check.evidence for check in vex_checks if check.signer}
-    checks = (*(check for check in own_checks if check.signer or check.evidence not in trusted_vex), *vex_checks)
+    trusted_vex = {check.evidence for check in vex.checks if check.signer}
+    checks = (*(check for check in own_checks if check.signer or check.evidence not in trusted_vex), *vex.checks)
     if revoked and not selection.passing:  # nobody must be advised to attest an image that a revoked key has signed
         signatures = [result for result in results if reasons.stated_type(result) == COSIGN_SIGN_PREDICATE]
         checks += tuple(each for each in explain_results(signatures, bool) if each.is_revoked or each.names_revoked_key)
+    return checks
 
-    # 3. Find out whether evidence is unread, because a lookup has no response or because of a limit.
-    kind = _KINDS[type(rule)]
-    types = " or ".join(rule.predicate_types[:_MAX_TYPES_IN_MESSAGE])
-    expected = f"{kind.description} of type {types} by {reasons.describe_authorities(policy, rule.of)}"
-    undecided_reason = reasons.undecided_reason(findings, (*results, *vex_results), expected, manifest_error)
-    limit_reason = reasons.too_much_evidence_reason(findings, expected) if selection.needs_all else None
-    is_all_read = undecided_reason is None and limit_reason is None
 
-    # 4. Determine the outcome.
-    has_document = any(describes_image(fact, findings) and not _is_empty_sbom(fact) for fact in facts)
-    if selection.passing and (is_all_read or not selection.needs_all):
-        warning = None
-        outvoted = outvoted_statements(rule, facts) if rule.may_outvote else []
-        outvoted = [fact for fact in outvoted if findings.may_be_subject_of(fact)]
-        # An unread OpenVEX statement may suppress the findings of a scan, so it is then unknown whether the scan fails.
-        if outvoted and not (vex_results and (undecided_reason or reasons.too_much_evidence_reason(findings, expected))):
-            warning = _outvoted_warning(rule, outvoted, facts)
-            deciding_evidence |= DecidingEvidence(frozenset({outvoted[0].evidence}))
-        vex_facts = [fact for result in vex_results for fact in result.facts if fact.evidence in deciding_vex.evidence]
-        return Evaluation(
-            kind.field,
-            Outcome.PASS,
-            reason=warning,
-            checks=checks,
-            facts=selection.passing,
-            vex_signers=tuple(dict.fromkeys(fact.signer for fact in vex_facts)),
-            deciding_evidence=deciding_evidence,
-            has_document=has_document,
-        )
-    is_certain_failure = bool(selection.failing) and rule.select is Select.ALL  # no other statement could make up for it
-    if undecided_reason and not is_certain_failure:
-        return Evaluation(kind.field, Outcome.UNDECIDED, undecided_reason, checks)
-    if selection.failing:
-        # Every failing statement has a `problem`. The `or` only tells the type checker that the result is not None.
-        problem = selection.failing[0].problem or NO_PROVEN_TIME
-        # With `secondOpinion: Require`, a statement that sigstore-python does not verify is *unconfirmed*: it may be forged.
-        # A forgery must not get an image the effect `onFailure`, which may be milder than `onMissing`. So if all statements
-        # are unconfirmed, the failure lists none of them, and the caller then applies the stricter of the two effects.
-        failing_facts = () if all(fact.is_unconfirmed for fact in facts) else selection.failing
-        return Evaluation(
-            kind.field,
-            Outcome.FAILED,
-            problem,
-            checks,
-            failing_facts,
-            deciding_evidence=deciding_evidence,
-            has_document=has_document,
-        )
-    reason = limit_reason or _refused_statement_reason(rule, results) or reasons.rejected_lookup_reason(findings, expected)
-    if reason:
-        return Evaluation(kind.field, Outcome.FAILED, reason, checks)
-    reason = _missing_reason(rule, attestation_results, expected, findings)
-    return Evaluation(kind.field, Outcome.MISSING, mention_unused_documents(reason, rule, findings), checks)
+def _without_signatures(results: Sequence[AuthorityResult]) -> list[AuthorityResult]:
+    """`cosign sign` may write a plain signature as a statement. It is not an attestation, so reports leave it out."""
+    return [result for result in results if reasons.stated_type(result) != COSIGN_SIGN_PREDICATE]
+
+
+def _passed(situation: _Situation) -> Evaluation | None:
+    """Pass if a statement passes, unless an unread statement could change that."""
+    rule, selection = situation.rule, situation.selection
+    if not selection.passing or (selection.needs_all and (situation.undecided_reason or situation.limit_reason)):
+        return None
+    warning, deciding_evidence = None, situation.deciding_evidence
+    if outvoted := _certainly_outvoted(situation):
+        warning = _outvoted_warning(rule, outvoted, situation.documents)
+        deciding_evidence |= DecidingEvidence(frozenset({outvoted[0].evidence}))
+    return Evaluation(
+        kind_of(rule),
+        Outcome.PASS,
+        reason=warning,
+        checks=situation.checks,
+        facts=selection.passing,
+        vex_signers=situation.vex.signers,
+        deciding_evidence=deciding_evidence,
+        has_document=situation.has_document,
+    )
+
+
+def _certainly_outvoted(situation: _Situation) -> list[Verified]:
+    """Return the failing documents of this image that a passing one outvotes."""
+    rule, findings = situation.rule, situation.findings
+    outvoted = outvoted_statements(rule, situation.documents) if rule.may_outvote else []
+    outvoted = [fact for fact in outvoted if findings.may_be_subject_of(fact)]
+    if not outvoted or not situation.vex.results:
+        return outvoted
+    # An unread OpenVEX statement may suppress the findings of a scan, so it is then unknown whether the scan fails.
+    has_unread = situation.undecided_reason or reasons.too_much_evidence_reason(findings, situation.expected)
+    return [] if has_unread else outvoted
+
+
+def _undecided(situation: _Situation) -> Evaluation | None:
+    """Leave the result unknown if evidence is unread, unless no other statement could make up for a failing one."""
+    is_certain_failure = bool(situation.selection.failing) and situation.rule.select is Select.ALL
+    if situation.undecided_reason is None or is_certain_failure:
+        return None
+    return Evaluation(kind_of(situation.rule), Outcome.UNDECIDED, situation.undecided_reason, situation.checks)
+
+
+def _failed_by_content(situation: _Situation) -> Evaluation | None:
+    """Fail if a deciding statement has the wrong content."""
+    failing = situation.selection.failing
+    if not failing:
+        return None
+    # With `secondOpinion: Require`, a statement that sigstore-python does not verify is *unconfirmed*: it may be forged.
+    # A forgery must not get an image the effect `onFailure`, which may be milder than `onMissing`. So if all statements
+    # are unconfirmed, the failure lists none of them, and the caller then applies the stricter of the two effects.
+    are_all_unconfirmed = all(fact.is_unconfirmed for fact in situation.documents)
+    return Evaluation(
+        kind_of(situation.rule),
+        Outcome.FAILED,
+        failing[0].problem or NO_PROVEN_TIME,  # it always has a problem
+        situation.checks,
+        () if are_all_unconfirmed else failing,
+        deciding_evidence=situation.deciding_evidence,
+        has_document=situation.has_document,
+    )
+
+
+def _failed_by_unusable_evidence(situation: _Situation) -> Evaluation | None:
+    """Fail if a limit hides statements, a signed statement is refused, or a response of the registry is rejected."""
+    reason = (
+        situation.limit_reason
+        or _refused_statement_reason(situation.rule, situation.results)
+        or reasons.rejected_lookup_reason(situation.findings, situation.expected)
+    )
+    return Evaluation(kind_of(situation.rule), Outcome.FAILED, reason, situation.checks) if reason else None
+
+
+def _missing(situation: _Situation) -> Evaluation:
+    rule, findings = situation.rule, situation.findings
+    reason = _missing_reason(rule, _without_signatures(situation.results), situation.expected, findings)
+    return Evaluation(kind_of(rule), Outcome.MISSING, mention_unused_documents(reason, rule, findings), situation.checks)
 
 
 def statement_results(
