@@ -25,7 +25,7 @@ from controller.inspection.evaluation import session
 from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.docker_logins import command_credentials
 from controller.inspection.inputs.trusted_roots import CommandRoots
-from controller.messages.causes import refusals
+from controller.messages.causes import refusal_causes
 from controller.messages.sanitize import clean
 from controller.output import exit_codes
 from controller.output import json as json_output
@@ -107,7 +107,7 @@ async def check(publisher: Publisher, roots: Sequence[Document], settings: Setti
                 continue
             (report,) = await opened.evaluate(session.subjects_of([name], ""), snapshot)
             result = json_output.result(report)
-            why = "" if result == "Pass" else str(refusals(report)[0].reason)
+            why = "" if result == "Pass" else str(refusal_causes(report)[0].reason)
             checks.append(ImageCheck(publisher.name, name, result, why))
     return checks
 

@@ -1,8 +1,8 @@
 """The causes of a verdict, as data.
 
 A `Report` is a tree of policies, requirements and checks. Messages need a flat list instead: a `Cause` for each distinct
-reason. `causes` has one for each requirement that has an effect. `in_full` adds what such a reason conceals, and is the list
-that people read.
+reason. `causes_with_effect` has one for each requirement that has an effect. `complete_causes` adds what such a reason
+conceals, and is the list that people read.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
@@ -59,7 +59,7 @@ _OF_OTHER_AUTHORITY: Final = _FOREIGN | {
 """The codes with which an authority rejects the valid evidence of another one."""
 
 _Part = PolicyResult | RequirementResult
-_Makers = dict[str, tuple[PolicyId, str]]
+_AcceptingAuthorities = dict[str, tuple[PolicyId, str]]
 """The first policy and authority that accept a piece of evidence, by its location."""
 
 
@@ -111,18 +111,20 @@ class Cause(Struct, frozen=True):
         return label
 
 
-def causes(report: Report, effect: Effect) -> tuple[Cause, ...]:
+def causes_with_effect(report: Report, effect: Effect) -> tuple[Cause, ...]:
     """Return the causes with exactly this effect, definite ones first. Equal reasons of several policies are merged."""
     merged: dict[Hashable, Cause] = {}
-    for part, cause in _each_cause(report, lambda part: part.effect is effect):
+    for part, cause in _parts_with_causes(report, lambda part: part.effect is effect):
         told = replace(cause, kind=Kind.EXCEPTED, reason=_exception_reason(part.exception)) if part.exception else cause
         _merge(merged, (told.reason, told.requirements, told.result.demand, bool(told.platforms), told.denies), told)
     return tuple(sorted(merged.values(), key=lambda cause: not cause.is_definite))
 
 
-def refusals(report: Report) -> tuple[Cause, ...]:
+def refusal_causes(report: Report) -> tuple[Cause, ...]:
     """Return why an image is denied. The result is never empty: a denial without a reason is a bug, and must be visible."""
-    return causes(report, Effect.DENY) or (replace(bare_cause(report.reason or _NO_REASON), denies=True),)
+    return causes_with_effect(report, Effect.DENY) or (
+        replace(cause_without_policy(report.reason or _NO_REASON), denies=True),
+    )
 
 
 def warning_causes(report: Report) -> tuple[Cause, ...]:
@@ -130,29 +132,29 @@ def warning_causes(report: Report) -> tuple[Cause, ...]:
 
     No warning of a policy conceals that `unmatchedImages: Deny` would refuse the image.
     """
-    of_policies = causes(report, Effect.WARN)
-    of_image = (bare_cause(report.reason),) if report.verdict is Verdict.WARN and report.reason else ()
+    of_policies = causes_with_effect(report, Effect.WARN)
+    of_image = (cause_without_policy(report.reason),) if report.verdict is Verdict.WARN and report.reason else ()
     return (*of_image, *of_policies) if report.warns_unmatched else of_policies or of_image
 
 
 def deciding_causes(report: Report) -> tuple[Cause, ...]:
     """Return the causes of a denial, or else of a warning."""
     if report.verdict is Verdict.DENY:
-        return refusals(report)
+        return refusal_causes(report)
     return warning_causes(report) if report.verdict is Verdict.WARN else ()
 
 
 def causes_without_exceptions(report: Report, selects: Callable[[_Part], object]) -> list[Cause]:
     """Return the causes of the selected policies and requirements, as if no exception applied."""
-    return [cause for _, cause in _each_cause(report, selects)]
+    return [cause for _, cause in _parts_with_causes(report, selects)]
 
 
 def has_definite_refusal(report: Report) -> bool:
     """Return whether a denied image would be denied again, because at least one cause is definite."""
-    return any(cause.is_definite for cause in refusals(report))
+    return any(cause.is_definite for cause in refusal_causes(report))
 
 
-def bare_cause(reason: Reason) -> Cause:
+def cause_without_policy(reason: Reason) -> Cause:
     """Return the cause for a reason that belongs to no policy."""
     is_definite = reason.code not in _UNDECIDED_CODES
     return Cause(
@@ -160,13 +162,13 @@ def bare_cause(reason: Reason) -> Cause:
     )
 
 
-def _each_cause(report: Report, selects: Callable[[_Part], object]) -> list[tuple[_Part, Cause]]:
-    parts = [(policy, part) for policy in report.policies for part in _parts(policy) if selects(part)]
-    makers = _makers(report) if parts else {}
-    return [(part, _cause_of(report, policy, part, makers)) for policy, part in parts]
+def _parts_with_causes(report: Report, selects: Callable[[_Part], object]) -> list[tuple[_Part, Cause]]:
+    parts = [(policy, part) for policy in report.policies for part in _results_in_policy(policy) if selects(part)]
+    accepting = _accepting_authorities(report) if parts else {}
+    return [(part, _cause_of_part(report, policy, part, accepting)) for policy, part in parts]
 
 
-def _cause_of(report: Report, policy: PolicyResult, part: _Part, makers: _Makers) -> Cause:
+def _cause_of_part(report: Report, policy: PolicyResult, part: _Part, accepting: _AcceptingAuthorities) -> Cause:
     """Return why a policy as a whole, or a requirement of it, does not simply pass. Exceptions are ignored."""
     reason, is_definite = part.reason or _NO_REASON, part.outcome is not Outcome.UNDECIDED
     if reason.has(Clue.LISTS_NO_IMAGE) and policy.help.message:  # only the policy knows why it refuses every image
@@ -188,10 +190,10 @@ def _cause_of(report: Report, policy: PolicyResult, part: _Part, makers: _Makers
     cause = replace(cause, requirements=(part.name,), platforms=(part.platform,) if part.platform else (), result=part)
     if part.outcome is Outcome.PASS:
         return replace(cause, kind=kind_of_pass(root))
-    return _as_failure(cause, makers) if is_definite else cause
+    return _cause_of_failure(cause, accepting) if is_definite else cause
 
 
-def _as_failure(cause: Cause, makers: _Makers) -> Cause:
+def _cause_of_failure(cause: Cause, accepting: _AcceptingAuthorities) -> Cause:
     """Give a failed requirement its kind. Evidence that another authority has made is not wrong, but only not enough."""
     root, part = cause.root, cause.result
     kind = kind_of_failure(root, part.kind)
@@ -206,28 +208,30 @@ def _as_failure(cause: Cause, makers: _Makers) -> Cause:
     is_about_response = cause.reason.cause is not None and cause.reason.has(Clue.SAYS_NOT_MET) and not rejected
     if kind is Kind.UNUSABLE_EVIDENCE and is_about_response:
         return replace(cause, kind=Kind.UNCHECKED)
-    if others := tuple(dict.fromkeys(name for check in rejected if (name := _other_authority(check, makers)))):
+    if others := tuple(dict.fromkeys(name for check in rejected if (name := _name_of_other_authority(check, accepting)))):
         return replace(cause, kind=Kind.FURTHER_SIGNATURE if part.kind == "signature" else Kind.MISSING, signed_by=others)
     return replace(cause, kind=kind, signed_by=tuple(check.authority for check in rejected[:1]))
 
 
-def in_full(report: Report, given: Sequence[Cause]) -> list[Cause]:
+def complete_causes(report: Report, given: Sequence[Cause]) -> list[Cause]:
     """Return the `given` causes with all that they conceal. Revocations come first, because people search for them."""
     if not given:
         return []
-    makers = _makers(report)
-    found = [each for cause in given for each in (cause, *_concealed(cause, makers))]
+    accepting = _accepting_authorities(report)
+    found = [each for cause in given for each in (cause, *_concealed_causes(cause, accepting))]
     failing = [cause for cause in given if cause.kind is not Kind.EXCEPTED and cause.result.outcome is not Outcome.PASS]
     if not any(cause.kind in REVOKED_SIGNER for cause in found):
-        found += _revocation_in_other_policy(report, failing)
+        found += _revocation_causes_of_other_policies(report, failing)
     denying = {policy for cause in failing if cause.denies for policy in cause.policies}
-    found += _earlier_causes(report, denying)
-    found += _circumstances(report, denying)
+    found += _causes_from_stored_evidence(report, denying)
+    found += _unmatched_and_expiry_causes(report, denying)
     revocations = REVOKED_SIGNER | {Kind.REVOKED_IMAGE}
-    return sorted(_told_once(found), key=lambda cause: (cause.kind not in revocations, cause.kind not in DENIED_CONTENT))
+    return sorted(
+        _distinct_causes(found), key=lambda cause: (cause.kind not in revocations, cause.kind not in DENIED_CONTENT)
+    )
 
 
-def _told_once(found: Iterable[Cause]) -> Iterable[Cause]:
+def _distinct_causes(found: Iterable[Cause]) -> Iterable[Cause]:
     """Merge the causes that have the same sentence."""
     merged: dict[Hashable, Cause] = {}
     for cause in found:
@@ -239,11 +243,11 @@ def _told_once(found: Iterable[Cause]) -> Iterable[Cause]:
     return merged.values()
 
 
-def _circumstances(report: Report, policies: Collection[PolicyId]) -> Iterator[Cause]:
+def _unmatched_and_expiry_causes(report: Report, policies: Collection[PolicyId]) -> Iterator[Cause]:
     """Yield what else explains a denial by these policies: the setting `unmatchedImages`, and expired exceptions."""
     denying = [policy for policy in report.policies if policy.policy in policies and policy.effect is Effect.DENY]
     if denying and report.reason and report.reason.has(Clue.DENIES_UNMATCHED):
-        yield replace(bare_cause(report.reason), denies=True)
+        yield replace(cause_without_policy(report.reason), denies=True)
     for policy in denying:
         if expired := policy.expired_exception:
             reason = Reason(Code.EXCEPTED, "", found=expired.name).noting(Clue.TIME, format_expiry(expired))
@@ -258,21 +262,21 @@ def is_signed(report: Report, given: Iterable[Cause]) -> bool:
 
     if not all(has_signers(cause.result) for cause in given if cause.result.kind == "signature"):
         return False
-    return any(has_signers(result) for result in results_of(report) if result.kind == "signature")
+    return any(has_signers(result) for result in requirement_results(report) if result.kind == "signature")
 
 
 def is_accepted_elsewhere(report: Report, cause: Cause) -> bool:
     """Whether some authority accepts the evidence that is rejected for this cause."""
-    makers = _makers(report)
-    return any(check.evidence in makers for check in cause.result.checks if check.reason == cause.root)
+    accepting = _accepting_authorities(report)
+    return any(check.evidence in accepting for check in cause.result.checks if check.reason == cause.root)
 
 
-def results_of(report: Report) -> Iterator[RequirementResult]:
+def requirement_results(report: Report) -> Iterator[RequirementResult]:
     """Yield the results of all requirements."""
     return (result for policy in report.policies for result in policy.requirements)
 
 
-def _parts(policy: PolicyResult) -> Sequence[_Part]:
+def _results_in_policy(policy: PolicyResult) -> Sequence[_Part]:
     return (policy, *policy.requirements) if policy.reason else policy.requirements
 
 
@@ -289,36 +293,36 @@ def _merge(merged: dict[Hashable, Cause], key: Hashable, cause: Cause) -> None:
         )
 
 
-def _makers(report: Report) -> _Makers:
-    makers: _Makers = {}
+def _accepting_authorities(report: Report) -> _AcceptingAuthorities:
+    accepting: _AcceptingAuthorities = {}
     for policy in report.policies:
         for check in (check for result in policy.requirements for check in result.checks):
             if check.signer or (check.reason and check.reason.code is Code.TOO_NEW):
-                makers.setdefault(check.evidence, (policy.policy, check.authority))
-    return makers
+                accepting.setdefault(check.evidence, (policy.policy, check.authority))
+    return accepting
 
 
-def _other_authority(check: Check, makers: _Makers) -> str:
+def _name_of_other_authority(check: Check, accepting: _AcceptingAuthorities) -> str:
     """Return the authority that has made the evidence which this check rejects as not its own; empty if there is none.
 
     The right workflow on a wrong branch is not another authority, even if a broader policy accepts it.
     """
     reason = check.reason
-    if check.evidence not in makers or reason is None or reason.code not in _OF_OTHER_AUTHORITY:
+    if check.evidence not in accepting or reason is None or reason.code not in _OF_OTHER_AUTHORITY:
         return ""
     if reason.has(Clue.SAME_WORKFLOW) or reason.has(Clue.NAMES_REVOKED_KEY):
         return ""
-    policy, authority = makers[check.evidence]
+    policy, authority = accepting[check.evidence]
     return f"{policy}/{authority}" if authority == check.authority else authority
 
 
-def _concealed(cause: Cause, makers: _Makers) -> Iterator[Cause]:
+def _concealed_causes(cause: Cause, accepting: _AcceptingAuthorities) -> Iterator[Cause]:
     """Yield one cause of each additional kind: in the same document, and in the requirement's other evidence."""
     result = cause.result
     additional = [(reason, "") for reason in cause.reason.also]
     # Other evidence does not matter if the image is admitted anyway, or only has to wait.
     if result.outcome is not Outcome.PASS and cause.kind not in {Kind.EXCEPTED, Kind.TOO_NEW}:
-        additional += _faults_of_other_evidence(cause, makers)
+        additional += _faults_of_other_evidence(cause, accepting)
     seen = {cause.kind, Kind.TOO_NEW, Kind.MISSING}
     for reason, authority in additional:
         if (kind := kind_of_failure(reason, result.kind)) not in seen:
@@ -326,7 +330,7 @@ def _concealed(cause: Cause, makers: _Makers) -> Iterator[Cause]:
             yield replace(cause, kind=kind, reason=reason, is_definite=True, signed_by=(authority,))
 
 
-def _faults_of_other_evidence(cause: Cause, makers: _Makers) -> Iterator[tuple[Reason, str]]:
+def _faults_of_other_evidence(cause: Cause, accepting: _AcceptingAuthorities) -> Iterator[tuple[Reason, str]]:
     """Yield what trusted statements say against the image, and why an authority rejects a signature, with its name."""
     result = cause.result
     satisfied = {check.authority for check in result.checks if check.reason is None}
@@ -338,18 +342,18 @@ def _faults_of_other_evidence(cause: Cause, makers: _Makers) -> Iterator[tuple[R
             reasons = (check.reason, *check.reason.also)
             yield from ((each, "") for each in reasons if kind_of_failure(each, result.kind) in DENIED_CONTENT)
         elif lacks_signature and check.authority not in satisfied:
-            is_of_another_signer = check.reason.code in _FOREIGN or _other_authority(check, makers)
+            is_of_another_signer = check.reason.code in _FOREIGN or _name_of_other_authority(check, accepting)
             is_told_already = check.reason.code is cause.root.code
             if not is_of_another_signer and not is_told_already:
                 yield check.reason, check.authority
 
 
-def _revocation_in_other_policy(report: Report, failing: Sequence[Cause]) -> list[Cause]:
+def _revocation_causes_of_other_policies(report: Report, failing: Sequence[Cause]) -> list[Cause]:
     """Return a signature by a revoked key that only another policy knows. Without it, the step would be to sign."""
     lacks_signer = any(cause.result.demand.signers for cause in failing)
     if not lacks_signer or is_signed(report, failing):
         return []
-    for result in results_of(report):
+    for result in requirement_results(report):
         for check in result.checks:
             if check.reason and (check.is_revoked or check.names_revoked_key):
                 kind = kind_of_failure(check.reason, result.kind)
@@ -357,13 +361,13 @@ def _revocation_in_other_policy(report: Report, failing: Sequence[Cause]) -> lis
     return []
 
 
-def _earlier_causes(report: Report, policies: Collection[PolicyId]) -> Iterator[Cause]:
+def _causes_from_stored_evidence(report: Report, policies: Collection[PolicyId]) -> Iterator[Cause]:
     """Yield what stored evidence says against an image in an outage. Evidence that is missing may just not be stored."""
     denials = tuple(each for each in report.earlier_denials if each.policy in policies)
     if not denials:
         return
     earlier = replace(report, policies=denials, earlier_denials=())
-    for cause in in_full(earlier, refusals(earlier)):
+    for cause in complete_causes(earlier, refusal_causes(earlier)):
         if cause.kind in DENIED_CONTENT | REVOKED_SIGNER or any(check.failing for check in cause.result.checks):
             yield replace(cause, reason=cause.reason.noting(Clue.REMARK, "this is known from its stored evidence"))
 

@@ -22,7 +22,7 @@ from controller.base.errors import Clue, Code
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
 from controller.gate.decision.report import ContainerImage, PolicyResult, Report
-from controller.messages.causes import Cause, in_full, refusals
+from controller.messages.causes import Cause, complete_causes, refusal_causes
 from controller.messages.kinds import Kind
 from controller.messages.sanitize import clean, clip, clip_middle, short_digests
 from controller.messages.sentences import sentence
@@ -161,7 +161,7 @@ def _location(container_image: ContainerImage) -> str:
 def _causes_and_steps(report: Report, chosen: Sequence[Step], room: int) -> list[str]:
     """Return the lines below the name of an image. The causes leave the steps up to half of the space."""
     steps = [_step_lines(step, is_first=not number) for number, step in enumerate(chosen)]
-    causes = in_full(report, refusals(report))
+    causes = complete_causes(report, refusal_causes(report))
     notes = [f"  ({clean(note, _STEP_LENGTH)})" for note in _notes(report, causes)]
     room -= _length(notes)
     steps_room = min(sum(map(_length, steps)), room // 2)
@@ -211,7 +211,7 @@ def _list_images(reports: Sequence[Report], room: int) -> str:
     """List the images with their containers and first causes. If that is too long, leave out the causes, then the names."""
     names = [(short_digests(clean(report.container_image.image)), _location(report.container_image)) for report in reports]
     if len(reports) * _SHORT_CAUSE_LENGTH <= room:
-        firsts = (sentence(in_full(report, refusals(report))[0], _SHORT_CAUSE_LENGTH) for report in reports)
+        firsts = (sentence(complete_causes(report, refusal_causes(report))[0], _SHORT_CAUSE_LENGTH) for report in reports)
         listing = "; ".join(f"{name} ({location}): {first}" for (name, location), first in zip(names, firsts, strict=True))
         if len(listing) <= room:
             return listing

@@ -9,7 +9,7 @@ from typing import Final
 
 from controller.base.wording import counted
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.causes import Cause, causes, in_full, refusals
+from controller.messages.causes import Cause, causes_with_effect, complete_causes, refusal_causes
 from controller.messages.sanitize import clean
 from controller.messages.sentences import sentence
 from controller.policy.compile.effect import Effect
@@ -33,9 +33,9 @@ def _enforced_causes(report: Report) -> list[Cause]:
     if report.enforced is not Verdict.DENY:
         return []
     # Collect the causes that deny the image, and then warnings and audit causes that would deny it in mode Enforce.
-    found = list(refusals(report)) if report.verdict is Verdict.DENY else []
+    found = list(refusal_causes(report)) if report.verdict is Verdict.DENY else []
     for effect in (Effect.WARN, Effect.AUDIT):
-        found += [cause for cause in causes(report, effect) if cause.denies]
+        found += [cause for cause in causes_with_effect(report, effect) if cause.denies]
     return found
 
 
@@ -46,7 +46,7 @@ def describe_refusal(report: Report, limit: int = 1000) -> str:
 
 def describe_all(report: Report, given: Sequence[Cause], limit: int = 1000) -> str:
     """Name causes with all that they conceal, in one line of at most `limit` characters."""
-    first, *others = in_full(report, given)
+    first, *others = complete_causes(report, given)
     room = limit - _COUNT_LENGTH
     line = describe(first, room // 2 if others else limit)
     for number, cause in enumerate(others):

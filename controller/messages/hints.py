@@ -7,7 +7,7 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.base.remedy import Remedy
 from controller.gate.decision.report import Outcome, Report
-from controller.messages.causes import Cause, deciding_causes, in_full, is_accepted_elsewhere, results_of
+from controller.messages.causes import Cause, complete_causes, deciding_causes, is_accepted_elsewhere, requirement_results
 from controller.messages.commands import describes_one_platform
 from controller.messages.docker_builder import is_missing_from_builder, policy_cannot_pass
 from controller.messages.kinds import DENIED_CONTENT, REVOKED_SIGNER, Fix, Kind
@@ -19,7 +19,7 @@ from controller.policy.compile.requirements import SignerKind
 
 def hints_for(report: Report, *, for_owner: bool) -> list[str]:
     """Return the hints. `for_owner` adds those that change what a policy accepts, for `explain`. A bad image gets none."""
-    causes = [cause for cause in in_full(report, deciding_causes(report)) if not policy_cannot_pass(cause)]
+    causes = [cause for cause in complete_causes(report, deciding_causes(report)) if not policy_cannot_pass(cause)]
     rejections = [cause for cause in causes if cause.kind in DENIED_CONTENT | REVOKED_SIGNER | {Kind.REVOKED_IMAGE}]
     if not all(map(_is_other_build, rejections)):
         return []
@@ -73,7 +73,7 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
             yield f"the evidence beside the copy needs {setting}"
     elif cause.reason.has(Clue.FOUND_UNUSED_DOCUMENT):
         return
-    elif cause.kind is Kind.MISSING and not any(result.checks for result in results_of(report)):
+    elif cause.kind is Kind.MISSING and not any(result.checks for result in requirement_results(report)):
         copy = (
             ""
             if cause.result.demand.needs_name

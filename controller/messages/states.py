@@ -13,7 +13,7 @@ from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, Verdict
 from controller.json_models.cluster_report_models import ReportState, WorkloadsByState
-from controller.messages.causes import Cause, bare_cause, causes, refusals
+from controller.messages.causes import Cause, cause_without_policy, causes_with_effect, refusal_causes
 from controller.policy.compile.effect import Effect
 
 WORST_FIRST: Final[tuple[ReportState, ...]] = ("Refused", "Undecided", "NotCovered", "Exempt", "Warned", "Verified")
@@ -64,12 +64,12 @@ def _with_missing_feeds(result: PolicyResult) -> PolicyResult:
 
 def all_causes(report: Report) -> Iterator[Cause]:
     """Yield all causes of a report, whether the mode of their policy makes them deny, warn, or only be logged."""
-    denials = refusals(report) if report.verdict is Verdict.DENY else ()
+    denials = refusal_causes(report) if report.verdict is Verdict.DENY else ()
     yield from denials
-    yield from causes(report, Effect.WARN)
-    yield from causes(report, Effect.AUDIT)
+    yield from causes_with_effect(report, Effect.WARN)
+    yield from causes_with_effect(report, Effect.AUDIT)
     if not report.passed:
-        for cause in causes(report, Effect.IGNORE):
+        for cause in causes_with_effect(report, Effect.IGNORE):
             # Two kinds of requirements have the effect IGNORE: unmet requirements that the policy ignores, and passed
             # requirements. A passed requirement has no reason, so `causes` fills in the code INTERNAL.
             is_passed_requirement = cause.reason.code is Code.INTERNAL
@@ -78,7 +78,7 @@ def all_causes(report: Report) -> Iterator[Cause]:
     # `report.reason` belongs to no policy, such as "no policy matches". If it denies the image, it was yielded above.
     denial_reasons = [cause.reason for cause in denials]
     if report.reason and report.reason not in denial_reasons:
-        yield bare_cause(report.reason)
+        yield cause_without_policy(report.reason)
 
 
 def state_of(cause: Cause) -> ReportState:

@@ -14,7 +14,15 @@ from controller.base.structs import replace
 from controller.base.wording import quoted
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, Report, Verdict
 from controller.messages import docker_builder, remedies
-from controller.messages.causes import Cause, deciding_causes, in_full, is_signed, refusals, results_of, warning_causes
+from controller.messages.causes import (
+    Cause,
+    complete_causes,
+    deciding_causes,
+    is_signed,
+    refusal_causes,
+    requirement_results,
+    warning_causes,
+)
 from controller.messages.commands import describes_one_platform
 from controller.messages.kinds import Fix, Kind
 from controller.messages.pipeline_steps import pipeline_steps, storage
@@ -67,11 +75,11 @@ def steps_for(report: Report, given: Sequence[Cause] | None = None, *, for_comma
 
 
 def _situation(report: Report, given: Sequence[Cause]) -> _Situation:
-    causes, signed = in_full(report, given), is_signed(report, given)
+    causes, signed = complete_causes(report, given), is_signed(report, given)
     fatal = [(cause, text) for cause in causes if (text := _replacement(cause, is_signed=signed))]
     # One fatal cause decides for all steps, because new evidence for a bad image could get it admitted.
     target = Target.NEW_IMAGE if fatal else Target.IMAGE
-    # `in_full` joins the requirements that share a signer, but each of them needs its own command.
+    # `complete_causes` joins the requirements that share a signer, but each of them needs its own command.
     lacking = _lacking((*given, *causes), target)
     if report.verdict is Verdict.DENY and any(cause.denies and cause.result.kind == "signature" for cause in lacking):
         lacking = _lacking((*lacking, *_tolerated_missing_documents(report)), target)
@@ -91,7 +99,7 @@ def _replace_the_image(situation: _Situation) -> Iterator[Step]:
     for cause, text in situation.fatal:
         yield Step(Action.REPLACE, Target.NEW_IMAGE, text, cause.requirements)
     # A single signer is the pipeline itself, which signs again anyway. Approvals must be asked for.
-    names, choices = signers_to_repeat(results_of(situation.report))
+    names, choices = signers_to_repeat(requirement_results(situation.report))
     awaits_approval = any(cause.kind is Kind.FURTHER_SIGNATURE for cause in situation.causes)
     if len(names) + sum(each.needed for each in choices) + awaits_approval > 1:
         for who in filter(None, (quoted(names, "and"), *map(named, choices))):
@@ -122,7 +130,7 @@ def _add_missing_evidence(situation: _Situation) -> list[Step]:
 
 def _wait_for_min_age(situation: _Situation) -> Iterator[Step]:
     # A new image needs new signatures even for the requirements that this one meets.
-    to_sign = results_of(situation.report) if situation.fatal else (cause.result for cause in situation.lacking)
+    to_sign = requirement_results(situation.report) if situation.fatal else (cause.result for cause in situation.lacking)
     if age := max((result.demand.min_age or 0 for result in to_sign), default=0):
         yield Step(Action.WAIT, situation.target, f"wait until the new signatures are {duration(age)} old")
     times = [cause.root.value_of(Clue.TIME) for cause in situation.causes if cause.kind is Kind.TOO_NEW]
@@ -145,7 +153,7 @@ def _or_state_that_it_is_not_affected(situation: _Situation) -> Iterator[Step]:
 
 def steps_by_cause(report: Report, given: Sequence[Cause], *, for_command: bool = False) -> list[list[Step]]:
     """Return the image's steps that concern each of its causes, for outputs that list each cause with its advice."""
-    denying = refusals(report) if report.verdict is Verdict.DENY else ()
+    denying = refusal_causes(report) if report.verdict is Verdict.DENY else ()
     of_denying, of_all = (steps_for(report, each, for_command=for_command) for each in (denying, given))
     found = []
     for cause in given:
@@ -165,7 +173,7 @@ def in_words(steps: Iterable[Step]) -> str:
 def _meant_image(report: Report) -> str:
     """Return the step if the user has meant another image. No evidence must then be made for this one."""
     reference = report.reference
-    if reference is None or not report.digest or any(result.checks for result in results_of(report)):
+    if reference is None or not report.digest or any(result.checks for result in requirement_results(report)):
         return ""
     if (digest := image_of(reference.tag or "")) and digest != report.digest:  # some pipelines tag an image with its digest
         return f"a tag of this form holds the evidence of an image: use the image itself, {reference.repository}@{digest}"

@@ -17,9 +17,9 @@ from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import (
     Cause,
     causes_without_exceptions,
+    complete_causes,
     has_definite_refusal,
-    in_full,
-    refusals,
+    refusal_causes,
     warning_causes,
 )
 from controller.messages.denial import helps
@@ -59,15 +59,15 @@ def restart_warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tupl
     lines = (
         _cause_line(report, cause, f"Its new Pods {'will' if has_definite_refusal(report) else 'may'} be refused.")
         for report in denied
-        for cause in in_full(report, refusals(report))
+        for cause in complete_causes(report, refusal_causes(report))
     )
     return _with_help(lines, helps(denied, general)) if denied else ()
 
 
 def _cause_lines(report: Report) -> Iterator[str]:
-    for cause in in_full(report, warning_causes(report)):
+    for cause in complete_causes(report, warning_causes(report)):
         yield _cause_line(report, cause, _consequence(cause))
-    for cause in in_full(report, causes_without_exceptions(report, lambda part: part.exception)):
+    for cause in complete_causes(report, causes_without_exceptions(report, lambda part: part.exception)):
         yield _cause_line(report, cause, "The exception waives this refusal.")
 
 

@@ -11,7 +11,7 @@ from urllib.parse import quote
 
 from controller import __version__
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.causes import Cause, causes, in_full, refusals, warning_causes
+from controller.messages.causes import Cause, causes_with_effect, complete_causes, refusal_causes, warning_causes
 from controller.messages.denial import help_texts
 from controller.messages.sanitize import clean
 from controller.messages.sentences import sentence
@@ -46,7 +46,7 @@ def of_report(report: Report, workload: str = "", file: str = "", line: int = 1)
     for (level, cause), steps in zip(leveled, advice, strict=True):
         # `denies` means that the cause denies in mode Enforce. In mode Warn or Audit, its level is only warning or note.
         mode_remark = "will be refused once the policy is enforced" if cause.denies and level != "error" else ""
-        why = "; ".join(map(sentence, in_full(report, [cause])))
+        why = "; ".join(map(sentence, complete_causes(report, [cause])))
         problem = ": ".join(text for text in (title, cause.policy_and_requirement, mode_remark, why) if text)
         sentences = [problem, *(f"Next: {step}" for step in steps)]
         if level == "error":
@@ -67,9 +67,9 @@ def _image_title(report: Report, workload: str) -> str:
 def _causes_with_levels(report: Report) -> Iterator[tuple[Level, Cause]]:
     """Yield every cause with its level: an error if it denies, a warning if it warns, a note if it is only audited."""
     if report.verdict is Verdict.DENY:
-        yield from (("error", cause) for cause in refusals(report))
+        yield from (("error", cause) for cause in refusal_causes(report))
     yield from (("warning", cause) for cause in warning_causes(report))
-    yield from (("note", cause) for cause in causes(report, Effect.AUDIT))
+    yield from (("note", cause) for cause in causes_with_effect(report, Effect.AUDIT))
 
 
 def github(annotations: Sequence[Annotation]) -> str:

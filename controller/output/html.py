@@ -10,7 +10,14 @@ from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.messages import mirror_notes
-from controller.messages.causes import Cause, bare_cause, has_definite_refusal, in_full, refusals, warning_causes
+from controller.messages.causes import (
+    Cause,
+    cause_without_policy,
+    complete_causes,
+    has_definite_refusal,
+    refusal_causes,
+    warning_causes,
+)
 from controller.messages.denial import help_texts
 from controller.messages.hints import hints_for
 from controller.messages.sentences import sentence
@@ -127,17 +134,17 @@ def _card(title: str, report: Report) -> ImageCard:
 
     if report.verdict is Verdict.DENY:
         causes_heading = Badge(verdict.tone, f"Why it is {verdict.words.lower()}")
-        causes = refusals(report)
+        causes = refusal_causes(report)
     elif warned := warning_causes(report):
         causes_heading = Badge("warn", "Problems that cause only a warning")
         causes = warned
     else:
         causes_heading = Badge("note", "Why")
-        causes = (bare_cause(report.reason),) if report.reason else ()
+        causes = (cause_without_policy(report.reason),) if report.reason else ()
 
     steps, notes = steps_for(report, for_command=True), [*hints_for(report, for_owner=True), *help_texts([report])]
     return ImageCard(
-        report, where, verdict, _facts(title, report), causes_heading, tuple(in_full(report, causes)), steps, notes
+        report, where, verdict, _facts(title, report), causes_heading, tuple(complete_causes(report, causes)), steps, notes
     )
 
 

@@ -17,7 +17,7 @@ from controller.gate.decision.report import Report, Verdict
 from controller.json_models import output_models
 from controller.kube.running_images import ONLY_NEW_PODS
 from controller.messages import mirror_notes
-from controller.messages.causes import bare_cause, has_definite_refusal
+from controller.messages.causes import cause_without_policy, has_definite_refusal
 from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
 from controller.messages.remedies import FOR_REPORT
 from controller.messages.sanitize import short_digests
@@ -54,12 +54,12 @@ def _failure_text(report: Report) -> str:
     finding = enforced_refusal(report)
     if finding:
         return describe_refusal(report)
-    return describe(bare_cause(report.undecided_reason)) if report.undecided_reason else ""
+    return describe(cause_without_policy(report.undecided_reason)) if report.undecided_reason else ""
 
 
 def _steps_to_a_verdict(report: Report) -> list[Step]:
     """Return what the user of the command can do about an undecided image, such as log in to its registry."""
-    cause = enforced_refusal(report) or (bare_cause(report.undecided_reason) if report.undecided_reason else None)
+    cause = enforced_refusal(report) or (cause_without_policy(report.undecided_reason) if report.undecided_reason else None)
     return steps_for(report, [cause], for_command=True) if cause and not cause.is_definite else []
 
 

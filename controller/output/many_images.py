@@ -8,7 +8,7 @@ from msgspec import Struct, field
 from controller.base.wording import counted
 from controller.gate.decision.report import Report, Verdict
 from controller.messages import mirror_notes
-from controller.messages.causes import Cause, causes, in_full, refusals, warning_causes
+from controller.messages.causes import Cause, causes_with_effect, complete_causes, refusal_causes, warning_causes
 from controller.messages.kinds import Kind
 from controller.messages.sanitize import short_digests
 from controller.messages.sentences import sentence
@@ -108,10 +108,10 @@ def _rank(workload_and_report: tuple[str, Report]) -> int:
 
 def _marked_causes(report: Report) -> list[tuple[Mark, Cause]]:
     """Return the causes that deny, warn or are only audited, with their marks."""
-    denying = refusals(report) if report.verdict is Verdict.DENY else ()
+    denying = refusal_causes(report) if report.verdict is Verdict.DENY else ()
     marked = [(Mark.BAD if cause.is_definite else Mark.OPEN, cause) for cause in denying]
     marked += [(Mark.WARN, cause) for cause in warning_causes(report)]
-    marked += [(Mark.NOTE, cause) for cause in causes(report, Effect.AUDIT)]
+    marked += [(Mark.NOTE, cause) for cause in causes_with_effect(report, Effect.AUDIT)]
     return marked
 
 
@@ -128,7 +128,7 @@ def _problem_branch(problem: _Problem) -> Branch:
     fields = []
     for cause, report in examples[:_MAX_EXAMPLES]:
         fields += [Field("image" if count == 1 else "example", report.container_image.image)]
-        fields += [Field("why", sentence(each)) for each in in_full(report, [cause])]
+        fields += [Field("why", sentence(each)) for each in complete_causes(report, [cause])]
     if further := len(examples[_MAX_EXAMPLES:]):
         fields.append(Field("and", f"{counted(further, 'more message')}, which --show-all shows"))
     cause, report = examples[0]

@@ -17,10 +17,10 @@ from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.messages import mirror_notes
 from controller.messages.causes import (
+    complete_causes,
     deciding_causes,
     format_expiry,
     has_definite_refusal,
-    in_full,
 )
 from controller.messages.hints import hints_for
 from controller.messages.sentences import sentence
@@ -104,7 +104,7 @@ def _image_fields(report: Report) -> Iterator[Field]:
     if report.stale:
         yield Field("stale", "evaluated with earlier evidence, because the registry is unavailable")
     yield from (Field("mirror", note) for note in mirror_notes.of_image(report.mirrors))
-    causes = in_full(report, deciding_causes(report))
+    causes = complete_causes(report, deciding_causes(report))
     # An unmatched image may be allowed as such, and fail a TrustPolicy. Its reason then explains nothing.
     if report.reason and (not causes or any(cause.reason is report.reason for cause in causes)):
         yield from _reason_fields(report.reason)

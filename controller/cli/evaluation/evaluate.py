@@ -38,7 +38,7 @@ from controller.inspection.inputs import left_out
 from controller.inspection.inputs.flag_policy import SIGNED
 from controller.inspection.inputs.manifests import ManifestWorkload
 from controller.json_models import output_models
-from controller.messages.causes import format_expiry, has_definite_refusal, in_full, refusals
+from controller.messages.causes import complete_causes, format_expiry, has_definite_refusal, refusal_causes
 from controller.messages.enforcement import describe
 from controller.messages.steps import steps_for
 from controller.output import json, junit, many_images
@@ -130,7 +130,7 @@ class EvaluatedRequest(Struct, frozen=True):
             image, container = report.container_image.image, report.container_image.container
             case = junit.JunitCase(workload or "images", f"{image} ({container})" if container else image)
             if report.verdict is Verdict.DENY:
-                causes = in_full(report, refusals(report))
+                causes = complete_causes(report, refusal_causes(report))
                 details = [*map(describe, causes), *(f"Next: {step}" for step in steps_for(report, for_command=True))]
                 status = junit.FAILED if has_definite_refusal(report) else junit.UNDECIDED
                 case = replace(case, status=status, message=describe(causes[0]), details=details)
@@ -221,7 +221,7 @@ def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
     # Explain two differences from cosign: an attestation does not replace the signature, and a regexp must match in full.
     if arguments.attestation_type and any(map(_lacks_only_the_signature, evaluation.reports)):
         note("the attestations are verified, but a signature is required too; `sigward verify-attestation` needs none")
-    refusal_codes = {finding.reason.code for report in evaluation.reports for finding in refusals(report)}
+    refusal_codes = {finding.reason.code for report in evaluation.reports for finding in refusal_causes(report)}
     trust_flags.print_regexp_rule(arguments, refusal_codes)
     return evaluation
 

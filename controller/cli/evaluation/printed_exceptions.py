@@ -30,7 +30,7 @@ from controller.cli.evaluation.forbidden_trust import missing_permissions
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.messages.causes import Cause, causes_without_exceptions, in_full, refusals
+from controller.messages.causes import Cause, causes_without_exceptions, complete_causes, refusal_causes
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.messages.kinds import DENIED_CONTENT
 from controller.messages.remedies import COVER_IMAGE
@@ -144,7 +144,7 @@ def _unread_by_user(report: Report, snapshot: Snapshot) -> Iterator[str]:
 
 
 def _why_still_refused(report: Report) -> Iterator[str]:
-    cause = enforced_refusal(report) or refusals(report)[0]
+    cause = enforced_refusal(report) or refusal_causes(report)[0]
     yield f"no exception for a digest admits {report.container_image.image}: {describe(cause)}"
     if cause.reason.code is Code.UNMATCHED:
         yield COVER_IMAGE
@@ -219,7 +219,7 @@ def _unchecked_rules(report: Report) -> Iterator[str]:
 def _lifted(result: PolicyResult, report: Report) -> Iterator[str]:
     """Yield each reason for which the policy refuses the image without the exception."""
     given = causes_without_exceptions(report, lambda part: _denies(part, report))
-    for cause in in_full(report, [cause for cause in given if result.policy in cause.policies]):
+    for cause in complete_causes(report, [cause for cause in given if result.policy in cause.policies]):
         yield describe(cause) if not cause.policies else f"the exception waives {describe(cause)}"
 
 

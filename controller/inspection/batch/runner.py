@@ -25,7 +25,7 @@ from controller.inspection.inputs import flag_policy
 from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.json_models import output_models
-from controller.messages.causes import refusals
+from controller.messages.causes import refusal_causes
 from controller.output import json
 from controller.policy.compile.compiled import Snapshot
 
@@ -105,7 +105,7 @@ class BatchRunner:
         (report,) = await gate_session.evaluate(subjects, snapshot)
         if entry.policy:
             report = SubfolderPolicies([self._folder / entry.policy], snapshot, self._settings).added_to(report, subjects[0])
-        reason = refusals(report)[0].reason if report.verdict is Verdict.DENY else None
+        reason = refusal_causes(report)[0].reason if report.verdict is Verdict.DENY else None
         return output_models.Artifact(
             index=entry.position,
             type=entry.type,

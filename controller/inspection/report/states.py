@@ -13,7 +13,7 @@ from controller.json_models.cluster_report_models import (
     ReportedWorkload,
 )
 from controller.kube.running_images import ONLY_NEW_PODS
-from controller.messages.causes import Cause, in_full
+from controller.messages.causes import Cause, complete_causes
 from controller.messages.remedies import COVER_IMAGE, own_advice
 from controller.messages.sentences import sentence
 from controller.messages.states import WORST_FIRST, all_causes, image_state, state_of, worst
@@ -82,7 +82,7 @@ def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedIm
 def _as_problem(report: Report, cause: Cause, advice: str) -> ImageProblem:
     # The sentence of an unmatched image also guesses which policy was meant to match. The report omits the guess.
     is_unmatched = cause.reason.code is Code.UNMATCHED
-    why = cause.reason.message if is_unmatched else "; ".join(map(sentence, in_full(report, [cause])))
+    why = cause.reason.message if is_unmatched else "; ".join(map(sentence, complete_causes(report, [cause])))
     if is_unmatched:  # the step of a refusal is for a developer, but the platform team reads the report
         advice = own_advice(cause.reason) or COVER_IMAGE
     return ImageProblem(

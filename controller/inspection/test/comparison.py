@@ -14,7 +14,7 @@ from controller.base.errors import Code
 from controller.gate.decision.report import Report, Verdict
 from controller.inspection.test.file import Because, Case
 from controller.inspection.test.results import CaseResult, Status
-from controller.messages.causes import Cause, bare_cause, causes, has_definite_refusal, refusals
+from controller.messages.causes import Cause, cause_without_policy, causes_with_effect, has_definite_refusal, refusal_causes
 from controller.policy.compile.effect import Effect
 
 _STRICTEST_FIRST: Final = ("Deny", "Undecided", "Warn", "Audit", "Allow")
@@ -69,14 +69,14 @@ def verdict_with_reasons(reports: Sequence[Report]) -> tuple[str, list[Cause]]:
 def _reasons_with_effect(report: Report, effect: Effect) -> tuple[Cause, ...]:
     """Return the reasons with this effect, also for an image that no policy matches."""
     if effect is Effect.DENY:
-        return refusals(report) if report.verdict is Verdict.DENY else ()
-    policy_causes = causes(report, effect)
+        return refusal_causes(report) if report.verdict is Verdict.DENY else ()
+    policy_causes = causes_with_effect(report, effect)
     if policy_causes:
         return policy_causes
     # An image that no policy matches has no causes. Its reason is in the report itself.
     verdict_of_effect = Verdict.WARN if effect is Effect.WARN else Verdict.AUDIT
     if report.reason and report.verdict is verdict_of_effect:
-        return (bare_cause(report.reason),)
+        return (cause_without_policy(report.reason),)
     return ()
 
 
@@ -99,7 +99,7 @@ def _describe_missing_lookups(reports: Sequence[Report], folder: Path) -> Iterat
     The terminal output shows the first word of a line as a label: `missing`, followed by the text `not in FOLDER: …`.
     """
     for report in reports:
-        missing = [cause.reason for cause in refusals(report) if cause.reason.code is Code.NOT_RECORDED]
+        missing = [cause.reason for cause in refusal_causes(report) if cause.reason.code is Code.NOT_RECORDED]
         if missing:
             image = report.container_image.image
             yield f"missing not in {folder}: {missing[0].message}; record {image} again, with its policies"

@@ -17,7 +17,7 @@ from controller.gate.decision.report import Outcome, PolicyResult, Report, Requi
 from controller.json_models.status_models import FailingImage, WorkloadState
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
-from controller.messages.causes import bare_cause, has_definite_refusal
+from controller.messages.causes import cause_without_policy, has_definite_refusal
 from controller.messages.enforcement import describe_refusal, enforced_refusal
 from controller.messages.sanitize import clip
 from controller.messages.sentences import sentence
@@ -162,7 +162,7 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
             reason = describe_refusal(report, _LONGEST_TEXT)
             yield failure(report.container_image.image, state, finding.reason.code, reason)
         elif unknown := report.undecided_reason:
-            yield failure(report.container_image.image, "Undecided", unknown.code, sentence(bare_cause(unknown)))
+            yield failure(report.container_image.image, "Undecided", unknown.code, sentence(cause_without_policy(unknown)))
     # The workload's status shows that Sigward denied its Pod, but no report explains it. So the entry has no image or code.
     if pod.refusal and not any(report.verdict is Verdict.DENY for report in reports):
         yield failure(image="", state="CannotStart", code="", reason=pod.refusal)

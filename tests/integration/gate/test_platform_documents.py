@@ -12,7 +12,7 @@ from controller.base.model.reference import Digest
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.causes import refusals
+from controller.messages.causes import refusal_causes
 from controller.messages.steps import in_words, steps_for
 from controller.output import tree
 from controller.output.text import explanation
@@ -101,7 +101,7 @@ class TestDocumentsForTheIndex:
         site.attest(site.index, about(site.arm, DENIED))
         report = await site.evaluate(platforms)
         assert (report.verdict, lines(report)) == (Verdict.DENY, ARM_DENIED)
-        assert refusals(report)[0].platforms == (ARM,)
+        assert refusal_causes(report)[0].platforms == (ARM,)
         site.attest(site.index, about(site.arm, CLEAN))
         report = await site.evaluate(platforms)  # a pass reads no manifest only to name the platform
         assert (report.verdict, codes(report)) == (Verdict.WARN, ["FailingDocumentOutvoted"])

@@ -8,7 +8,7 @@ import pytest
 
 from controller.base.structs import replace
 from controller.gate.decision.report import Report
-from controller.messages.causes import refusals
+from controller.messages.causes import refusal_causes
 from controller.messages.denial import message
 from controller.messages.step import Action, Step, Target
 from controller.messages.steps import steps_for
@@ -48,7 +48,9 @@ def printed_advice(world: World, report: Report) -> Plan:
 
 
 def advice_for_each_cause_alone(world: World, report: Report) -> Plan:
-    return plan_of(world, [step for cause in refusals(report) for step in steps_for(replace(report, policies=()), [cause])])
+    return plan_of(
+        world, [step for cause in refusal_causes(report) for step in steps_for(replace(report, policies=()), [cause])]
+    )
 
 
 async def outcomes(registry: FaultyRegistry, seeds: range, read: Callable[[World, Report], Plan]) -> dict[str, list[int]]:

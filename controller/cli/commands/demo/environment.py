@@ -27,7 +27,7 @@ from controller.base.net.self_signed import self_signed
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.admission.pods import ImageTable
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.causes import causes, refusals
+from controller.messages.causes import causes_with_effect, refusal_causes
 from controller.output.yaml import as_yaml
 from controller.policy.compile.effect import Effect
 from controller.tools.demo import release
@@ -60,8 +60,8 @@ class ScenarioOutcome(Struct, frozen=True):
         order = (Verdict.DENY, Verdict.WARN, Verdict.AUDIT, Verdict.ALLOW)
         strictest = min(self.reports, key=lambda report: order.index(report.verdict))
         if strictest.verdict is Verdict.DENY:
-            return f"{strictest.verdict} {refusals(strictest)[0].reason.code}"
-        warned = causes(strictest, Effect.WARN)
+            return f"{strictest.verdict} {refusal_causes(strictest)[0].reason.code}"
+        warned = causes_with_effect(strictest, Effect.WARN)
         return f"{strictest.verdict} {warned[0].reason.code}" if warned else str(strictest.verdict)
 
     @property

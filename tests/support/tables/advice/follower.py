@@ -5,7 +5,7 @@ from typing import Any
 
 from controller.base.errors import Trait
 from controller.gate.decision.report import Outcome, Report
-from controller.messages.causes import deciding_causes, in_full
+from controller.messages.causes import complete_causes, deciding_causes
 from controller.messages.commands import Command
 from controller.messages.kinds import Fix
 from controller.messages.sentences import sentence
@@ -21,7 +21,7 @@ from tests.support.signers.pki import moment
 
 def faults_of_advice(report: Report) -> list[str]:
     """Return the ways in which the causes and steps of a report would mislead their reader."""
-    causes, steps, faults = in_full(report, deciding_causes(report)), steps_for(report), []
+    causes, steps, faults = complete_causes(report, deciding_causes(report)), steps_for(report), []
     if not steps and any(cause.fix is not Fix.NOTHING for cause in causes):
         faults.append("there is no step")
     for cause in causes:
@@ -38,7 +38,7 @@ def faults_of_advice(report: Report) -> list[str]:
 
 def open_causes(reports: Iterable[Report]) -> set[tuple[str, str]]:
     """Return the kind and the label of each cause."""
-    causes = (cause for report in reports for cause in in_full(report, deciding_causes(report)))
+    causes = (cause for report in reports for cause in complete_causes(report, deciding_causes(report)))
     return {(cause.kind.name, cause.policy_and_requirement) for cause in causes}
 
 

@@ -16,7 +16,7 @@ from controller.base import settings
 from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.decision.report import Report
-from controller.messages.causes import deciding_causes, in_full
+from controller.messages.causes import complete_causes, deciding_causes
 from controller.messages.kinds import Kind
 from controller.messages.step import Step
 from controller.messages.steps import steps_for
@@ -137,7 +137,7 @@ class Scenario:
     @property
     def kinds(self) -> list[Kind]:
         """The kinds of the causes in the last response."""
-        return [cause.kind for report in self.reports for cause in in_full(report, deciding_causes(report))]
+        return [cause.kind for report in self.reports for cause in complete_causes(report, deciding_causes(report))]
 
     @property
     def steps(self) -> list[Step]:
