@@ -13,6 +13,7 @@ from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo import payloads
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer, Style
+from controller.tools.demo.signing_keys import SigningKey
 from controller.tools.signing.approvals import RequestEvaluator
 from controller.tools.signing.push import Pusher
 from controller.tools.signing.request import APPROVES, RESULT_OF, Object
@@ -277,6 +278,20 @@ async def test_only_the_warning_about_an_sbom_without_licenses_prevents_no_signa
         assert problem in await release.unsigned()
     else:
         await release.signed()
+
+
+async def test_a_violation_in_an_sbom_by_an_expired_key_prevents_the_signature(release: Release) -> None:
+    former = SigningKey.generate()
+    keys = [{"pem": former.public_pem, "notAfter": "2020-01-01T00:00:00Z"}]
+    release.spec["authorities"].append({"name": "former", "keys": keys})
+    rule = {"of": ["carol", "former"], "allowEmpty": True, "licenses": {"deny": ["AGPL-*"]}}
+    release.spec["require"].append({"name": "bill", "sbom": rule})
+    violating = bill(CYCLONEDX, licenses=[{"license": {"name": "AGPL-3.0-only"}}])
+    for key, sbom in ((former, violating), (PEOPLE["carol"], {**violating, "components": []})):
+        Signer(release.registry).attest(release.image, key, predicate_type=CYCLONEDX, predicate=sbom)
+    await release.request()
+    release.approve("alice", "bob")
+    assert "AGPL" in await release.unsigned()
 
 
 async def test_a_result_by_another_key_is_not_taken_for_the_signature(release: Release) -> None:

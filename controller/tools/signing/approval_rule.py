@@ -35,11 +35,15 @@ _WRONG_SIGNER_CODES: Final = frozenset({Code.WRONG_KEY, Code.WRONG_IDENTITY})
 
 
 class FilteredVerifier(Struct, frozen=True):
-    """An `EvidenceVerifier` that passes the facts of `inner` through `filter_facts`, and its refusals to `on_refusal`."""
+    """An `EvidenceVerifier` that passes the facts of `inner` through `filter_facts`, and its refusals to `on_refusal`.
+
+    The documents of a distrusted signer are dropped, unless `filter_distrusted` is set.
+    """
 
     inner: EvidenceVerifier
     filter_facts: Callable[[Evidence, Facts], Facts]
     on_refusal: Callable[[Evidence, Reason], None] = lambda _evidence, _reason: None
+    filter_distrusted: Callable[[Facts], Facts] | None = None
 
     @property
     def name(self) -> str:
@@ -67,7 +71,7 @@ class FilteredVerifier(Struct, frozen=True):
 
         # Like `filter_facts(evidence, verify_unfiltered())`, but if the verification raises `NeedsStatus` to wait for OCSP
         # responses or CRLs, the facts of the resumed verification are filtered, too.
-        return map_facts(verify_unfiltered, partial(self.filter_facts, evidence))
+        return map_facts(verify_unfiltered, partial(self.filter_facts, evidence), self.filter_distrusted)
 
     def _verify_and_report_refusal(self, evidence: Evidence, verify: Callable[[], Facts]) -> Facts:
         """Call `verify`, and report a refusal to `on_refusal`."""

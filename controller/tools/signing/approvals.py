@@ -156,7 +156,11 @@ def _accepting_sboms_without_licenses(requirement: CompiledRequirement) -> Compi
             replace(fact, warnings=tuple(each for each in fact.warnings if not each.has(Clue.NO_LICENSES))) for fact in facts
         )
 
-    wrapped = (replace(each, verifier=FilteredVerifier(each.verifier, without_warning)) for each in rule.wrapped_authorities)
+    # A violation in the SBOM of a distrusted signer must still prevent the signature (rule 15).
+    wrapped = (
+        replace(each, verifier=FilteredVerifier(each.verifier, without_warning, filter_distrusted=lambda facts: facts))
+        for each in rule.wrapped_authorities
+    )
     return replace(requirement, rule=replace(rule, wrapped_authorities=tuple(wrapped)))
 
 
