@@ -234,6 +234,13 @@ def test_noassertion_permits_no_stated_license(names: list[str]) -> None:
     assert result(cyclonedx(EXPRESS, stated), licenses={"allow": ["NOASSERTION", "MIT"]}) == "Deny LicenseDenied"
 
 
+def test_noassertion_does_not_hide_the_text_of_a_denied_license() -> None:
+    text = {"content": "GNU AFFERO GENERAL PUBLIC LICENSE\nVersion 3, 19 November 2007\n"}
+    stated = component("pkg:npm/a@1", licenses=[{"license": {"name": "NOASSERTION", "url": "NOASSERTION", "text": text}}])
+    for allowed in ([], ["NOASSERTION", "MIT"]):
+        assert result(cyclonedx(EXPRESS, stated), licenses={"allow": allowed, **NO_AGPL}) == "Deny LicenseDenied"
+
+
 def test_noassertion_cannot_be_denied() -> None:
     assert result(cyclonedx(EXPRESS), licenses={"deny": ["NOASSERTION"]}) == "Deny InvalidPolicy"
 
@@ -268,6 +275,15 @@ def test_an_spdx_document_without_relationships_keeps_its_image() -> None:
     (requirement,) = report(trimmed(str(IMAGE), other), licenses={"allow": ["MIT"]}).policies[0].requirements
     assert requirement.reason is not None
     assert requirement.reason.has(Clue.MISSING_LICENSE)
+
+
+def test_a_container_that_may_be_another_image_keeps_its_license() -> None:
+    document = bill(SPDX, licenseDeclared="MIT")
+    base = {"SPDXID": "SPDXRef-Base", "name": "grafana", "versionInfo": "11.0.0", "primaryPackagePurpose": "CONTAINER"}
+    document["packages"].append(base)
+    assert result(document, licenses={"allow": ["MIT"]}) == "Allow"
+    base["licenseDeclared"] = "AGPL-3.0-only"
+    assert [result(document, licenses=rules) for rules in (NO_AGPL, {"allow": ["MIT"]})] == ["Deny LicenseDenied"] * 2
 
 
 @pytest.mark.parametrize("select", ["Any", "All"])

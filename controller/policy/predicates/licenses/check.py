@@ -334,11 +334,10 @@ class _LicenseResult(NamedTuple):
 
 
 def _evaluate(lists: LicenseLists, license: License) -> _LicenseResult:
-    # `NOASSERTION` stands only for a whole value, and not for an operand or for what a `LicenseRef-…` refers to.
-    if NOASSERTION in lists.allow and not is_stated((license,)):
-        return _LicenseResult()
     if problem := lists.problem(license):
-        return _LicenseResult(problem=problem)
+        # `NOASSERTION` stands only for a whole value, and not for an operand or for what a `LicenseRef-…` refers to.
+        is_permitted = problem == NO_LICENSE and NOASSERTION in lists.allow and not is_stated((license,))
+        return _LicenseResult(problem="" if is_permitted else problem)
     if not _reports_unrecognized(lists):
         return _LicenseResult()
     # The license has passed. If it fails as soon as unrecognized licenses are denied, it is unrecognized.
