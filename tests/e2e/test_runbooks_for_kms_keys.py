@@ -77,7 +77,7 @@ def recover_from_a_disabled_key(day: Day) -> None:
     day.shop.settles(only_old, admitted=False, saying="by another key")
     day.expect(starting=[bad], refused=[only_old])
     with day.as_reader():
-        day.check("kubectl sigward status", "… late … no longer checked: list its public key as pem, with notAfter or …")
+        day.check("kubectl sigward status", "… late (Enforce) … disabled, … checked: … notAfter … (hashivault://late/1) …")
 
     files, new = PolicyFiles(day), {"kms": "hashivault://late/2"}
     day.values |= {"keys/release": "keys/late", "release.pub": "late.pub", "revoked-release": "revoked-late"}
