@@ -117,7 +117,7 @@ def combine_results(results: Sequence[RequirementResult]) -> RequirementResult:
     """Combine results that must all pass into a single result with their strictest effect.
 
     The outcome and the reason come from a certain denial, or else from an undecided result, or else from the worst outcome.
-    If all results pass, the combined result lists all their checks and signers.
+    If all results pass, the combined result lists all their checks, signers and notes.
     """
     if len(results) == 1:
         return results[0]
@@ -129,9 +129,9 @@ def combine_results(results: Sequence[RequirementResult]) -> RequirementResult:
             checks += result.checks
             by_signer |= {signed_by.signer: signed_by for signed_by in result.signed}
         vex_signers = tuple(dict.fromkeys(signer for result in results for signer in result.vex_signers))
-        reported = replace(
-            reported, checks=tuple(dict.fromkeys(checks)), signed=tuple(by_signer.values()), vex_signers=vex_signers
-        )
+        note = "; ".join(dict.fromkeys(result.note for result in results if result.note))
+        signed = tuple(by_signer.values())
+        reported = replace(reported, checks=tuple(dict.fromkeys(checks)), signed=signed, vex_signers=vex_signers, note=note)
     return _merge_into(reported, results)
 
 

@@ -404,3 +404,12 @@ class TestEntries:
         for index in (empty, self.add(site, (self.EMPTY, {}), self.DATA)[0]):
             site.attest(index, platform_cyclonedx(CLEAN))
             assert codes(await site.evaluate(platforms, image=index)) == ["Malformed"]
+
+
+async def test_a_pass_has_the_notes_of_all_documents_of_a_platform(site: Site) -> None:
+    site.attest(site.index, platform_cyclonedx(CLEAN))
+    site.attest(site.arm, platform_cyclonedx(DENIED))
+    ignore = [{"package": "pkg:npm/*", "reason": "reviewed"}]
+    report = await site.evaluate("IndexOrEach", {"sbom": {"licenses": {"allow": ["Zlib"], "ignore": ignore}}})
+    assert lines(report) == BOTH_PASS
+    assert [result.note.count("exempts") for result in report.policies[0].requirements] == [1, 2]
