@@ -5,7 +5,8 @@ not exclude it". If a policy has a pattern for the image, the explanation names 
 Otherwise it names a pattern that nearly matches, or nothing.
 
 It never names a policy that only revokes. Such a policy usually matches every image, so a requirement in it would take all
-images out of `unmatchedImages`.
+images out of `unmatchedImages`. Nor does it propose other patterns for a policy that allows unsigned images, because a
+similar repository may have signed ones: Dex signs `ghcr.io/dexidp/dex`, but not `docker.io/dexidp/dex`.
 """
 
 import difflib
@@ -21,6 +22,7 @@ from controller.gate.decision.match_conditions import NAME_LABEL
 from controller.gate.decision.report import Report
 from controller.policy.api.selectors import Selector
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
+from controller.policy.compile.requirements import CompiledAllowUnsigned
 
 
 class _Condition(NamedTuple):
@@ -41,10 +43,15 @@ def explain_unmatched(report: Report, workload: Workload, snapshot: Snapshot) ->
         return replace(report, reason=replace(reason, expected="a ClusterTrustPolicy: there is none"))
     # This clue stands for the advice to try a TrustPolicy alone, but here it is tried beside cluster policies.
     reason = replace(reason, clues=tuple(each for each in reason.clues if each[0] is not Clue.NEEDS_CLUSTER_POLICY))
+    policies = [policy for policy in policies if policy.scope.matches(repository) or not _allows_unsigned(policy)]
     unmet = _first_unmet_condition(repository, workload, policies, snapshot)
     if unmet := unmet or _nearly_matching_pattern(repository, policies):
         reason = replace(reason, expected=unmet.text, clues=(*reason.clues, *unmet.clues))
     return replace(report, reason=reason)
+
+
+def _allows_unsigned(policy: CompiledPolicy) -> bool:
+    return any(isinstance(requirement.rule, CompiledAllowUnsigned) for requirement in policy.requirements)
 
 
 def _first_unmet_condition(

@@ -90,6 +90,19 @@ class TestUnmatched:
         assert "no cluster policy covers this image" in without.out
         assert (beside.code, beside.out) == (1, without.out)
 
+    @pytest.mark.parametrize(
+        "match",
+        [
+            {"images": ["docker.io/shop/web"]},
+            {"images": ["registry.example.com/shop/web2"]},
+            {"images": ["registry.example.com/shop/*"], "excludeImages": ["registry.example.com/shop/web"]},
+        ],
+    )
+    def test_a_policy_that_allows_unsigned_images_is_not_offered(self, verify_output: Any, match: dict[str, Any]) -> None:
+        allowed = [{"name": "unsigned", "unsafeAllowUnsigned": {"reason": "the vendor does not sign"}}]
+        other = corp("other", "quay.io/**")
+        assert verify_output(other, policy("vendors", match=match, require=allowed)) == verify_output(other)
+
     def test_no_exception_is_printed_but_the_way_to_a_policy(self, verify_output: Any) -> None:
         revocation = policy("revoked", mode="Audit", revoked={"keys": [f"sha256:{'ab' * 32}"]})
         flags = ("-n", "shop", "--print-exception", "--reason", "urgent", "--owner", "platform", "--duration", "1h")
