@@ -94,14 +94,17 @@ def _state_tables(document: Suggestion) -> list[Table]:
 def _image_tables(document: Suggestion) -> list[Table]:
     """Return the images without a verified signature. Those that may be admitted as unsigned have a table of their own."""
     repositories = set(document.unsigned_repositories)
+    may_be_signed = {_repository(image.image) for image in document.images if image.state != "Unsigned"}
+    may_be_signed.update(_repository(name) for case in document.unexpected_signers for name in case.images)
     unsigned: list[SurveyedImage] = []
     suspect: list[SurveyedImage] = []
     attested: list[SurveyedImage] = []
-    for image in document.images:
-        if image.state == "Unsigned" and image.signers:
+    for image in (each for each in document.images if each.state == "Unsigned"):
+        repository = _repository(image.image)
+        if image.signers and repository not in may_be_signed:
             attested.append(image)
-        elif image.state == "Unsigned":
-            (unsigned if str(Reference.parse(image.image).repository) in repositories else suspect).append(image)
+        else:
+            (unsigned if repository in repositories else suspect).append(image)
     unverified = [image for image in document.images if image.state == "Unverified"]
     return [
         _image_table(
@@ -178,6 +181,10 @@ def _count_with_percentage(count: int, share: Share) -> str:
         return "unknown"
     bound = "at least " if (share.unread or share.unverified) and count < share.images else ""
     return f"{count} ({bound}{100 * count // share.images}%)"
+
+
+def _repository(image: str) -> str:
+    return str(Reference.parse(image).repository)
 
 
 def _image_table(title: str, images: Sequence[SurveyedImage], remark: str = "") -> Table:

@@ -6,7 +6,7 @@ import pytest
 
 from controller.base.model.reference import Reference
 from controller.tools.demo.signer import Signer
-from tests.support.scenes.suggest import SuggestScene
+from tests.support.scenes.suggest import SBOM, SuggestScene
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.authorities import Identity
 from tests.support.signers.keys import signing_key
@@ -30,6 +30,14 @@ async def test_the_last_line_names_the_repositories_without_a_signature(scene: S
     assert [str(image.reference) in unsigned for image in (vendor, stray)] == [True, False]
     assert [str(image.reference) in suspect for image in (vendor, stray)] == [False, True]
     assert SECTION in (await scene.suggest("-o", "html")).out
+
+
+async def test_an_attestation_does_not_excuse_an_image_beside_signed_ones(scene: SuggestScene) -> None:
+    scene.image(Identity())
+    attested = scene.image(Identity(), attach=SBOM)
+    report = (await scene.suggest()).err
+    assert "instead of a signature" not in report
+    assert str(attested.reference) in report.partition(SUSPECT)[2]
 
 
 @pytest.mark.parametrize("sign", ["a verified signature", "an unknown key", "an unread image", "a known publisher"])
