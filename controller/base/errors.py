@@ -236,6 +236,8 @@ class Clue(Enum):
     """The setting `unmatchedImages` denies the image, whatever the results of its policies are."""
     WARNS_UNMATCHED = auto()
     """The setting `unmatchedImages` is Warn, and would deny the image if it were Deny."""
+    MATCH_UNKNOWN = auto()
+    """A cluster policy was applied because it might match the image, which `unmatchedImages` does not count as a match."""
     NEEDS_CLUSTER_POLICY = auto()
     """A TrustPolicy requires something of the image, but no cluster policy does."""
     MATCH_FIELD = auto()

@@ -8,7 +8,7 @@ its state is `Refused`.
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, Verdict
@@ -77,8 +77,17 @@ def all_causes(report: Report) -> Iterator[Cause]:
                 yield cause
     # `report.reason` belongs to no policy, such as "no policy matches". If it denies the image, it was yielded above.
     denial_reasons = [cause.reason for cause in denials]
-    if report.reason and report.reason not in denial_reasons:
+    if report.reason and report.reason not in denial_reasons and not _only_announces_deny(report):
         yield cause_without_policy(report.reason)
+
+
+def _only_announces_deny(report: Report) -> bool:
+    """Whether `unmatchedImages: Warn` applies only because of an uncertain match, and a policy warns anyway.
+
+    The policies then explain the verdict, so they alone determine the state.
+    """
+    is_uncertain = report.reason is not None and report.reason.has(Clue.MATCH_UNKNOWN)
+    return is_uncertain and report.warns_unmatched and any(policy.effect is Effect.WARN for policy in report.policies)
 
 
 def state_of(cause: Cause) -> ReportState:

@@ -226,9 +226,8 @@ def _unmatched_reason(reference: Reference, policies: MatchedPolicies, *, is_str
             continue
         if not is_stricter:
             return None  # the uncertain policy was applied, and the results of the policies already explain the verdict
-        return Reason(
-            Code.UNMATCHED, "it is unknown whether a cluster policy matches this image", found=str(uncertain_reason)
-        )
+        message = "it is unknown whether a cluster policy matches this image"
+        return Reason(Code.UNMATCHED, message, found=str(uncertain_reason)).noting(Clue.MATCH_UNKNOWN)
     reason = Reason(Code.UNMATCHED, "no cluster policy covers this image", found=str(reference.repository))
     has_trust_policy = any(policy.requirements and not policy.is_cluster for policy in policies.all)
     return reason.noting(Clue.NEEDS_CLUSTER_POLICY) if has_trust_policy else reason

@@ -160,6 +160,21 @@ async def test_a_preview_never_says_that_a_workload_cannot_restart(site: Site, t
     assert "Cannot restart" in (await sigward("report", "-o", "markdown")).out
 
 
+@pytest.mark.parametrize(
+    ("name", "state"), [("uncertain", "Exempt"), ("team", "NotCovered")], ids=["an uncertain match", "a TrustPolicy"]
+)
+async def test_the_rehearsal_keeps_the_state_beside_a_policy_that_warns(site: Site, name: str, state: str) -> None:
+    site.install(Unmatched.WARN)
+    warning = policies_that_do_not_cover(site.host)[name]
+    del warning["spec"]["authorities"]
+    warning["spec"]["require"] = [{"name": "unsigned", "unsafeAllowUnsigned": {"reason": "the vendor does not sign"}}]
+    site.api.put(CTP if name == "uncertain" else "trustpolicies", warning)
+    report = (await sigward("report", "-n", "shop", "-o", "json")).document
+    assert {each["state"] for each in report["workloads"]} == {state}
+    rehearsal = await sigward("verify", "--running", "-n", "shop")
+    assert rehearsal.lines[-1].endswith("12 running and 1 idle would be refused by unmatchedImages: Deny")
+
+
 async def test_the_report_leads_the_platform_team_to_the_guide(site: Site) -> None:
     site.install(Unmatched.WARN)
     report = (await sigward("report", "-o", "json")).document
