@@ -23,6 +23,8 @@ class ImageProblem(_ReportShape, frozen=True):
     why: str
     # Advice: what to do next.
     next: str
+    # The first step of `next`, which also fits other images with this problem.
+    first_step: str = ""
 
 
 class PassedRequirement(_ReportShape, frozen=True):

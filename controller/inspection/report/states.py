@@ -1,6 +1,7 @@
 """The workloads and images of a report, with the problems behind their states. `messages/states.py` defines the states."""
 
 from collections import defaultdict
+from collections.abc import Sequence
 
 from controller.base.errors import Code
 from controller.base.structs import replace
@@ -17,6 +18,7 @@ from controller.messages.causes import Cause, complete_causes
 from controller.messages.remedies import COVER_IMAGE, own_advice
 from controller.messages.sentences import sentence
 from controller.messages.states import WORST_FIRST, all_causes, image_state, state_of, worst
+from controller.messages.step import Step
 from controller.messages.steps import in_words, steps_by_cause
 from controller.output.impact import EvaluatedWorkload
 
@@ -62,8 +64,7 @@ def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedIm
     """Return an image with its problems, the worst first."""
     causes = list(all_causes(report))
     problems = [
-        _as_problem(report, cause, in_words(steps))
-        for cause, steps in zip(causes, steps_by_cause(report, causes), strict=True)
+        _as_problem(report, cause, steps) for cause, steps in zip(causes, steps_by_cause(report, causes), strict=True)
     ]
     if only_new_pods:
         problems = [replace(problem, why=f"{problem.why} ({ONLY_NEW_PODS})") for problem in problems]
@@ -79,14 +80,15 @@ def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedIm
     )
 
 
-def _as_problem(report: Report, cause: Cause, advice: str) -> ImageProblem:
+def _as_problem(report: Report, cause: Cause, steps: Sequence[Step]) -> ImageProblem:
     # The sentence of an unmatched image also guesses which policy was meant to match. The report omits the guess.
     is_unmatched = cause.reason.code is Code.UNMATCHED
     why = cause.reason.message if is_unmatched else "; ".join(map(sentence, complete_causes(report, [cause])))
+    advice, first_step = in_words(steps), in_words(steps[:1])
     if is_unmatched:  # the step of a refusal is for a developer, but the platform team reads the report
-        advice = own_advice(cause.reason) or COVER_IMAGE
+        advice = first_step = own_advice(cause.reason) or COVER_IMAGE
     return ImageProblem(
-        state_of(cause), cause.reason.code.value, cause.result.kind, cause.policy_and_requirement, why, advice
+        state_of(cause), cause.reason.code.value, cause.result.kind, cause.policy_and_requirement, why, advice, first_step
     )
 
 

@@ -116,7 +116,7 @@ def _remedy_steps(workloads: Sequence[ReportedWorkload]) -> Iterator[_WeightedSt
         for remedy, problem in problem_by_remedy.items():
             state_counts[remedy][problem.state] += 1
             namespace_counts[remedy][workload.namespace] += 1
-            advice_counts[remedy][remedy.advice or problem.next] += 1
+            advice_counts[remedy][remedy.advice or problem.first_step] += 1
             indexes[remedy].append(index)
 
     for remedy, counts in state_counts.items():

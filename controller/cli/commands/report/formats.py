@@ -147,7 +147,7 @@ def _consequences(report: ClusterReport) -> str:
         denied = sum(1 for workload in decided if workload.denied)
         counts = f"admit {len(decided) - denied:,} and deny {denied:,} in their current modes"
         if not all(workload.enforced for workload in decided):
-            counts = f"would {counts}, if they are enforced"
+            counts = f"would {counts}, if the webhook is active"
         elif OTHER_SETTINGS in report.left_out:
             counts = f"would {counts}, with these settings"
         parts.append(f"the policies {counts}")
