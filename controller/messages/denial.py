@@ -2,7 +2,7 @@
 
     Sigward refused registry.example.com/shop/web:2@sha256:DIGEST (container web):
     - it has no signature by "ci" (policy corp, requirement "signed")        a line for each cause
-    Next: use an image signed by "ci". If your pipeline signs as "ci", it needs this step for what it builds:
+    Next: use an image signed by "ci". If your pipeline signs as "ci", add this step to it:
       cosign sign --key KEY IMAGE                                            the steps for all causes
     New signatures can take 20 s to be noticed.
     Help: ask in #platform

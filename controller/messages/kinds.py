@@ -74,7 +74,7 @@ _REMOVE: Final = "remove or update the affected packages, and run your pipeline 
 _REBUILD: Final = "build a new image from its source, with the key that replaces the revoked one. Do not sign this one"
 _BY_PIPELINE: Final = "deploy a build by the pipeline that the policy names as {authorities}"
 _ASK_FOR_SETUP: Final = "If that is your pipeline, ask the platform team for the current key or signing setup"
-_NOT_ACCEPTED: Final = "its {evidence} is not accepted: {message}"
+_NOT_ACCEPTED: Final = "its {evidence} {fault}"
 _ONLY_EXPECTED: Final = ", but the policy accepts only {expected}"
 _OTHER_BUILD: Final = "deploy a build from the source and the builder that the policy expects"
 
@@ -153,7 +153,7 @@ class Kind(Enum):
         is_shared=True,
     )
     OTHER_ISSUER = Definition(
-        "{it} was signed with a token of {token_issuer}",
+        "{it} was signed by an identity from the issuer {token_issuer}",
         Fix.RIGHT_SIGNER,
         addition=_ONLY_EXPECTED,
         step=_BY_PIPELINE,

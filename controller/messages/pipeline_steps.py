@@ -20,9 +20,9 @@ from controller.policy.compile.requirements import SignerKind
 
 _MAX_CAUSES: Final = 32
 """More steps do not fit into a message, and tenants choose the number of their requirements."""
-_NAMED_PIPELINE: Final = "The pipeline of {pipelines} needs {these}"
-_YOUR_PIPELINE: Final = "If your pipeline signs as {pipelines}, it needs {these}"
-_PLAIN: Final = {"sbom": "an {}", "attestation": "an {}", "provenance": "{}"}
+_NAMED_PIPELINE: Final = "Add {these} to the pipeline that signs as {pipelines}"
+_YOUR_PIPELINE: Final = "If your pipeline signs as {pipelines}, add {these} to it"
+_PLAIN: Final = {"sbom": "an {}", "attestation": "an {}"}
 _BUILDX: Final = {"sbom": "--sbom=true", "provenance": "--provenance=builder-id=URL"}
 _STORED_AS: Final[Mapping[str, StoredAs]] = {
     Format.SIGNED_INDEX: StoredAs.SIGNED_INDEX,
@@ -96,8 +96,11 @@ def _wording(causes: Sequence[Cause], name: str, target: Target, *, is_signed: b
     if needs_only_signatures and kinds == {Kind.FURTHER_SIGNATURE}:
         return f"deploy it after it has been approved and signed by {name}", _YOUR_PIPELINE
     is_simply_unsigned = needs_only_signatures and kinds <= {Kind.MISSING, Kind.OTHER_KEY}
-    text = f"use an image signed by {name}" if is_simply_unsigned else f"use an image with {evidence} by {name}"
-    return text, f"{_YOUR_PIPELINE} for what it builds"
+    if is_simply_unsigned:
+        return f"use an image signed by {name}", _YOUR_PIPELINE
+    if kinds == {Kind.NO_SUPPLIER}:
+        return f"use an image whose SBOM from {name} lists every supplier", _YOUR_PIPELINE
+    return f"use an image with {evidence} by {name}", _YOUR_PIPELINE
 
 
 def _is_made_from_image(cause: Cause) -> bool:
@@ -123,6 +126,8 @@ def _evidence(cause: Cause) -> str:
     """Describe the evidence that is needed, such as `a new vulnerability scan of each platform`."""
     field, way = cause.result.kind, storage(cause)
     template = cause.kind.definition.needed or _PLAIN.get(field, "a {}")
+    if field == "provenance":  # the word takes no article
+        template = template.partition(" ")[2]
     text = template.format(EVIDENCE.get(field, "signature"))
     if way is StoredAs.SIGNED_INDEX:
         return (

@@ -19,6 +19,8 @@ EVIDENCE: Final = {
     "attestation": "attestation",
     "config": "configuration",
 }
+_AS_SUBJECT: Final = {"sbom": "the SBOM ", "provenance": "the provenance ", "vulnerabilities": "the scan "}
+"""How a message about such a document may begin. The sentence does not repeat its subject."""
 _FEW: Final = 3
 _HASH: Final = re.compile(r"(?<![\w:/])([0-9a-f]{12})[0-9a-f]{52}\b")
 """The ID of a log, a root hash, or the digest in the tag of a signature."""
@@ -39,7 +41,7 @@ def forms(cause: Cause) -> Iterator[str]:
     if cause.platforms and "{for_platforms}" not in main:
         main = "on {platforms}, " + main
     facts, root = _facts(cause), cause.root
-    is_in_message = "{message}" in main and root.has(Clue.DISTRUSTED_KEY)
+    is_in_message = ("{message}" in main or "{fault}" in main) and root.has(Clue.DISTRUSTED_KEY)
     distrust = "" if is_in_message else _distrust(cause)
     remarks = dict.fromkeys(f"; {text}" for clue, text in root.clues + cause.reason.clues if clue is Clue.REMARK and text)
     for template, count, ending in (
@@ -84,6 +86,7 @@ def _facts(cause: Cause) -> dict[str, str]:
     age = duration(min(ages, default=0))
     return clue_values(root) | {
         "message": message,
+        "fault": _fault(result.kind, message),
         "expected": expected,
         "expectation": f"; expected {expected}" if expected else "",
         "found": found,
@@ -105,6 +108,12 @@ def _facts(cause: Cause) -> dict[str, str]:
         "age": f"over {age}" if age == duration(max_age) else age,
         "max_age": duration(max_age),
     }
+
+
+def _fault(field: str, message: str) -> str:
+    """Return what follows "its SBOM": the rest of a message with the same subject, or else the whole message."""
+    subject = _AS_SUBJECT.get(field)
+    return message.removeprefix(subject) if subject and message.startswith(subject) else f"is not accepted: {message}"
 
 
 def named(signers: Signers) -> str:

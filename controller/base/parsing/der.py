@@ -101,7 +101,7 @@ class Element(Struct, frozen=True):
         match = _TIME_FORM.fullmatch(self.content)
         fraction = match["fraction"] if match else None
         if not match or (fraction and fraction.endswith(b"0")):  # DER forbids a trailing zero in the fraction
-            raise _malformed(self.what, "a time in another form than YYYYMMDDhhmmss[.s]Z")
+            raise _malformed(self.what, "a time that is not of the form YYYYMMDDhhmmss[.s]Z")
         try:
             year, month, day, hour, minute, second = map(int, match.group(1, 2, 3, 4, 5, 6))
             moment = dt.datetime(year, month, day, hour, minute, second, tzinfo=dt.UTC)

@@ -215,7 +215,7 @@ def _read_object(request: dict[str, Any], kind: GroupKind) -> dict[str, Any]:
     group, slash, _ = _read_string(value, "apiVersion", "request.object.apiVersion").partition("/")
     object_kind = (group if slash else "", _read_string(value, "kind", "request.object.kind"))
     if object_kind != kind:
-        message = "is another kind than request.kind"
+        message = "is a different kind from request.kind"
         raise _invalid(message, field="request.object", expected=describe_kind(kind), found=describe_kind(object_kind))
     return value
 

@@ -205,7 +205,7 @@ class Spec(Part):
         default=(),
         max_length=16,
         description=(
-            "Additional repositories that contain signatures and attestations, in addition to the image's own. By default "
+            "Repositories that contain signatures and attestations, in addition to the image's own. By default "
             "there are none. Only in a ClusterTrustPolicy."
         ),
     )

@@ -375,7 +375,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "denied-versions-ambiguous": LintRule(
             _WARNING,
-            "the versions have two possible meanings, so the entry may deny other versions than intended",
+            "the versions have two possible meanings, so the entry may deny different versions from those intended",
             "write a range as @>=1.0,<2.0, several ranges with || between them, and a single version as @=1.0.0-1.0.2",
         ),
         "denied-versions-empty": LintRule(

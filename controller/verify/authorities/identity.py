@@ -176,7 +176,7 @@ class TrustedIdentity:
             Refused: `WrongIssuer`, `WrongSubject` or `WrongClaim`.
         """
         if not self.issuer.matches(certified.issuer):
-            message = "signed with a token of another issuer"
+            message = "signed by an identity from another issuer"
             error = Refused(
                 Code.WRONG_ISSUER, message, expected=str(self.issuer), found=certified.issuer[:_MAX_CHARACTERS_IN_MESSAGE]
             )

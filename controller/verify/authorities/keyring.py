@@ -167,7 +167,7 @@ class KeyRing:
             raise Refused(Code.MALFORMED, "OpenPGP message cannot be read", expected="a signature of version 4 or 6")
         _version, kind, algorithm, hash_id = signature.head[:4]
         if announced_fields is not None and announced_fields != bytes((kind, hash_id, algorithm)):  # RFC 9580 section 5.4
-            raise Refused(Code.MALFORMED, "OpenPGP message announces another signature than it contains")
+            raise Refused(Code.MALFORMED, "OpenPGP message announces a different signature from the one it contains")
         return content, signature
 
     def _check_signature(

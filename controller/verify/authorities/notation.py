@@ -130,7 +130,7 @@ def _check_integrity(parsed: ParsedEnvelope, trust: X509Trust) -> Chain:
     chain = _read_chain(parsed.chain, anchors, trust.limits)
     expected, stated = notation_certificates.algorithm(chain[0]), parsed.headers.algorithm
     if stated != expected:
-        message = "the signature names another algorithm than that of its certificate"
+        message = "the signature names a different algorithm from that of its certificate"
         raise Refused(Code.WRONG_ALGORITHM, message, expected=expected, found=stated[:40])
     notation_certificates.verify(chain[0], parsed.signature, parsed.signed)
     notation_certificates.check(chain, anchors)

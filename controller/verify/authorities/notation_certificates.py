@@ -60,7 +60,7 @@ def check(chain: Chain, anchors: Chain) -> None:
     _check_leaf_usage(leaf)
     excluded = (leaf.usages or frozenset()) & _EXCLUDED_USAGES
     if excluded:
-        raise _invalid(leaf, "is for another use than code signing", found=", ".join(sorted(excluded)))
+        raise _invalid(leaf, "is for a different use from code signing", found=", ".join(sorted(excluded)))
     _check_issuers(chain)
     for certificate in chain:
         usage = certificate.extension(x509.KeyUsage)

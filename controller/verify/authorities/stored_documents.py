@@ -197,7 +197,7 @@ def _read_statement(payload: bytes, holder: Holder, limits: Limits) -> SignedCon
 
     annotated_type = holder.predicate_type  # from the layer's annotation; empty without an annotation
     if annotated_type and annotated_type != parsed.predicate_type:
-        message = "the statement has another type than its layer"
+        message = "the statement has a different type from its layer"
         problem = Reason(Code.AMBIGUOUS, message, expected=annotated_type[:200], found=parsed.predicate_type[:200])
         return SignedContent(Claim.ATTESTATION, parsed.predicate_type, problem=problem)
 

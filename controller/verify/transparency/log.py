@@ -238,7 +238,7 @@ def _check_inclusion_proof(entry: LogEntry, log: Log, key: PublicKey, limits: Li
     if (note.size, note.root_hash) != (proof.size, proof.root_hash):
         raise Refused(
             Code.CHECKPOINT_INVALID,
-            "the checkpoint is for another tree than the inclusion proof",
+            "the checkpoint is for a different tree from that of the inclusion proof",
             expected=f"{proof.size} leaves, root hash {proof.root_hash.hex()}",
             found=f"{note.size} leaves, root hash {note.root_hash.hex()}",
         )

@@ -85,9 +85,9 @@ def _check_sct(
 def _signed_bytes(sct: SignedCertificateTimestamp, certificate: Certificate, issuer: Certificate) -> bytes:
     """Return the `digitally-signed` structure of a precertificate entry (RFC 6962 section 3.2)."""
     if sct.entry_type is not LogEntryType.PRE_CERTIFICATE:
-        raise _invalid("is for another kind of entry than a precertificate")
+        raise _invalid("is not for a precertificate")
     if not isinstance(sct.signature_hash_algorithm, hashes.SHA256):  # section 2.1.4
-        raise _invalid("is signed with another hash than SHA-256")
+        raise _invalid("is signed with a different hash from SHA-256")
     try:
         precertificate = certificate.parsed.tbs_precertificate_bytes
     except ValueError as error:

@@ -30,8 +30,7 @@ REFUSED = """\
 │        └─ ✗ cosign signature at tag sha256-cd8c8063e1ec….sig, layer 1
 │             why    no trusted key made this signature (WrongKey)
 │             found  a signature by key SHA256:9c41aa00bb11…
-└─ → use an image signed by "release". If your pipeline signs as "release", it needs this step for
-       what it builds:
+└─ → use an image signed by "release". If your pipeline signs as "release", add this step to it:
      cosign sign --key KEY IMAGE"""
 
 WARNED = """\
@@ -47,7 +46,7 @@ WARNED = """\
 │  └─ ! bill (sbom): missing, warned about (NoEvidence)
 │       expected  an SBOM of type https://cyclonedx.org/bom by ci
 │       found     none
-└─ → have "ci" attest an SBOM. The pipeline of "ci" needs this step:
+└─ → have "ci" attest an SBOM. Add this step to the pipeline that signs as "ci":
      f=$(mktemp) && syft --from registry -o cyclonedx-json="$f" IMAGE \\
        && cosign attest --key KEY --type cyclonedx --predicate "$f" IMAGE"""
 

@@ -326,8 +326,8 @@ spec:
                   reason: FieldValueForbidden
                   fieldPath: .namespaceSelector
               signatureRepositories:
-                description: Additional repositories that contain signatures and attestations, in addition to the image's
-                  own. By default there are none. Only in a ClusterTrustPolicy. At most 16 entries.
+                description: Repositories that contain signatures and attestations, in addition to the image's own. By default
+                  there are none. Only in a ClusterTrustPolicy. At most 16 entries.
                 type: array
                 maxItems: 16
                 items:

@@ -95,7 +95,7 @@ def _replacement_in_request(request: Mapping[str, Any]) -> str:
         return f"another build context beside the repository: {other_contexts[0]}"
     frontend, image = text(request, "frontend"), text(member(request, "args"), "source")
     if not _is_docker_frontend(frontend, image):
-        return f"build steps by another frontend than Docker's: {image or frontend or 'none'}"
+        return f"build steps by a different frontend from Docker's: {image or frontend or 'none'}"
     return ""
 
 

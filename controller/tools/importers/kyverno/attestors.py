@@ -78,11 +78,11 @@ def combine_members(run: Translation, node: Node, members: list[list[Quorum]], c
         return [quorum for member in members for quorum in member]
     # Otherwise the members are merged into one quorum. Only a member that a single signature satisfies can be merged.
     mergeable = [member[0] for member in members if _is_mergeable(member, count)]
-    # The merged quorum has one set of annotations, so members with other annotations than the first are left out.
+    # The merged quorum has one set of annotations, so members with different annotations from the first are left out.
     annotations = mergeable[0].annotations if mergeable else {}
     merged = [quorum for quorum in mergeable if quorum.annotations == annotations]
     if len(merged) < len(members):
-        problem = "alternatives with nested counts or with other annotations than the first are left out"
+        problem = "alternatives with nested counts or with different annotations from the first are left out"
         run.stricter(node, problem, "give their images a policy of their own")
     names = [name for quorum in merged for name in quorum.names]
     return [Quorum(names, count, annotations)]
