@@ -414,3 +414,5 @@
   test: tests/attacks/test_every_loss_of_trust.py::test_a_row_of_the_table
 - reason: lint did not report revoked.digests for every registry in the modes Audit and Warn, which refuses unrelated images.
   test: tests/unit/policy/test_lint.py::test_revoked_digests_for_every_registry_refuse_unreadable_images
+- reason: The form of a timestamp or log entry by an unlisted author refused a good signature.
+  test: tests/unit/verify/test_foreign_proofs.py::test_a_strangers_timestamp_neither_refuses_nor_proves_a_time
