@@ -168,7 +168,8 @@ def _verify_holder_signatures(verify_holder: Callable[[], Facts]) -> list[Verifi
     """Return the verified signatures of the holder, at least one. An attestation about the holder is not enough."""
     try:
         facts = verify_holder()
-    except UnreadableStatement:
+    except UnreadableStatement as error:
+        error.drop_frames()
         facts = ()  # only an attestation raises this error, so there is no signature
     except DistrustedSigner:
         raise

@@ -89,8 +89,9 @@ def run_check(check: Check, authority_name: str, key: CheckKey) -> VerificationR
     try:
         facts = check()
     except NeedsStatus as needs:
-        return needs
+        return NeedsStatus(needs.requests, needs.resume)  # without the traceback, which leads to the caller's result
     except UnreadableStatement as error:
+        error.drop_frames()
         facts = (error.fact, *error.cosigned)  # the signatures are valid; these facts record the unreadable statement
     except (Refused, Undecided) as error:
         error.drop_frames()  # the error is cached for minutes
