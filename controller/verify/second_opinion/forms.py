@@ -8,6 +8,7 @@ Evidence that is missing something that the authority requires, such as a log en
 have refused it, and the library must get the chance to disagree.
 """
 
+import sys
 from contextlib import suppress
 from typing import Final
 
@@ -27,6 +28,8 @@ from controller.verify.transparency.timestamp_authority import names_certificate
 # The kinds and versions of log entries that the library can check, for DSSE envelopes and for message signatures.
 _ENTRIES_FOR_ENVELOPES: Final = frozenset({("dsse", "0.0.1"), ("hashedrekord", "0.0.2")})
 _ENTRIES_FOR_MESSAGES: Final = frozenset({("hashedrekord", "0.0.1"), ("hashedrekord", "0.0.2")})
+_NO_LIMITS: Final = Limits.model_construct(timestamp_bytes=sys.maxsize, certificates_per_chain=sys.maxsize)
+"""The timestamps have passed the limits of the settings, which may be above the defaults."""
 
 
 def find_unsupported_feature(evidence: Evidence, digest: Digest, trust: KeylessTrust) -> str:
@@ -80,7 +83,7 @@ def _unsupported_in_log_entry(entry: LogEntry, evidence: Evidence, trust: Keyles
         return f"a log entry of kind {kind[:40]}"
     if entry.proof is None or not entry.proof.checkpoint:
         return "a log entry without an inclusion proof and its checkpoint"
-    has_time = bool(entry.signed_entry_timestamp or evidence.material.timestamps)
+    has_time = bool(entry.signed_entry_timestamp or readable_timestamps(evidence.material))
     if has_time:
         return ""
     if trust.log_required:
@@ -116,7 +119,7 @@ def readable_timestamps(material: Material) -> dict[bytes, timestamp_format.Time
     tokens = {}
     for timestamp in material.timestamps:
         with suppress(Refused):
-            tokens[timestamp] = timestamp_format.read(timestamp, Limits())
+            tokens[timestamp] = timestamp_format.read(timestamp, _NO_LIMITS)
     return tokens
 
 

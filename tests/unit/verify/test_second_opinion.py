@@ -9,8 +9,10 @@ from cryptography import x509
 
 from controller.base.errors import Code, Refused
 from controller.base.model.verified import Agreement, Opinion
+from controller.base.settings import Limits
 from controller.tools.demo.signing_keys import KeyType
 from controller.verify import roots, second_opinion
+from controller.verify.authorities.keyless import KeylessAuthority
 from controller.verify.second_opinion import library
 from tests.support.builders.evidence import IMAGE, MANIFEST
 from tests.support.signers.authorities import T0, CertificateLog, Identity
@@ -21,9 +23,9 @@ SIGSTORE = PrivateSigstore()
 Document = dict[str, Any]
 
 
-def opinion(bundle: Document, *, content: bytes | None = None, **authority: Any) -> Opinion | None:
+def opinion(bundle: Document, *, content: bytes | None = None, now: float = NOW, **authority: Any) -> Opinion | None:
     piece = bundle_evidence(bundle, content)
-    facts = SIGSTORE.authority(*authority.pop("identities", ()), **authority).verify(piece, IMAGE, NOW)
+    facts = SIGSTORE.authority(*authority.pop("identities", ()), **authority).verify(piece, IMAGE, now)
     (fact,) = second_opinion.add(piece, facts, required=False)
     assert fact.problem is None
     return fact.second_opinion
@@ -118,6 +120,22 @@ def test_a_timestamp_authority_that_the_library_skips_is_no_disagreement(changes
     assert opinion(SIGSTORE.sign_statement(stamps=1, stamp_spec=stamp_spec), document=root) == Opinion(Agreement.AGREED)
     root["timestampAuthorities"].append(usual)
     assert opinion(only_timestamp, document=root) == Opinion(Agreement.AGREED)
+
+
+def test_a_timestamp_within_raised_limits_reaches_the_library() -> None:
+    spec = TimestampSpec(embedded=[SIGSTORE.tsa.signer.der] * (Limits().certificates_per_chain + 1))
+    piece = bundle_evidence(SIGSTORE.sign_statement(["hashedrekord 2"], stamps=1, stamp_spec=spec))
+    authority = KeylessAuthority("ci", SIGSTORE.root(), [trusted()], limits=Limits(certificates_per_chain=32))
+    (fact,) = second_opinion.add(piece, authority.verify(piece, IMAGE, NOW), required=False)
+    assert fact.second_opinion == Opinion(Agreement.AGREED)
+
+
+@pytest.mark.parametrize("log", ["hashedrekord", "hashedrekord 2"])
+def test_an_unreadable_timestamp_changes_no_opinion(log: str) -> None:
+    bundle = SIGSTORE.sign_message([log])
+    without = opinion(bundle, content=MANIFEST, now=T0 + 60, log_required=False)
+    bundle["verificationMaterial"]["timestampVerificationData"] = {"rfc3161Timestamps": [{"signedTimestamp": "AAAA"}]}
+    assert opinion(bundle, content=MANIFEST, now=T0 + 60, log_required=False) == without
 
 
 def test_optional_members_of_a_root_cause_no_disagreement() -> None:
