@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -34,13 +35,14 @@ from tests.support.builders.stored_documents import DocumentBuilder
 from tests.support.drivers.gates import Clock, RunningGate, policy
 from tests.support.scenes.company_pki import signing_key_of
 from tests.support.scenes.keyed_under_a_root import SIGSTORE, stamped_bundle
-from tests.support.scenes.notation import notarize
+from tests.support.scenes.notation import notarize, target
 from tests.support.servers.key_services import key_services
 from tests.support.servers.lookaside import LookasideServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers import aws_signer, openpgp, pki
-from tests.support.signers.authorities import ISSUER, SUBJECT, T0
+from tests.support.signers.authorities import ISSUER, SUBJECT, T0, b64
 from tests.support.signers.keys import signing_key
+from tests.support.signers.notation import EnvelopeSpec
 from tests.support.signers.sigstore import PrivateSigstore, certificates
 
 PAGE: Final = Path(__file__).parents[2] / "docs/reference/lost-trust.md"
@@ -147,11 +149,15 @@ async def kms_key(world: World) -> Losses:
     }
 
 
-async def keyless(world: World, logs: tuple[str, ...] = ("dsse",)) -> Losses:
+async def keyless(world: World, logs: tuple[str, ...] = ("dsse",), stamp: bytes = b"") -> Losses:
     holder, root = SIGSTORE.holder(), world.root
     assert root
     content = world.sbom()
-    world.attach(json.dumps(SIGSTORE.sign_statement(logs, holder=holder, content=content)).encode())
+    bundle = SIGSTORE.sign_statement(logs, holder=holder, content=content)
+    if stamp:
+        stamps = [{"signedTimestamp": b64(stamp)}]
+        bundle["verificationMaterial"]["timestampVerificationData"] = {"rfc3161Timestamps": stamps}
+    world.attach(json.dumps(bundle).encode())
     identity = {"issuer": {"exact": ISSUER}, "subject": {"exact": SUBJECT}}
     world.authority = {"keyless": {"trustRoot": "private", "identities": [identity]}}
     world.authority["transparencyLog"] = "Required" if logs else "Optional"
@@ -168,8 +174,8 @@ async def keyless(world: World, logs: tuple[str, ...] = ("dsse",)) -> Losses:
     }
 
 
-async def keyless_without_time(world: World) -> Losses:
-    revoke = (await keyless(world, logs=()))["keyless The signer's own: certificate"]
+async def keyless_without_time(world: World, stamp: bytes = b"") -> Losses:
+    revoke = (await keyless(world, logs=(), stamp=stamp))["keyless The signer's own: certificate"]
     return {
         "keyless The certificate expires": lambda: world.clock.pass_(DAY),
         "keyless The certificate expires: after its revocation": both(revoke, lambda: world.clock.pass_(DAY)),
@@ -224,9 +230,10 @@ async def certificate(world: World) -> Losses:
     }
 
 
-async def notary_certificate(world: World) -> Losses:
+async def notary_certificate(world: World, stamp: bytes = b"") -> Losses:
     world.store_sbom_in_index()
-    notarize(Signer(world.registry), world.image, JWS, pki.signer(end=pki.NOW + DAY))
+    spec = EnvelopeSpec(artifact=target(world.image), stamp=(lambda _: stamp) if stamp else None)
+    notarize(Signer(world.registry), world.image, JWS, pki.signer(end=pki.NOW + DAY), spec)
     world.clock.now = pki.NOW
     stores = {name: {"pem": pki.root().pem.decode()} for name in ("ca", "tsa")}
     options = {"stores": stores, "identities": ["C=DE, ST=Berlin, O=Acme"], "verifyTimestamp": "AfterCertExpiry"}
@@ -270,10 +277,12 @@ async def key_ring(world: World) -> Losses:
     }
 
 
+IGNORED_STAMPS: Final = (b"", b"not ASN.1", PrivateSigstore("other").tsa.token(b"other"))
+"""None of these proves a time."""
 SET_UPS: Final[dict[str, tuple[Callable[[World], Awaitable[Losses]], ...]]] = {
     "keys": (inline_key, referenced_key, kms_key),
-    "keyless": (keyless, keyless_without_time),
-    "x509": (certificate, notary_certificate, signing_profile),
+    "keyless": (keyless, *(partial(keyless_without_time, stamp=each) for each in IGNORED_STAMPS)),
+    "x509": (certificate, signing_profile, *(partial(notary_certificate, stamp=each) for each in IGNORED_STAMPS)),
     "openpgp": (key_ring,),
     "any": (inline_key, referenced_key, kms_key, keyless, certificate),
 }

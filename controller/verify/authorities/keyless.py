@@ -36,8 +36,6 @@ from controller.verify.transparency.log import VerifiedSignature
 from controller.verify.transparency.proofs import Proofs
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
-_REVOKED_OR_EXPIRED: Final = frozenset({Code.REVOKED, Code.TIME_NOT_PROVEN, Code.TIMESTAMP_UNTRUSTED, Code.LOG_UNTRUSTED})
-"""For an expired certificate, the code says why no signing time is proven (`_check_validity`)."""
 _MAX_NAMES_IN_MESSAGE: Final = 2  # of identities or CAs
 
 
@@ -145,7 +143,7 @@ class KeylessAuthority:
         try:
             return self._verify(evidence, digest, now)
         except Refused as refusal:
-            if refusal.reason.code not in _REVOKED_OR_EXPIRED:
+            if refusal.reason.code is not Code.REVOKED and not refusal.reason.has(Clue.NO_PROVEN_TIME):
                 raise
             raise distrusted(refusal, partial(self._verify, evidence, digest, now, is_distrusted=True)) from None
 
@@ -348,7 +346,7 @@ def _check_validity(verified_proofs: Proofs, now: float, periods: Sequence[Perio
         # proven, so report that. An error's `until` is when verifying again may succeed; keep the earlier of the two.
         no_time_error = verified_proofs.ignored_proof_error or proofs.not_proven()
         no_time_error.until = min(no_time_error.until, error.until)
-        raise no_time_error from error
+        raise no_time_error.noting(Clue.NO_PROVEN_TIME) from error
 
 
 def _note_other_instance(error: Refused, leaf: Certificate, root: TrustedRoot) -> None:

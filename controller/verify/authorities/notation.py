@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused, Undecided
+from controller.base.errors import Clue, Code, Refused, Undecided
 from controller.base.model import validity
 from controller.base.model.evidence import Claim, NotationEnvelope, Target
 from controller.base.model.reference import Digest
@@ -222,8 +222,13 @@ def _verify_timestamp(parsed: ParsedEnvelope, trust: X509Trust) -> _ProvenTime:
     """Verify the timestamp over the signature ("Validate Authentic Timestamp")."""
     # The policy needs a timestamp here. If a missing timestamp were tolerated, the thief of a key would leave it out.
     if not parsed.timestamp:
-        raise Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected="one by an authority of store tsa")
-    signers = timestamp_authority.find_signers(parsed.timestamp, trust.notation_timestamps, trust.limits)
+        absent = Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected="one by an authority of store tsa")
+        raise absent.noting(Clue.NO_PROVEN_TIME)
+    try:
+        signers = timestamp_authority.find_signers(parsed.timestamp, trust.notation_timestamps, trust.limits)
+    except Refused as error:
+        error.noting(Clue.NO_PROVEN_TIME)
+        raise
     token = timestamp.read(parsed.timestamp, trust.limits)
     verified = timestamp_authority.check(token, Message(parsed.signature), signers, trust.limits)
     notation_certificates.check_tsa(verified.chain)

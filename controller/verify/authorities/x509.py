@@ -188,7 +188,7 @@ class X509Authority:
     def _has_expired(self, refusal: Refused) -> bool:
         """Whether a certificate has expired, and nothing proves an earlier signing time."""
         needs_time_after_expiry = self._trust.verify_timestamp is VerifyTimestamp.AFTER_CERT_EXPIRY
-        return refusal.reason.has(Clue.EXPIRED) or (needs_time_after_expiry and refusal.reason.code is Code.TIME_NOT_PROVEN)
+        return refusal.reason.has(Clue.EXPIRED) or (needs_time_after_expiry and refusal.reason.has(Clue.NO_PROVEN_TIME))
 
     def _verify_distrusted(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
         """Verify the evidence as if no certificate were revoked or had expired."""
