@@ -18,6 +18,7 @@ ALLOWED = {
     "output/html.py:_distinct_checks",
     "output/text.py:_check_branch",
     "gate/decision/reasons.py:_gap_reason",
+    "messages/sentences.py:_fault",
     # The text is that of another program, which has no code for the case.
     "operator/status/writer.py:_write",
 }
