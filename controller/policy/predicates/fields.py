@@ -101,7 +101,7 @@ def texts(value: Any) -> tuple[str, ...]:
     """Return the strings in a list that are not empty, or nothing for any other value."""
     if not isinstance(value, list):
         return ()
-    return tuple(filter(None, map(text, value)))
+    return tuple(each for item in value if (each := text(item)))
 
 
 def posix_time(value: Any) -> float | None:

@@ -54,10 +54,11 @@ class LicenseCoverage:
         def is_exempt_at(position: int) -> bool:
             return is_exempt(Component(names[position], versions[position], (purls[position],)), self._exemptions)
 
-        self.has_licensed = self.has_licensed or not all(map(is_exempt_at, licensed))
+        # Not `map`, which would hide a StopIteration and skip packages.
+        self.has_licensed = self.has_licensed or not all(is_exempt_at(position) for position in licensed)
         self.unlicensed += len(unlicensed)
         if self._exemptions:
-            self.unlicensed -= sum(map(is_exempt_at, self._exemption_candidates(names, purls, unlicensed)))
+            self.unlicensed -= sum(is_exempt_at(at) for at in self._exemption_candidates(names, purls, unlicensed))
 
     def _exemption_candidates(self, names: Sequence[str], purls: Sequence[str], positions: Iterable[int]) -> set[int]:
         """Return the positions that an exemption may match: those that it would deny, and Go modules in a subpath."""
