@@ -388,7 +388,7 @@ class Kind(Enum):
         Fix.CORRECTION,
         addition=", so the license rules had nothing to check",
         step="have your SBOM generator collect licenses, and build a new image; if it cannot, tell the platform team",
-        owner_hint="licenses.onUnrecognized: Ignore turns this warning off, also for packages that have a denied license",
+        owner_hint="licenses.onUnrecognized: Ignore turns this warning off, but a denied license can then pass unnoticed",
         when_passed=(Clue.NO_LICENSES,),
     )
     TOLERATED_LICENSE = Definition(

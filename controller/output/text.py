@@ -108,9 +108,9 @@ def _image_fields(report: Report) -> Iterator[Field]:
     # An unmatched image may be allowed as such, and fail a TrustPolicy. Its reason then explains nothing.
     if report.reason and (not causes or any(cause.reason is report.reason for cause in causes)):
         yield from _reason_fields(report.reason)
-    for cause in causes:
-        if cause.reason is not report.reason:
-            yield Field("cause", sentence(cause))
+    # A sentence does not name its requirement, so several requirements can have the same one.
+    sentences = dict.fromkeys(sentence(cause) for cause in causes if cause.reason is not report.reason)
+    yield from (Field("cause", each) for each in sentences)
 
 
 def _full_name(reference: Reference) -> str:

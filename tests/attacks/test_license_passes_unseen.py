@@ -10,6 +10,7 @@ from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import deciding_causes
 from controller.messages.sentences import sentence
 from controller.messages.steps import in_words, steps_for
+from controller.output.text import branch
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.predicates.licenses.check import LicenseLists
 from tests.support.builders import scans
@@ -293,3 +294,11 @@ def test_the_step_for_an_empty_document_does_not_repeat_its_command(select: str)
     for refused in (report(cyclonedx(), select=select), verdict(gate, scan)):
         (step,) = steps_for(refused, for_command=True)
         assert (refused.verdict, step.commands, "really has no packages" in step.text) == (Verdict.DENY, (), True)
+
+
+def test_commands_show_the_warning_of_two_requirements_as_one_cause() -> None:
+    rules = {"never": NO_AGPL, "permitted": {"allow": ["NOASSERTION", "MIT"]}}
+    written = policy_document(spec(require=[{"name": name, "sbom": {"licenses": lists}} for name, lists in rules.items()]))
+    found = verdict(written, scans.signed_document(CYCLONEDX, cyclonedx(component("pkg:golang/example.com/widget@v1.0.0"))))
+    assert len(deciding_causes(found)) == 2
+    assert [field.label for field in branch(found).fields].count("cause") == 1
