@@ -2,7 +2,7 @@
 
 There are three signatures: by a signer trusted for this image, by a signer trusted for another image, and by an untrusted
 signer with a complete Sigstore instance on this image. Of all combinations of their parts, only the first signature itself
-may pass.
+may pass. Beside a log entry that proves the time, it also passes with the stranger's timestamp, which counts as absent.
 """
 
 import itertools
@@ -177,12 +177,21 @@ SHAPES: Final = {
     "Notary Project, JWS": jws,
     "Notary Project, COSE": cose,
 }
+OPTIONAL_TIMESTAMPS: Final = {
+    "keyless, cosign signature": STAMP,
+    "keyless, Rekor 1": "timestampVerificationData",
+    "keyless, Rekor 1 intoto": "timestampVerificationData",
+}
+"""The shapes whose log entry proves the time, with the name of their timestamp."""
 
 
 @pytest.mark.parametrize("name", SHAPES)
 def test_only_the_complete_signature_of_the_trusted_signer_is_accepted(name: str) -> None:
     shape = SHAPES[name]()
-    genuine, accepted = shape.signatures[0], []
+    genuine, _, foreign = shape.signatures
+    expected, accepted = [genuine], []
+    if stamp := OPTIONAL_TIMESTAMPS.get(name):
+        expected.append({**genuine, stamp: foreign[stamp]})
     for parts in shape.combinations():
         try:
             (fact,) = shape.verifier.verify(shape.build(parts), IMAGE, shape.now)
@@ -190,5 +199,5 @@ def test_only_the_complete_signature_of_the_trusted_signer_is_accepted(name: str
             continue
         accepted.append(parts)
         assert fact.digest == IMAGE
-        assert parts == genuine
-    assert genuine in accepted
+        assert parts in expected
+    assert all(parts in accepted for parts in expected)

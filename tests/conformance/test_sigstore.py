@@ -62,7 +62,7 @@ REASONS = {
 """The reason code for the fault that the README of each case describes."""
 
 MESSAGES = {
-    "checkpoint-wrong-roothash_fail": "another tree than the inclusion proof",
+    "checkpoint-wrong-roothash_fail": "a different tree from that of the inclusion proof",
     "incorrect-public-key_fail": "another certificate",
     "intoto-expired-certificate_fail": "validity of certificate",
     "intoto-log-entry-mismatch_fail": "a signature that is not from a DSSE envelope",

@@ -52,11 +52,11 @@ REFUSED: dict[str, tuple[bytes, str]] = {
     "text as object": (with_request_fields(object="Pod"), "request.object: must be an object"),
     "object of another kind": (
         with_request_fields(object={**pod("nginx"), "kind": "ConfigMap"}),
-        "request.object: is another kind",
+        "request.object: is a different kind",
     ),
     "kind of another object": (
         with_request_fields(kind={"group": "", "version": "v1", "kind": "ConfigMap"}),
-        "request.object: is another kind",
+        "request.object: is a different kind",
     ),
     "no kind in the request": (without_request_fields("kind"), "request.kind: must be an object"),
     "no operation": (without_request_fields("operation"), "request.operation: is unknown"),

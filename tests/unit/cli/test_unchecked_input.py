@@ -60,7 +60,7 @@ def test_suggest_says_how_to_name_an_image() -> None:
 
 @pytest.mark.parametrize(
     ("variable", "advice"),
-    [("namespace", "with -n"), ("object", "with -f"), ("request", "--dry-run=server"), ("", "the rule needs")],
+    [("namespace", "with -n"), ("object", "with -f"), ("request", "--dry-run=server"), ("", "the rule reads")],
 )
 def test_a_variable_that_the_command_lacks_needs_no_new_attestation(variable: str, advice: str) -> None:
     reason = Reason(Code.EXPRESSION_FAILED, "", clues=((Clue.UNKNOWN_VARIABLE, variable),) if variable else ())
