@@ -23,6 +23,8 @@ from tests.support.tables.advice import attestations, keyless
 from tests.support.tables.advice.scenario import OTHER, AdviceRow, Scenario
 
 KEYLESS_COMMAND = re.compile(r"cosign (?:sign|attest) (?![^;]*--key )[^;]*")
+OFFERS_POLICY_CHANGE = re.compile(r"ask the platform team to (?:add NOASSERTION|allow the license|add it to licenses)")
+"""A step for a license may offer this in place of another image."""
 
 
 @pytest.fixture
@@ -49,7 +51,7 @@ async def test_following_the_advice_gets_the_image_admitted(row: AdviceRow, scen
     assert refusal.admitted is row.warns, refusal
     assert row.reported in refusal.codes, refusal
     assert [part for part in row.says if part not in refusal.text] == [], refusal.text
-    if any(step.action is Action.REPLACE for step in scenario.steps):
+    if any(step.action is Action.REPLACE and not OFFERS_POLICY_CHANGE.search(step.text) for step in scenario.steps):
         assert (scenario.name, scenario.image) != refused, "the advice is to use another image"
     if any(document["kind"] == "TrustRoot" for document in scenario.documents):
         for command in KEYLESS_COMMAND.findall(refusal.text):

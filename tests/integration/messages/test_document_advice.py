@@ -81,7 +81,7 @@ async def test_a_failing_document_of_an_index_is_not_replaced_for_the_index(scen
     scenario.image = index = scenario.images.index("shop/web", "1")
     scenario.name = str(index.pinned)
     scenario.require(sbom={}, platforms=platforms)
-    scenario.attest(CYCLONEDX, bill(CYCLONEDX) | {"components": []})
+    scenario.attest(CYCLONEDX, bill(CYCLONEDX) | {"components": [{"type": "library"}]})
     texts = await outputs(scenario)
     assert attested(texts) == {"PLATFORM_OF_NEW_IMAGE"}
     assert not any(DELETION.search(text) for text in texts.values())
