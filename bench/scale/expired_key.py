@@ -5,6 +5,8 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from bench.scale.installation import Options, Testbed, generated
 from bench.table import Row
 from controller.base.model.validity import format_time
@@ -25,7 +27,7 @@ async def measure_expired_key(images: int, options: Options, folder: Path) -> As
     old_key = SigningKey.generate()
     async with generated(Size(pods=3 * images, namespaces=1, images=images, documented=0), options) as bed:
         for image in bed.cluster.images:
-            sbom = long_documents.sbom(image.digest.hex, _SBOM_BYTES)
+            sbom = msgspec.json.decode(msgspec.json.encode(long_documents.sbom(image.digest.hex, _SBOM_BYTES)))
             Signer(bed.registry).attest(image, old_key, predicate_type=CYCLONEDX, predicate=sbom)
         trusted = await _peaks(bed, folder, _rotation(bed, old_key, not_after=time.time() + _DAY))
         expired = await _peaks(bed, folder, _rotation(bed, old_key, not_after=time.time() - _DAY))
