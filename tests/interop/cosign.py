@@ -5,6 +5,7 @@ import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
@@ -68,6 +69,12 @@ class Cosign:
 
     def __repr__(self) -> str:
         return f"cosign{self.major}"
+
+    @cached_property
+    def is_3_1_or_newer(self) -> bool:
+        """Whether it is cosign 3.1 or newer, as in `make test-newest`."""
+        version = json.loads(self._run("version", "--json").output)["gitVersion"]
+        return tuple(map(int, version.removeprefix("v").split(".")[:2])) >= (3, 1)
 
     def generate_key(self, name: str) -> KeyFiles:
         """`cosign generate-key-pair`: ECDSA over P-256."""

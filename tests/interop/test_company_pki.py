@@ -2,7 +2,7 @@
 
 cosign 2.6 and 3.0 omit the chain from their bundles, so the policy must trust the issuing CA itself. cosign 3.1 includes the
 intermediates, and does not request the certificate of the timestamp authority. Two tests produce these forms from the
-evidence of the installed versions.
+evidence of the installed versions, and `make test-newest` runs the real cosign 3.1.
 """
 
 import json
@@ -24,6 +24,7 @@ from tests.interop.registry_client import PushedImage, Repository, push_image
 from tests.interop.scenes.company_pki import IDENTITY, trust
 from tests.interop.timestamping import TimeService, time_service
 from tests.interop.tools import Product, RunningRegistry
+from tests.support.signers.authorities import CertifiedKey
 from tests.support.signers.pki import Issued, intermediate, root, signer
 from tests.support.signers.sigstore import certificates
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
@@ -59,7 +60,7 @@ class CosignSetup:
 
     @property
     def omits_chain(self) -> bool:
-        return self.storage is Storage.BUNDLE
+        return self.storage is Storage.BUNDLE and not self.cosign.is_3_1_or_newer
 
     @property
     def anchor(self) -> Issued:
@@ -68,8 +69,8 @@ class CosignSetup:
 
     @property
     def untrusted_code(self) -> str:
-        """The reason code for an untrusted chain. The chain in a tag includes the root."""
-        return "CertificateUntrusted" if self.omits_chain else "RootInChain"
+        """The reason code for an untrusted chain. Before cosign 3.1, the chain in a tag includes the root."""
+        return "CertificateUntrusted" if self.omits_chain or self.cosign.is_3_1_or_newer else "RootInChain"
 
     def sign(self, name: str, by: Issued, *more: str, attest: bool = False) -> PushedImage:
         path = f"company/{self.cosign}/{self.storage}/{name}"
@@ -94,6 +95,11 @@ def setup(
     cosign: Cosign, registries: dict[Product, RunningRegistry], tmp_path: Path, request: pytest.FixtureRequest
 ) -> CosignSetup:
     return CosignSetup(cosign, request.param, registries[Product.DISTRIBUTION], tmp_path)
+
+
+def certificates_of(authority: TimestampAuthority) -> list[CertifiedKey]:
+    """Return what the guide puts into `stores.tsa`, for every version of cosign."""
+    return [authority.root, authority.signer]
 
 
 def reason(verdict: Verdict) -> str:
@@ -172,19 +178,22 @@ class TestValidity:
         before = clock.requests
         image = setup.sign("stamped", self.expired(), "--timestamp-server-url", clock.url)
         assert clock.requests == before + 1
-        verdict = await validate(setup.folder, image, trust(setup.anchor, tsa=clock.authority.root))
+        verdict = await validate(setup.folder, image, trust(setup.anchor, tsa=certificates_of(clock.authority)))
         assert verdict.allowed, verdict.message
         unused = TimestampAuthority("company tsa that nobody asked")
-        assert reason(await validate(setup.folder, image, trust(setup.anchor, tsa=unused.root))) == "OutsideValidity"
+        assert (
+            reason(await validate(setup.folder, image, trust(setup.anchor, tsa=certificates_of(unused))))
+            == "OutsideValidity"
+        )
         assert reason(await validate(setup.folder, image, trust(setup.anchor))) == "OutsideValidity"
 
     async def test_a_timestamp_without_certificate_needs_that_certificate_in_the_store(self, setup: CosignSetup) -> None:
         authority = AuthorityWithoutCertificate("company tsa")
         with time_service(authority, STARTED - 1.5 * HOUR) as clock:
             image = setup.sign("bare", self.expired(), "--timestamp-server-url", clock.url)
-        verdict = await validate(setup.folder, image, trust(setup.anchor, tsa=authority.signer))
+        verdict = await validate(setup.folder, image, trust(setup.anchor, tsa=certificates_of(authority)))
         assert verdict.allowed, verdict.message
-        assert reason(await validate(setup.folder, image, trust(setup.anchor, tsa=authority.root))) == "OutsideValidity"
+        assert reason(await validate(setup.folder, image, trust(setup.anchor, tsa=[authority.root]))) == "OutsideValidity"
 
     async def test_a_timestamp_before_the_certificates_validity_is_refused(
         self, setup: CosignSetup, clock: TimeService
@@ -192,7 +201,8 @@ class TestValidity:
         late = signer(start=STARTED - HOUR, end=STARTED + 24 * HOUR)
         image = setup.sign("early", late, "--timestamp-server-url", clock.url)
         assert (
-            reason(await validate(setup.folder, image, trust(setup.anchor, tsa=clock.authority.root))) == "OutsideValidity"
+            reason(await validate(setup.folder, image, trust(setup.anchor, tsa=certificates_of(clock.authority))))
+            == "OutsideValidity"
         )
         verdict = await validate(setup.folder, image, trust(setup.anchor))
         assert verdict.allowed, verdict.message

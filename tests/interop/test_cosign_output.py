@@ -113,8 +113,8 @@ def test_signature_bundle(
     assert manifest["artifactType"] == manifest["layers"][0]["mediaType"] == SIGSTORE_BUNDLE
     assert manifest["config"]["mediaType"] == OCI_EMPTY
     assert manifest["subject"]["digest"] == image.digest
-    # The listing's artifactType is unreliable: cosign's fallback tag and some registries use the config's type.
-    assert descriptor["artifactType"] == OCI_EMPTY
+    # The listing's artifactType is unreliable: some registries use the config's type, and so does cosign 3.0's fallback tag.
+    assert descriptor["artifactType"] in ({OCI_EMPTY, SIGSTORE_BUNDLE} if cosign.is_3_1_or_newer else {OCI_EMPTY})
 
     assert bundle["verificationMaterial"] == {"publicKey": {"hint": key.hint}}
     [signature] = bundle["dsseEnvelope"]["signatures"]
@@ -123,7 +123,7 @@ def test_signature_bundle(
     if annotations:
         subject["annotations"] = annotations
     without_predicate = {"_type": STATEMENT_V1, "predicateType": COSIGN_SIGN, "subject": [subject]}
-    assert statement_of(bundle["dsseEnvelope"]) == without_predicate
+    assert statement_of(bundle["dsseEnvelope"]) == without_predicate | ({"predicate": {}} if cosign.is_3_1_or_newer else {})
 
 
 def test_attestation_bundle(cosign: Cosign, files: KeyFiles, peer: RunningRegistry, request: pytest.FixtureRequest) -> None:

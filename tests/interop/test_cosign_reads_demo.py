@@ -6,12 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from controller.base.structs import replace
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import CYCLONEDX, SLSA_V1, SPDX, STATEMENT_V01, STATEMENT_V1
 from controller.tools.demo.notary import ADDRESS, Notary
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer, Style
-from controller.tools.demo.signing_keys import KeyType, SigningKey
+from controller.tools.demo.signing_keys import Hash, KeyType, SigningKey
 from controller.tools.demo.sigstore import DemoIdentity, Sigstore
 from tests.interop.cosign import Cosign, Outcome, Storage
 from tests.interop.registry_client import Repository, mirror
@@ -51,6 +52,8 @@ async def test_signature_by_every_kind_of_key(
     cosign: Cosign, images: ImageBuilder, signer: Signer, tmp_path: Path, style: Style, kind: KeyType
 ) -> None:
     image, key = images.image("shop/web", "1"), signing_key(kind=kind)
+    if cosign.is_3_1_or_newer:  # it expects the hash that fits the curve, and earlier versions always SHA-256
+        key = replace(key, hash={KeyType.P384: Hash.SHA384, KeyType.P521: Hash.SHA512}.get(kind, key.hash))
     signer.sign(image, key, style=style)
     outcome = await verify(cosign, image, key, tmp_path, style)
     assert outcome.accepted, outcome.errors

@@ -127,7 +127,7 @@ async def test_the_advice_for_a_company_certificate_fits_cosign(user: User) -> N
     chain.write_bytes(b"".join(each.pem for each in issued.chain[1:]))
     flags = ("--certificate", str(end), "--certificate-chain", str(chain))
     user.cosign.sign(image.by_digest, user.key, user.storage, None, *flags)
-    user.authorities = trust(root())
+    user.authorities = trust(root("Other") if user.cosign.is_3_1_or_newer else root())  # 3.1 stores the intermediate
     refusal = await user.ask(image, SIGNED)
     assert "does not chain to a CA" in refusal.message
     assert "notation" not in refusal.message

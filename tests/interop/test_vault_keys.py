@@ -3,6 +3,7 @@
 import base64
 import json
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import cast
 
@@ -72,7 +73,13 @@ async def test_the_refusal_of_an_ed25519_signature_of_cosign_names_its_cause(
     host, key = registries[Product.REFERRERS].host, f"hashivault://edwards-{major}"
     vault.call(f"transit/keys/edwards-{major}", type="ed25519")
     image = push_image(Repository(host, f"vault/edwards-{major}"))
-    Cosign(major, tmp_path, **variables).sign(image.by_digest, KeyFiles(cast("Path", key), tmp_path), storage)
+    cosign = Cosign(major, tmp_path, **variables)
+    sign = partial(cosign.sign, image.by_digest, KeyFiles(cast("Path", key), tmp_path), storage)
+    if cosign.is_3_1_or_newer:  # it asks Vault to sign a hash, so it writes no such signature
+        with pytest.raises(AssertionError, match="only Pure Ed25519 signatures supported"):
+            sign()
+        return
+    sign()
     ran = await sigward("verify", image.by_digest, "--key", key, "--insecure-registry", host)
     assert (ran.code, "(SignatureInvalid)" in ran.out, "an ECDSA or RSA key" in ran.out) == (1, True, True), ran.out
 
