@@ -13,6 +13,8 @@ from controller.base.parsing import der
 from controller.base.settings import Limits
 from controller.messages.kinds import Kind, kind_of_failure
 from controller.verify.authorities.keyless import KeylessAuthority
+from controller.verify.formats import log_entry
+from controller.verify.transparency import log
 from tests.support.builders.der_edits import extended, replaced
 from tests.support.builders.evidence import IMAGE, LIMITS, MANIFEST
 from tests.support.builders.mutations import changed, leaves
@@ -54,9 +56,9 @@ def verify(evidence: Evidence, limits: Limits = LIMITS) -> None:
     assert KeylessAuthority("ci", OWN.root(), [trusted()], limits=limits).verify(evidence, IMAGE, NOW)
 
 
-def stamped(log: str, stamping: Stamping, tsa: TimestampAuthority) -> Evidence:
+def stamped(kind: str, stamping: Stamping, tsa: TimestampAuthority) -> Evidence:
     """Return a bundle with this timestamp. An entry of Rekor 1 also proves the time, and one of Rekor 2 does not."""
-    bundle = OWN.sign_message([log])
+    bundle = OWN.sign_message([kind])
     token = stamping(tsa, from_base64(bundle["messageSignature"]["signature"]))
     bundle["verificationMaterial"]["timestampVerificationData"] = {"rfc3161Timestamps": [{"signedTimestamp": b64(token)}]}
     return bundle_evidence(bundle, MANIFEST)
@@ -119,6 +121,12 @@ def test_only_an_entry_of_a_listed_log_must_be_valid() -> None:
     assert outcome(verify, with_entries(bundle, other, good)) is Code.LOG_ENTRY_MISMATCH
     for entry in damaged(good, except_in="logId"):
         assert outcome(verify, with_entries(bundle, entry, good)) is Code.MALFORMED
+
+
+def test_the_check_of_an_entry_accepts_no_unlisted_log() -> None:
+    (foreign,) = FOREIGN.sign_message()["verificationMaterial"]["tlogEntries"]
+    check = partial(outcome, log.check, log_entry.from_bundle(foreign, LIMITS), limits=LIMITS, proof_required=True)
+    assert [check(root=each.root()) for each in (FOREIGN, OWN)] == [None, Code.LOG_UNTRUSTED]
 
 
 def test_limits_apply_to_a_strangers_entry() -> None:

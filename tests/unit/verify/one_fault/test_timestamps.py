@@ -94,6 +94,13 @@ def test_a_response_without_a_token_is_no_timestamp() -> None:
     assert {outcome(read, empty, LIMITS) for read in (timestamp.read, timestamp.read_sender)} == {Code.TIMESTAMP_INVALID}
 
 
+@pytest.mark.parametrize("read", [timestamp.read, timestamp.read_sender])
+def test_the_length_is_limited(read: Callable[..., object]) -> None:
+    token = Signing().token(b"signature")
+    found = [outcome(read, token, Limits(timestamp_bytes=limit)) for limit in (len(token), len(token) - 1)]
+    assert found == [None, Code.LIMIT_EXCEEDED]
+
+
 def test_the_number_of_certificates_is_limited() -> None:
     token = Signing().token(b"signature")
     found = [outcome(timestamp.read, token, Limits(certificates_per_chain=limit)) for limit in (2, 1)]
