@@ -250,6 +250,13 @@ async def test_the_demo_writes_a_report(tmp_path: Path) -> None:
     assert (ran.code, "--report" in ran.err) == (2, True)
 
 
+@pytest.mark.slow
+async def test_the_top_of_the_report_has_only_the_first_step_of_a_topic(tmp_path: Path) -> None:
+    await sigward("demo", "--only", "a vulnerable image", "--report", tmp_path / "report.html")
+    page = (tmp_path / "report.html").read_text(encoding="ascii")
+    assert ("run your pipeline again.<" in page, "for an OpenVEX statement" in page) == (True, True)
+
+
 async def test_a_workload_that_is_denied_today_cannot_restart(world: World) -> None:
     world.start("bad")
     world.api.put("clustertrustpolicies", world.policy(mode="Warn"))
