@@ -151,6 +151,10 @@ controller/policy/predicates/image_config.py:
       - not changes
       - "'config.created' in variables and config.created and (config.created.nanoseconds < _FIXED_TIMES_END * SECOND)"
     reason: They only choose the advice for a rule that has failed.
+controller/policy/predicates/licenses/list_matching.py:
+  - function: _denies_joined_words
+    checks: ["'-' not in name or not is_identifier(name)", "'-' not in name", "not is_identifier(name)"]
+    reason: It saves a search that can only deny more. `denies_any_part` searches the words of all other names.
 controller/policy/predicates/sbom/check.py:
   - function: SbomRule._with_packages
     checks: [refusal]
@@ -164,10 +168,18 @@ controller/policy/predicates/sbom/check.py:
   - function: components
     checks: ["'bomFormat' in sbom and 'spdxVersion' in sbom"]
     reason: "`_check_format` has refused a document with the field of the other format."
+controller/policy/predicates/sbom/license_exemptions.py:
+  - function: is_exempt
+    checks: ["not entries"]
+    reason: It saves time. Without entries, no package URL matches one.
 controller/policy/predicates/sbom/package_origins.py:
   - function: _is_embedded
     checks: ["not found"]
     reason: The first directory is then empty, which the next condition refuses.
+controller/policy/predicates/sbom/packaged_versions.py:
+  - function: _is_pre_release_of
+    checks: ["compare_versions(kind, version, limit) != -1"]
+    reason: Without it, fewer versions are exempted. A version at or above the limit is outside the range anyway.
 controller/policy/predicates/sbom/version_ranges.py:
   - function: _read_term
     checks: ["not versions.is_version(kind, version)"]
