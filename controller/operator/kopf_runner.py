@@ -11,7 +11,7 @@ A kopf that has stopped receiving events looks like a quiet cluster. So the two 
 3. `run` restarts kopf if an object is missing and kopf delivers no event of its kind for `limits.watch_silence` seconds.
 
 kopf runs only in the leader, which is elected by a Lease and not by kopf's peering. It has a thread and an event loop of its
-own: in the main thread it would take over the signals, and when it ends, it cancels all later tasks of its loop.
+own: in the main thread it would take over the signals, and it can only be stopped by canceling all tasks of its loop.
 
 The handlers are `on.event`, which write nothing into the objects. kopf's other handlers would store annotations or
 finalizers there, and a finalizer keeps a policy from being deleted while no operator runs.
@@ -23,7 +23,7 @@ import logging
 import random
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from ssl import SSLContext
@@ -31,7 +31,7 @@ from types import MappingProxyType
 from typing import Any, Final
 
 import kopf
-from kopf._cogs.structs.credentials import Vault  # an argument of `kopf.operator`, but not exported
+from kopf._cogs.structs.credentials import Vault  # an argument of `kopf.spawn_tasks`, but not exported
 
 from controller.base.concurrency.rate_limit import Backoff
 from controller.base.settings import Limits
@@ -44,7 +44,9 @@ _LOGIN_EXPIRES: Final = timedelta(minutes=10)
 _RETRY: Final = 0.2
 """Seconds before kopf repeats a failed request or login; doubled each time, up to `watch_retry_longest`."""
 _STOP_TIMEOUT: Final = 0.5
-"""Seconds after which kopf is canceled if it does not stop."""
+"""Seconds in which kopf may finish its handlers, before all its tasks are canceled."""
+_CANCEL_INTERVAL: Final = 0.05
+"""Seconds after which a task that is still running is canceled again."""
 _CANCEL_TIMEOUT: Final = 5.0
 """Seconds to wait for a canceled kopf to close its connections. After that, its daemon thread is left behind."""
 _CHECK_INTERVAL: Final = 1.0
@@ -98,7 +100,6 @@ class Observer:
         self._objects: dict[Key, Mapping[str, Any]] = {}
         self._missing_since: dict[tuple[Key, int | None], float] = {}  # monotonic seconds, by object and generation
         self._last_event_at: dict[str, float] = {}  # monotonic seconds, by plural
-        self._kopf_task: asyncio.Task[Any] | None = None
 
     @property
     def objects(self) -> Mapping[Key, Mapping[str, Any]]:
@@ -179,27 +180,16 @@ class Observer:
             return "ended"
         finally:
             stop.set()
-            await asyncio.to_thread(self._join, thread)
-
-    def _join(self, thread: threading.Thread) -> None:
-        """Wait for the end of the thread. kopf ignores `stop` while it is starting, so it is canceled after a moment."""
-        thread.join(_STOP_TIMEOUT)
-        if thread.is_alive() and self._kopf_task is not None:
-            with contextlib.suppress(RuntimeError):  # its loop was closed in the meantime
-                self._kopf_task.get_loop().call_soon_threadsafe(self._kopf_task.cancel)
-            thread.join(_CANCEL_TIMEOUT)
+            await asyncio.to_thread(thread.join, _STOP_TIMEOUT + _CANCEL_TIMEOUT)
 
     def _run_thread(self, stop: threading.Event) -> None:
         try:
             asyncio.run(self._run_kopf(stop))
-        except asyncio.CancelledError:
-            _LOG.debug("kopf was canceled")
         except Exception:  # noqa: BLE001 - an error in the library must not end the process
             _LOG.exception("kopf failed")
 
     async def _run_kopf(self, stop: threading.Event) -> None:
-        """Configure kopf and run it until `stop` is set. This runs on the event loop of kopf's thread."""
-        self._kopf_task = asyncio.current_task()
+        """Configure kopf and run it until it fails or `stop` is set. This runs on the event loop of kopf's thread."""
         registry = kopf.OperatorRegistry()
         backoff = Backoff(_RETRY, self._limits.watch_retry_longest)
 
@@ -212,10 +202,11 @@ class Observer:
         settings = _configure_kopf(self._limits)
         self._register(registry, settings)
         vault = Vault()
+        root_tasks: Collection[asyncio.Task[Any]] = ()
         try:
             # kopf's name for this process in its peering, which is off. Without one, kopf would do a DNS lookup.
             peer_name: Any = "sigward"
-            await kopf.operator(
+            root_tasks = await kopf.spawn_tasks(
                 registry=registry,
                 settings=settings,
                 standalone=True,
@@ -224,13 +215,12 @@ class Observer:
                 identity=peer_name,
                 vault=vault,
             )
-        except Exception:
-            # Errors during a requested stop are expected: kopf closes connections that its own tasks still use.
-            if not stop.is_set():
-                raise
+            # One of these tasks ends when `stop` is set. The others end only with an error, which kopf logs.
+            await asyncio.wait(root_tasks, return_when=asyncio.FIRST_COMPLETED)
         finally:
             # kopf has a helper thread that waits for `stop`, and `asyncio.run` does not return until that thread ends.
             stop.set()
+            await _end_tasks(root_tasks)
             await vault.close()  # kopf leaves its connections open if it is canceled
 
     async def _read_login(self) -> _Login:
@@ -280,6 +270,22 @@ class Observer:
         else:
             self._objects[key] = value
         self._changed()
+
+
+async def _end_tasks(root_tasks: Collection[asyncio.Task[Any]]) -> None:
+    """Let kopf's root tasks stop, and then cancel all other tasks of this event loop until they have ended.
+
+    `kopf.operator` cancels each task once, and then waits without a limit. But a watcher that is waiting for a response can
+    mistake its cancellation for a pause, and continue. kopf would then neither work nor end.
+    """
+    for task in root_tasks:
+        task.cancel()
+    # Errors are expected here: kopf closes connections that its own tasks still use.
+    await asyncio.wait([asyncio.gather(*root_tasks, return_exceptions=True)], timeout=_STOP_TIMEOUT)
+    while remaining := asyncio.all_tasks() - {asyncio.current_task()}:
+        for task in remaining:
+            task.cancel()
+        await asyncio.wait([asyncio.gather(*remaining, return_exceptions=True)], timeout=_CANCEL_INTERVAL)
 
 
 class _Backoffs:

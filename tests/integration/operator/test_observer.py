@@ -1,6 +1,8 @@
 """The operator's watch of resources with kopf survives token rotation, broken watches and API server failures."""
 
 import asyncio
+import contextlib
+import threading
 import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -84,6 +86,34 @@ async def test_kopf_is_restarted_after_a_watcher_stopped(api: ApiServer, tmp_pat
         await until(lambda: refused)
         put(api, "second")
         await until(written(api, "second"))
+
+
+async def test_kopf_is_restarted_although_a_task_ignores_its_cancellation(
+    api: ApiServer, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    """A watcher that waits for a response does so, depending on the order in which kopf's tasks are canceled."""
+    tasks: dict[threading.Thread, asyncio.Task[None]] = {}
+
+    async def ignore_cancellations() -> None:
+        for _ in range(5):
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.Event().wait()
+
+    async def on_event(**_: Any) -> None:
+        tasks[threading.current_thread()] = asyncio.create_task(ignore_cancellations())
+
+    def register(registry: kopf.OperatorRegistry, _: kopf.OperatorSettings) -> None:
+        kopf.on.event("sigward.dev", "v1alpha1", CTP, registry=registry)(on_event)
+
+    api.faults[CTP] = lambda request, _: 410 if of_kopf(request) else None
+    async with await client.ClusterClient.connect(QUICK, api.kubeconfig(tmp_path, NAMESPACE)) as connected:
+        running = asyncio.create_task(Observer(connected, lambda: None, QUICK, register).run())
+        try:
+            await until(lambda: len(tasks) > 1)
+        finally:
+            await cancel(running)
+    await until(lambda: not any(thread.is_alive() for thread in tasks))
+    assert "because the test says so" in caplog.text, "the log has the cause"
 
 
 async def test_the_age_metric_grows_while_kopf_misses_an_object(api: ApiServer, tmp_path: Path) -> None:
