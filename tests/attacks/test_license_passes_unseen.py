@@ -279,11 +279,12 @@ def test_an_spdx_document_without_relationships_keeps_its_image() -> None:
     assert requirement.reason.has(Clue.MISSING_LICENSE)
 
 
-def test_a_container_that_may_be_another_image_keeps_its_license() -> None:
+def test_a_container_that_may_be_another_image_is_checked_like_any_component() -> None:
     document = bill(SPDX, licenseDeclared="MIT")
     base = {"SPDXID": "SPDXRef-Base", "name": "grafana", "versionInfo": "11.0.0", "primaryPackagePurpose": "CONTAINER"}
     document["packages"].append(base)
-    assert result(document, licenses={"allow": ["MIT"]}) == "Allow"
+    assert result(document, packages={"deny": ["pkg:docker/grafana/grafana@11.0.0"]}) == "Deny PackageDenied"
+    assert result(document, licenses={"allow": ["MIT"]}) == "Deny LicenseDenied"
     base["licenseDeclared"] = "AGPL-3.0-only"
     assert [result(document, licenses=rules) for rules in (NO_AGPL, {"allow": ["MIT"]})] == ["Deny LicenseDenied"] * 2
 

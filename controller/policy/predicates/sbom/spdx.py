@@ -261,18 +261,13 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
     if not described_ids:
         packages = _objects(document.get("packages"))
         containers = [package for package in packages if _purpose(package) == _CONTAINER_PURPOSE]
-        is_image = len(containers) == 1 and _may_be_taken_for_root(containers[0])
+        # It may be a base image, whose name and license must be checked. Only the comparison of a digest reveals that.
+        is_image = len(containers) == 1 and bool(_package_digests(containers[0]))
         return frozenset({text(containers[0].get("SPDXID"))} - {""}) if is_image else frozenset()
     if len(described_ids) == 1:
         return frozenset(described_ids)
     images = (package for package in _objects(document.get("packages")) if _is_image(package))
     return frozenset(described_ids & {text(package.get("SPDXID")) for package in images})
-
-
-def _may_be_taken_for_root(container: Mapping[str, Any]) -> bool:
-    """Whether a wrong guess would hide no license. It may be a base image, which only the comparison of a digest reveals."""
-    licenses = read_licenses((container.get("licenseConcluded"), container.get("licenseDeclared")), {})
-    return not licenses or bool(_package_digests(container))
 
 
 def _is_image(package: Mapping[str, Any]) -> bool:
