@@ -219,7 +219,7 @@ class Clue(Enum):
     EXPIRED = auto()
     """The value names a key, certificate or log, and when it expired. The signature has no proven time."""
     NO_PROVEN_TIME = auto()
-    """A certificate needs a signing time, and the proofs are missing or ignored. The code says which."""
+    """A certificate needs a signing time, and the proofs are missing, ignored or unusable. The code says which."""
     NOT_YET_VALID = auto()
     """The signing time, or else the current time, is before the validity of a key or certificate."""
     BUILT = auto()

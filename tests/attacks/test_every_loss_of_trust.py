@@ -44,7 +44,9 @@ from tests.support.signers.authorities import ISSUER, SUBJECT, T0, b64
 from tests.support.signers.keys import signing_key
 from tests.support.signers.notation import EnvelopeSpec
 from tests.support.signers.sigstore import PrivateSigstore, certificates
+from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec
 
+LISTED_TSA: Final = TimestampAuthority("listed")
 PAGE: Final = Path(__file__).parents[2] / "docs/reference/lost-trust.md"
 ROWS: Final = re.findall(
     r"^\| `?(keys|keyless|x509|openpgp|any)`? \| (.*) \| (.*) \|$", PAGE.read_text("utf-8"), re.MULTILINE
@@ -230,12 +232,15 @@ async def certificate(world: World) -> Losses:
     }
 
 
-async def notary_certificate(world: World, stamp: bytes = b"") -> Losses:
+async def notary_certificate(world: World, stamp: bytes | TimestampSpec = b"") -> Losses:
+    def token(signature: bytes) -> bytes:
+        return stamp if isinstance(stamp, bytes) else LISTED_TSA.token(signature, pki.NOW - 60, stamp)
+
     world.store_sbom_in_index()
-    spec = EnvelopeSpec(artifact=target(world.image), stamp=(lambda _: stamp) if stamp else None)
+    spec = EnvelopeSpec(artifact=target(world.image), stamp=token if stamp else None)
     notarize(Signer(world.registry), world.image, JWS, pki.signer(end=pki.NOW + DAY), spec)
     world.clock.now = pki.NOW
-    stores = {name: {"pem": pki.root().pem.decode()} for name in ("ca", "tsa")}
+    stores = {"ca": {"pem": pki.root().pem.decode()}, "tsa": {"pem": LISTED_TSA.root.pem.decode()}}
     options = {"stores": stores, "identities": ["C=DE, ST=Berlin, O=Acme"], "verifyTimestamp": "AfterCertExpiry"}
     world.authority = {"x509": options}
     return {"x509 A certificate of the chain expires": lambda: world.clock.pass_(2 * DAY)}
@@ -279,10 +284,19 @@ async def key_ring(world: World) -> Losses:
 
 IGNORED_STAMPS: Final = (b"", b"not ASN.1", PrivateSigstore("other").tsa.token(b"other"))
 """None of these proves a time."""
+UNUSABLE_STAMPS: Final = (
+    TimestampSpec(embedded=(LISTED_TSA.signer.der,), accuracy=120),
+    TimestampSpec(embedded=(LISTED_TSA.signer.der,), fraction=".120"),
+)
+"""Nor do these, although their authority is listed."""
 SET_UPS: Final[dict[str, tuple[Callable[[World], Awaitable[Losses]], ...]]] = {
     "keys": (inline_key, referenced_key, kms_key),
     "keyless": (keyless, *(partial(keyless_without_time, stamp=each) for each in IGNORED_STAMPS)),
-    "x509": (certificate, signing_profile, *(partial(notary_certificate, stamp=each) for each in IGNORED_STAMPS)),
+    "x509": (
+        certificate,
+        signing_profile,
+        *(partial(notary_certificate, stamp=each) for each in IGNORED_STAMPS + UNUSABLE_STAMPS),
+    ),
     "openpgp": (key_ring,),
     "any": (inline_key, referenced_key, kms_key, keyless, certificate),
 }

@@ -202,7 +202,11 @@ def _check_time(parsed: ParsedEnvelope, chain: Chain, now: float, trust: X509Tru
     if parsed.headers.authentic_time is not None:
         proven_time = _ProvenTime(times=(Time(parsed.headers.authentic_time, "the signing authority"),))
     elif trust.needs_timestamp(chain, now):
-        proven_time = _verify_timestamp(parsed, trust)
+        try:
+            proven_time = _verify_timestamp(parsed, trust)
+        except Refused as error:
+            error.noting(Clue.NO_PROVEN_TIME)
+            raise
     else:
         proven_time = _ProvenTime()
     validity.check_future(proven_time.times, now, trust.limits.clock_skew)
@@ -222,13 +226,8 @@ def _verify_timestamp(parsed: ParsedEnvelope, trust: X509Trust) -> _ProvenTime:
     """Verify the timestamp over the signature ("Validate Authentic Timestamp")."""
     # The policy needs a timestamp here. If a missing timestamp were tolerated, the thief of a key would leave it out.
     if not parsed.timestamp:
-        absent = Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected="one by an authority of store tsa")
-        raise absent.noting(Clue.NO_PROVEN_TIME)
-    try:
-        signers = timestamp_authority.find_signers(parsed.timestamp, trust.notation_timestamps, trust.limits)
-    except Refused as error:
-        error.noting(Clue.NO_PROVEN_TIME)
-        raise
+        raise Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected="one by an authority of store tsa")
+    signers = timestamp_authority.find_signers(parsed.timestamp, trust.notation_timestamps, trust.limits)
     token = timestamp.read(parsed.timestamp, trust.limits)
     verified = timestamp_authority.check(token, Message(parsed.signature), signers, trust.limits)
     notation_certificates.check_tsa(verified.chain)
