@@ -73,9 +73,10 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
         group_results = [task.evaluate(documents.findings_with_only(group.evidence_ids)) for group in documents.groups]
 
     # A group that does not pass might turn out to be the only documents of a platform, and then it fails the image.
-    # A group that passes with a warning about a new signer might likewise add its warning to the image.
+    # A group that passes with a warning might likewise add its warning to the image.
     for group_result in group_results:
-        if group_result.outcome is not Outcome.PASS or _has_new_signer(group_result):
+        adds_warning = group_result.reason is not None and result.reason is None
+        if group_result.outcome is not Outcome.PASS or adds_warning or _has_new_signer(group_result):
             return task.request_depth(Depth.PLATFORM_MANIFESTS)
     # An OpenVEX statement for an unknown digest might turn out to be for a platform. If it suppresses a vulnerability, it
     # could rescue a failing scan. If it withdraws an earlier suppression, it could fail a passing scan.

@@ -107,6 +107,22 @@ class TestDocumentsForTheIndex:
         assert (report.verdict, codes(report)) == (Verdict.WARN, ["FailingDocumentOutvoted"])
         assert lines(await site.evaluate(platforms, {"sbom": {**DENY, "select": "All"}})) == ARM_DENIED
 
+    @pytest.mark.parametrize("by", ["manifest", "image ID"])
+    async def test_a_platform_does_not_hide_the_warning_of_another(self, site: Site, platforms: str, by: str) -> None:
+        def attest(platform: Image, *licenses: str) -> None:
+            names = platform.digest if by == "manifest" else site.index.digest
+            document = platform_cyclonedx(CLEAN, names, image_id=config_of(site.registry, platform))
+            document["components"][0]["licenses"] = [{"license": {"id": each}} for each in licenses]
+            site.attest(site.index, document)
+
+        rule = {"sbom": {"licenses": {"deny": ["AGPL-*"]}}}
+        attest(site.amd, "MIT")
+        attest(site.arm)
+        report = await site.evaluate(platforms, rule)
+        assert (report.verdict, lines(report)) == (Verdict.WARN, [(AMD, "Pass"), (ARM, "SbomIncomplete")])
+        attest(site.arm, "MIT")
+        assert (await site.evaluate(platforms, rule)).verdict is Verdict.ALLOW
+
     async def test_documents_without_a_platform_are_a_group_of_their_own(self, site: Site, platforms: str) -> None:
         site.attest(site.index, platform_cyclonedx(DENIED))
         for platform in site.index.platforms:
