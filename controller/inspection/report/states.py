@@ -84,7 +84,9 @@ def _as_problem(report: Report, cause: Cause, steps: Sequence[Step]) -> ImagePro
     # The sentence of an unmatched image also guesses which policy was meant to match. The report omits the guess.
     is_unmatched = cause.reason.code is Code.UNMATCHED
     why = cause.reason.message if is_unmatched else "; ".join(map(sentence, complete_causes(report, [cause])))
-    advice, first_step = in_words(steps), in_words(steps[:1])
+    # A step that replaces the image comes first for every cause, even if it is about another requirement.
+    own_steps = [step for step in steps if not step.requirements or {*step.requirements} & {*cause.requirements}]
+    advice, first_step = in_words(steps), in_words((own_steps or steps)[:1])
     if is_unmatched:  # the step of a refusal is for a developer, but the platform team reads the report
         advice = first_step = own_advice(cause.reason) or COVER_IMAGE
     return ImageProblem(

@@ -16,6 +16,7 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import CYCLONEDX
 from controller.tools.demo.signer import Signer
 from tests.support.builders import policies, scans
+from tests.support.builders.indexes import DENIED, DENY, platform_cyclonedx
 from tests.support.builders.reviews import pod, pod_spec, workload
 from tests.support.drivers.cluster import VALIDATING, running_pod, webhook_configuration
 from tests.support.drivers.commandline import CommandResult, sigward
@@ -255,6 +256,18 @@ async def test_the_top_of_the_report_has_only_the_first_step_of_a_topic(tmp_path
     await sigward("demo", "--only", "a vulnerable image", "--report", tmp_path / "report.html")
     page = (tmp_path / "report.html").read_text(encoding="ascii")
     assert ("run your pipeline again.<" in page, "for an OpenVEX statement" in page) == (True, True)
+
+
+async def test_the_first_step_of_a_problem_is_not_that_of_another(world: World) -> None:
+    Signer(world.registry).attest(
+        world.images["bad"], RELEASE, predicate_type=CYCLONEDX, predicate=platform_cyclonedx(DENIED)
+    )
+    tested = {"name": "tested", "onMissing": "Deny", "attestation": {"predicateType": "https://example.com/tests"}}
+    world.api.put("clustertrustpolicies", world.policy(require=[{"name": "packages", "sbom": DENY}, tested]))
+    world.start("bad")
+    (reported,) = (await world.report())["workloads"]
+    packages, attestation = (problem["firstStep"] for problem in reported["images"][0]["problems"])
+    assert ("affected packages" in packages, "an attestation" in attestation) == (True, True), (packages, attestation)
 
 
 async def test_a_workload_that_is_denied_today_cannot_restart(world: World) -> None:
