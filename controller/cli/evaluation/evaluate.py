@@ -49,6 +49,7 @@ from controller.output.tree import TerminalStyle, draw
 from controller.output.waiting import waiting_notice
 from controller.policy.api.files import SUFFIXES
 from controller.policy.compile.compiled import Snapshot, TrustException
+from controller.policy.compile.warnings import disabled_key_notes
 
 if TYPE_CHECKING:
     from controller.output import html
@@ -154,7 +155,10 @@ class EvaluatedRequest(Struct, frozen=True):
         return html.page(groups, time.time(), source, lines(self.shown_left_out))
 
     def print_notes(self) -> None:
-        """Print notes about skipped objects and unmatched images that the user may not expect."""
+        """Print notes about disabled keys, skipped objects and unmatched images that the user may not expect."""
+        applied = {result.policy for report in self.reports for result in report.policies}
+        for text in disabled_key_notes(policy for policy in self.request.policies.policies if policy.id in applied):
+            note(text)
         skipped = self.request.workloads.parsed.skipped if self.request.workloads.parsed else {}
         if skipped:
             kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))

@@ -15,6 +15,7 @@ from controller.inspection.inputs import left_out
 from controller.output import impact, junit
 from controller.output.notes import note
 from controller.output.tree import write
+from controller.policy.compile.warnings import disabled_key_notes
 
 if TYPE_CHECKING:
     from controller.json_models import output_models
@@ -67,6 +68,8 @@ def _evaluate(sources: Sources, time_limit: float, parallel: int) -> impact.Clus
     workloads = inventory.workloads
     for omission in left_out.invalid_exceptions(inventory.policies):
         note(omission.message)
+    for text in disabled_key_notes(inventory.policies.policies):
+        note(text)
     results = asyncio.run(evaluate_workloads((*workloads.items, *workloads.idle), inventory, time_limit, parallel))
     evaluated, idle = results[: len(workloads.items)], results[len(workloads.items) :]
     if workloads.nothing_runs:

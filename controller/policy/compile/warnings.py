@@ -7,7 +7,7 @@ A signer counts only once towards a threshold. So if two authorities trust the s
 single authority, which may surprise the author.
 """
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
@@ -17,7 +17,7 @@ from controller.base.model.kms import DisabledKey, KmsKeyName
 from controller.base.model.verified import EvidenceVerifier, HasTrustedKeys
 from controller.policy.api.authorities import X509, Authority, Identity, Key, Keyring, ValuePattern
 from controller.policy.api.resources import Spec
-from controller.policy.compile.compiled import PolicyWarning
+from controller.policy.compile.compiled import CompiledPolicy, PolicyWarning
 from controller.policy.compile.references import ReferencedObjects
 from controller.policy.compile.requirements import (
     CompiledAttestation,
@@ -113,6 +113,14 @@ def disabled_key_warnings(spec: Spec, data: ReferencedObjects) -> Iterator[Polic
                     "the key is disabled, so its signatures are not accepted, and its SBOMs and scans are no longer checked"
                 )
                 yield PolicyWarning(DISABLED_KEY, f"{why}: {DISABLED_KEY_STEP}", field, key.kms)
+
+
+def disabled_key_notes(policies: Iterable[CompiledPolicy]) -> Iterator[str]:
+    """Describe the disabled keys of these policies. No verdict shows that their documents are left unchecked."""
+    for policy in policies:
+        for warning in policy.warnings:
+            if warning.rule == DISABLED_KEY:
+                yield f"policy {policy.id} lists {warning.found}: {warning.why}"
 
 
 def _find_used_authorities(requirements: Sequence[CompiledRequirement]) -> set[int]:

@@ -1,6 +1,7 @@
 """Keys in the clouds' key management services, against fakes on loopback. tests/interop has a real Vault."""
 
 import asyncio
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,7 +20,8 @@ from controller.tools.demo.signing_keys import KeyType
 from controller.tools.signing.cluster import ApiCluster
 from tests.support.builders.policies import snapshot_of
 from tests.support.builders.reviews import pod, review
-from tests.support.drivers.cluster import operating
+from tests.support.drivers.cluster import operating, running_pod
+from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import Clock, policy
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
@@ -44,6 +46,31 @@ async def test_a_key_counts_until_it_is_disabled(scene: CloudScene, signed: Imag
     scene.services.is_disabled = True
     ran = await scene.run("verify", signed, trusting(uri, onUnavailable="Warn"))
     assert (ran.code, "(Revoked)" in ran.out, "why this key is disabled" in ran.out) == (1, True, True), ran.out
+
+
+@pytest.mark.parametrize(
+    "line", ["verify", "explain", "verify -n shop --print-exception --reason outage --owner shop --duration 1h"]
+)
+async def test_commands_say_that_a_disabled_keys_documents_are_unchecked(
+    scene: CloudScene, signed: Image, line: str
+) -> None:
+    command, *flags = line.split()
+    written = policy(authorities=[{"name": "release", "keys": [{"kms": AWS}, {"pem": signing_key("next").public_pem}]}])
+    assert KEEP_LISTED not in (await scene.run(command, signed, written, *flags)).err
+    scene.services.is_disabled = True
+    assert f"{KEEP_LISTED}, because" in (await scene.run(command, signed, written, *flags)).err
+    written["spec"]["match"] = {"images": ["other.example.com/**"]}
+    assert KEEP_LISTED not in (await scene.run(command, signed, written, *flags)).err
+
+
+async def test_a_check_of_the_cluster_names_a_disabled_key(scene: CloudScene, signed: Image, tmp_path: Path) -> None:
+    scene.services.is_disabled = True
+    async with ApiServer() as api:
+        api.put("clustertrustpolicies", trusting(AWS))
+        api.put("pods", running_pod("web", str(signed.reference)))
+        settings = scene.write("settings.yaml", scene.config)
+        ran = await sigward("verify", "--running", "--kubeconfig", api.kubeconfig(tmp_path), "--config", settings)
+    assert f"policy corp lists {AWS}: the key is disabled" in ran.err
 
 
 @pytest.mark.parametrize("kind", [KeyType.P384, KeyType.RSA2048])
