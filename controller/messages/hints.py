@@ -58,7 +58,7 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
         yield "the mirror is outdated, or converts images, as zot does without preserveDigest"
     elif cause.kind is Kind.OTHER_NAME:
         if places and reference and places.origin != reference.repository:
-            yield f"the setting remap gives the name {places.origin}"
+            yield f"the remap setting gives the name {places.origin}"
     elif places and (cause.result.outcome is Outcome.MISSING or not cause.is_definite):
         yield f"evidence is searched in {', then '.join(map(str, places.searched))}"
         has_mirror = any(place.registry != places.origin.registry for place in places.searched)
@@ -79,7 +79,7 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
             if cause.result.demand.needs_name
             else "copy its signatures too (referrers: oras cp -r, tags: crane copy), or "
         )
-        yield f"for a mirrored image, {copy}ask for the setting remap"
+        yield f"for a mirrored image, {copy}ask for the remap setting"
 
 
 def _about_trust(report: Report, cause: Cause) -> Iterator[str]:

@@ -214,7 +214,7 @@ class Kind(Enum):
         Fix.NEW_IMAGE,
         addition=", and not as {expected}",
         step="if you meant that image, deploy it under that name; otherwise find out who has renamed it",
-        owner_hint="if this repository only holds copies, the setting remap accepts the signatures of their originals",
+        owner_hint="if this repository only holds copies, the remap setting accepts the signatures of their originals",
         when_failed=(Code.WRONG_IDENTITY,),
     )
     SIGNATURE_RULE = Definition(

@@ -71,7 +71,7 @@ def all_causes(report: Report) -> Iterator[Cause]:
     if not report.passed:
         for cause in causes_with_effect(report, Effect.IGNORE):
             # Two kinds of requirements have the effect IGNORE: unmet requirements that the policy ignores, and passed
-            # requirements. A passed requirement has no reason, so `causes` fills in the code INTERNAL.
+            # requirements. A passed requirement has no reason, so its cause has the code INTERNAL.
             is_passed_requirement = cause.reason.code is Code.INTERNAL
             if not is_passed_requirement:
                 yield cause

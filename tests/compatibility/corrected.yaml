@@ -416,3 +416,5 @@
   test: tests/unit/policy/test_lint.py::test_revoked_digests_for_every_registry_refuse_unreadable_images
 - reason: The form of a timestamp or log entry by an unlisted author refused a good signature.
   test: tests/unit/verify/test_foreign_proofs.py::test_a_strangers_timestamp_neither_refuses_nor_proves_a_time
+- reason: The document of one platform hid the warning about that of another. The verdict is Warn instead of Allow.
+  test: tests/integration/gate/test_platform_documents.py::TestDocumentsForTheIndex::test_a_platform_does_not_hide_the_warning_of_another

@@ -289,7 +289,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "copy-without-policy": LintRule(
             _WARNING,
-            "the setting remap declares this copy of the policy's images, but no policy matches the copy",
+            "the remap setting declares this copy of the policy's images, but no policy matches the copy",
             "set matchOriginalNames: true in the settings, or add the copy to match.images",
         ),
         "keeps-tag": LintRule(
@@ -369,8 +369,8 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "denied-package-passes": LintRule(
             _WARNING,
-            "the entry has an unknown type, is missing its namespace, or has no @ before its version, so the package "
-            "probably passes",
+            "the entry has an unknown type, is missing its namespace, or has no @ before its version or npm scope, so the "
+            "package probably passes",
             "write the package URL as an SBOM has it, or with * for the namespace: pkg:maven/*/log4j-core@<2.17.1",
         ),
         "denied-versions-ambiguous": LintRule(

@@ -143,7 +143,7 @@ def signed_name(run: Translation, draft: Draft, node: Node, kind: str, remap: No
     elif kind == "remapIdentity":
         mirror, original = remap["prefix"].required().text(), remap["signedPrefix"].required().text()
         problem = "the signed tag is not compared, and the signed repository is that of the Pod until the settings remap it"
-        run.laxer(node, problem, f"add `{mirror}: {original}` to the setting remap")
+        run.laxer(node, problem, f"add `{mirror}: {original}` to the remap setting")
     return "Repository"
 
 
@@ -153,7 +153,7 @@ def _check_openpgp_identity(run: Translation, draft: Draft, node: Node) -> None:
     if kind == "matchRepository":
         run.stricter(node, "the signed tag must also be the tag of the Pod", "use the signed tag, or only the digest")
     elif kind != "matchRepoDigestOrExact":
-        advice = "for a mirror, add the setting remap; then remove signedIdentity, and import again"
+        advice = "for a mirror, add the remap setting; then remove signedIdentity, and import again"
         run.block([draft], node.mark_read(), "Sigward compares names only as matchRepoDigestOrExact does", advice)
 
 

@@ -40,7 +40,7 @@
         policyType: FulcioCAWithRekor
         fulcioCAWithRekor: {fulcioCAData: $fulcio64, rekorKeyData: $rekor64, fulcioSubject: {oidcIssuer: $issuer, signedEmail: a@example.com}}
       signedIdentity: {matchPolicy: RemapIdentity, remapIdentity: {prefix: $host/shop, signedPrefix: vendor.example}}
-  notes: ["vendor.example` to the setting remap"]
+  notes: ["vendor.example` to the remap setting"]
   verdicts: {"shop/web workflow:release": Deny}
 - name: PKI
   spec: {policy: {rootOfTrust: {policyType: PKI, pki: {caRootsData: $ca64, pkiCertificateSubject: {email: a@example.com}}}}}

@@ -119,7 +119,7 @@ async def test_a_failing_mirror_does_not_turn_a_refusal_into_an_outage(
 async def test_the_printed_settings_admit_a_copy_with_its_signature(origin: FaultyRegistry, mirror: FaultyRegistry) -> None:
     copy = ImageBuilder(mirror).image("team/ledger", "1")
     Signer(mirror).sign(copy, RELEASE, docker_reference=f"{origin.host}/vendor/ledger")
-    assert "the setting remap" in hints(await evaluate(copy.reference, NAMED, {origin.host: {}, mirror.host: {}}))
+    assert "the remap setting" in hints(await evaluate(copy.reference, NAMED, {origin.host: {}, mirror.host: {}}))
     remap = {str(copy.repository): f"{origin.host}/vendor/ledger"}
     printed = printed_settings(await evaluate(copy.reference, NAMED, {origin.host: {}, mirror.host: {}}, remap=remap))
     registries = {origin.host: {"mirrors": printed["mirrors"]}, mirror.host: {}}

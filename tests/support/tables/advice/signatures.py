@@ -43,7 +43,7 @@ def mirrored_and_copied(scenario: Scenario) -> Iterator[None]:
     scenario.signer.copy(scenario.image, mirror)
 
 
-@TABLE.row(Code.NO_EVIDENCE, "the setting remap")
+@TABLE.row(Code.NO_EVIDENCE, "the remap setting")
 def mirrored_and_remapped(scenario: Scenario) -> Iterator[None]:
     scenario.use_explain()
     scenario.sign()
