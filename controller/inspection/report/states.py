@@ -84,14 +84,18 @@ def _as_problem(report: Report, cause: Cause, steps: Sequence[Step]) -> ImagePro
     # The sentence of an unmatched image also guesses which policy was meant to match. The report omits the guess.
     is_unmatched = cause.reason.code is Code.UNMATCHED
     why = cause.reason.message if is_unmatched else "; ".join(map(sentence, complete_causes(report, [cause])))
-    # A step that replaces the image comes first for every cause, even if it is about another requirement.
-    own_steps = [step for step in steps if not step.requirements or {*step.requirements} & {*cause.requirements}]
-    advice, first_step = in_words(steps), in_words((own_steps or steps)[:1])
+    advice, first_step = in_words(steps), in_words(_opening_steps(cause, steps))
     if is_unmatched:  # the step of a refusal is for a developer, but the platform team reads the report
         advice = first_step = own_advice(cause.reason) or COVER_IMAGE
     return ImageProblem(
         state_of(cause), cause.reason.code.value, cause.result.kind, cause.policy_and_requirement, why, advice, first_step
     )
+
+
+def _opening_steps(cause: Cause, steps: Sequence[Step]) -> Sequence[Step]:
+    """Return the first step. If it is about another cause, such as replacing the image, add the first about this one."""
+    own = next((step for step in steps if {*step.requirements} & {*cause.requirements}), None)
+    return steps[:1] if own is None or own is steps[0] else (steps[0], own)
 
 
 def _passed_requirements(report: Report) -> list[PassedRequirement]:

@@ -258,7 +258,7 @@ async def test_the_top_of_the_report_has_only_the_first_step_of_a_topic(tmp_path
     assert ("run your pipeline again.<" in page, "for an OpenVEX statement" in page) == (True, True)
 
 
-async def test_the_first_step_of_a_problem_is_not_that_of_another(world: World) -> None:
+async def test_a_problem_has_its_own_first_step_after_the_replacement_of_the_image(world: World) -> None:
     Signer(world.registry).attest(
         world.images["bad"], RELEASE, predicate_type=CYCLONEDX, predicate=platform_cyclonedx(DENIED)
     )
@@ -267,7 +267,8 @@ async def test_the_first_step_of_a_problem_is_not_that_of_another(world: World) 
     world.start("bad")
     (reported,) = (await world.report())["workloads"]
     packages, attestation = (problem["firstStep"] for problem in reported["images"][0]["problems"])
-    assert ("affected packages" in packages, "an attestation" in attestation) == (True, True), (packages, attestation)
+    assert packages == "remove or update the affected packages, and run your pipeline again"
+    assert attestation == f'{packages}; the new image needs an attestation by "release"'
 
 
 async def test_a_workload_that_is_denied_today_cannot_restart(world: World) -> None:
