@@ -25,7 +25,6 @@ because that evidence might be a failing document, and the only document about i
 from collections.abc import Sequence
 from typing import Final
 
-from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.decision import reasons
 from controller.gate.decision.documents import DocumentGroup, Documents, as_platform_findings, group_documents
@@ -75,8 +74,8 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
     # A group that does not pass might turn out to be the only documents of a platform, and then it fails the image.
     # A group that passes with a warning might likewise add its warning to the image.
     for group_result in group_results:
-        adds_warning = group_result.reason is not None and result.reason is None
-        if group_result.outcome is not Outcome.PASS or adds_warning or _has_new_signer(group_result):
+        adds_warning = group_result.reason is not None and group_result.reason != result.reason
+        if group_result.outcome is not Outcome.PASS or adds_warning:
             return task.request_depth(Depth.PLATFORM_MANIFESTS)
     # An OpenVEX statement for an unknown digest might turn out to be for a platform. If it suppresses a vulnerability, it
     # could rescue a failing scan. If it withdraws an earlier suppression, it could fail a passing scan.
@@ -99,11 +98,6 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
     deciding_evidence = combine_results([result, *group_results]).deciding_evidence
     result = _withhold_pass_if_unread(replace(result, deciding_evidence=deciding_evidence), unread_result)
     return with_coverage(result, explained_at=explained_at)
-
-
-def _has_new_signer(result: RequirementResult) -> bool:
-    """Whether the signer is not in the policy's `knownSigners`. With `newSigners: Warn`, such a result still passes."""
-    return result.reason is not None and result.reason.code is Code.NEW_SIGNER
 
 
 def _names_any_platform(documents: Documents) -> bool:

@@ -108,20 +108,23 @@ class TestDocumentsForTheIndex:
         assert lines(await site.evaluate(platforms, {"sbom": {**DENY, "select": "All"}})) == ARM_DENIED
 
     @pytest.mark.parametrize("by", ["manifest", "image ID"])
-    async def test_a_platform_does_not_hide_the_warning_of_another(self, site: Site, platforms: str, by: str) -> None:
+    @pytest.mark.parametrize(("stated", "code"), [("MIT", "Pass"), ("Acme Terms", "LicenseDenied")])
+    async def test_a_platform_does_not_hide_the_warning_of_another(
+        self, site: Site, platforms: str, by: str, stated: str, code: str
+    ) -> None:
         def attest(platform: Image, *licenses: str) -> None:
             names = platform.digest if by == "manifest" else site.index.digest
             document = platform_cyclonedx(CLEAN, names, image_id=config_of(site.registry, platform))
-            document["components"][0]["licenses"] = [{"license": {"id": each}} for each in licenses]
+            document["components"][0]["licenses"] = [{"license": {"name": each}} for each in licenses]
             site.attest(site.index, document)
 
-        rule = {"sbom": {"licenses": {"deny": ["AGPL-*"]}}}
-        attest(site.amd, "MIT")
+        rule = {"sbom": {"licenses": {"deny": ["AGPL-*"], "onUnrecognized": "Warn"}}}
+        attest(site.amd, stated)
         attest(site.arm)
         report = await site.evaluate(platforms, rule)
-        assert (report.verdict, lines(report)) == (Verdict.WARN, [(AMD, "Pass"), (ARM, "SbomIncomplete")])
+        assert (report.verdict, lines(report)) == (Verdict.WARN, [(AMD, code), (ARM, "SbomIncomplete")])
         attest(site.arm, "MIT")
-        assert (await site.evaluate(platforms, rule)).verdict is Verdict.ALLOW
+        assert "SbomIncomplete" not in codes(await site.evaluate(platforms, rule))
 
     async def test_documents_without_a_platform_are_a_group_of_their_own(self, site: Site, platforms: str) -> None:
         site.attest(site.index, platform_cyclonedx(DENIED))
