@@ -108,6 +108,7 @@ def test_words_with_hyphens_allow_nothing() -> None:
         ("pkg:golang/go@1.26.8", "pkg:golang/stdlib@<1.26.9", "pkg:golang/stdlib@<1.26.8"),
         ("pkg:golang/go@1.26.8", "pkg:golang/std*", "pkg:golang/stdx*"),
         ("pkg:npm/go@1.0.0", "pkg:npm/go", "pkg:npm/stdlib"),
+        ("pkg:npm/go@1.0.0-std", "pkg:npm/go*", "pkg:npm/std*"),
         ("pkg:golang/stdlib@1.26.8", "pkg:golang/go@<1.26.9", "pkg:golang/go*"),
         ("pkg:golang/github.com/json-iterator/go@v1.1.12", "pkg:golang/*/go", "pkg:golang/stdlib"),
         ("pkg:deb/debian/liblzma5@5.4.1-1?source=xz-utils", "pkg:deb/debian/xz-utils@5.4.1", "pkg:deb/xz-utils@5.6.0"),

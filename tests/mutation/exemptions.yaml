@@ -144,6 +144,10 @@ controller/verify/transparency/sct.py:
   - function: _signed_bytes
     checks: ["sct.entry_type is not LogEntryType.PRE_CERTIFICATE"]
     reason: "`cryptography` gives this type to every SCT in a certificate, and the signed bytes contain it as a constant."
+controller/verify/transparency/timestamp_authority.py:
+  - function: find_signers
+    checks: ["lists_a_ca and (not sender.certificates)"]
+    reason: It only chooses the message. The next statement refuses the timestamp with the same code.
 
 controller/policy/predicates/image_config.py:
   - function: _with_remedy
@@ -232,8 +236,8 @@ controller/gate/decision/verdict.py:
     checks: ["findings and findings.depth is Depth.PLATFORM_EVIDENCE", "findings", "findings.depth is Depth.PLATFORM_EVIDENCE"]
     reason: Without them, more images might be revoked, so an exception admits fewer.
   - function: _unmatched_reason
-    checks: ["not is_stricter"]
-    reason: It chooses whether a reason is shown. The caller applies the effect in any case.
+    checks: ["has_trust_policy"]
+    reason: It only chooses the advice. The caller applies the effect in any case.
   - function: _depends_on_digest
     checks: ["result.exception"]
     reason: Without it, more images must be pinned.
