@@ -259,8 +259,8 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
             described_ids.add(text(origin))
     described_ids.discard("")
     if not described_ids:
-        packages = _objects(document.get("packages"))
-        containers = [package for package in packages if _purpose(package) == _CONTAINER_PURPOSE]
+        with_purpose = [package for package in _objects(document.get("packages")) if "primaryPackagePurpose" in package]
+        containers = [package for package in with_purpose if _purpose(package) == _CONTAINER_PURPOSE]
         # It may be a base image, whose name and license must be checked. Only the comparison of a digest reveals that.
         is_image = len(containers) == 1 and bool(_package_digests(containers[0]))
         return frozenset({text(containers[0].get("SPDXID"))} - {""}) if is_image else frozenset()
@@ -310,9 +310,7 @@ def _supplier_name(value: Any) -> str:
     return text(value).removeprefix("Organization:").removeprefix("Person:").strip()
 
 
-def _objects(value: Any) -> Iterator[Mapping[str, Any]]:
-    """Yield the objects in a list, and nothing for a value that is not a list."""
-    if isinstance(value, list):
-        for entry in value:
-            if isinstance(entry, Mapping):
-                yield entry
+def _objects(value: Any) -> list[Mapping[str, Any]]:
+    """Return the objects in a list, and nothing for a value that is not a list."""
+    # `dict` comes first, because the test for `Mapping` takes several times as long.
+    return [entry for entry in value if isinstance(entry, (dict, Mapping))] if isinstance(value, list) else []
