@@ -23,7 +23,7 @@ class ImageProblem(_ReportShape, frozen=True):
     why: str
     # Advice: what to do next.
     next: str
-    # The start of `next`, which also fits other images with this problem.
+    # One or two steps of `next`, which also fit other images with this problem.
     first_step: str = ""
 
 

@@ -39,9 +39,10 @@ SHARED_KEY: Final = "shared-key"
 SHARED_IDENTITY: Final = "shared-identity"
 DISABLED_KEY: Final = "kms-key-disabled"
 DISABLED_KEY_STEP: Final = (
-    "list its public key as pem, with notAfter or a revocation, because disabling has no effect on a pem key"
+    "list its public key as pem, with a revocation (or notAfter if it has not leaked), "
+    "because disabling has no effect on a pem key"
 )
-"""How the documents of a disabled key can refuse an image again."""
+"""How the documents of a disabled key can refuse an image again. `notAfter` accepts provably older signatures."""
 WHY: Final = {
     UNUSED: "no requirement uses this authority, so its signatures have no effect",
     SHARED_KEY: "two authorities trust the same key, which counts as a single signer for both",

@@ -31,7 +31,7 @@ from tests.support.servers.key_services import AWS_KEY, AZURE_VAULT, GOOGLE_KEY
 from tests.support.signers.keys import signing_key
 
 AWS, GOOGLE, AZURE = f"awskms:///{AWS_KEY}", f"gcpkms://{GOOGLE_KEY}", f"azurekms://{AZURE_VAULT}/release"
-KEEP_LISTED = "SBOMs and scans are no longer checked: list its public key as pem, with notAfter or a revocation"
+KEEP_LISTED = "scans are no longer checked: list its public key as pem, with a revocation (or notAfter if it has not leaked)"
 URIS = (AWS, "awskms:///alias/release", GOOGLE, f"{GOOGLE}/versions/2", AZURE, f"{AZURE}/0a1b")
 
 
