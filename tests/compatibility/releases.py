@@ -40,6 +40,7 @@ RELEASES: Final = (
     Release("0.5.0", "02c5db72babf870f1068cffb1903f037ac3ce2bd"),
     Release("0.6.0", "513699b1c7dbf6c2434aa2d54f44fcaa23690e4d"),
     Release("0.7.0", "594373d2a9d0fd8a256bdfb43369ec6524a972d5"),
+    Release("0.8.0", "07130b2d781dd4b36a227d1054473cb547d2f10b"),
 )
 
 

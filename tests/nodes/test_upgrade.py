@@ -13,7 +13,7 @@ import pytest
 
 from controller import __version__
 from tests.compatibility.checkout import checkout
-from tests.compatibility.releases import RELEASES, release_of
+from tests.compatibility.releases import RELEASES
 from tests.nodes import quickstart
 from tests.nodes.cluster import TIMEOUT, Cluster
 from tests.nodes.commands import wait_until
@@ -29,8 +29,6 @@ IMAGES: Final = {"earlier": f"{REGISTRY}/sigward:earlier", "current": f"{REGISTR
 OWN: Final = f"--namespace={NAMESPACE}"
 PACKAGE: Final = "pymupdf"
 REFUSED: Final = {"tainted": ("Deny", {"LicenseDenied"})}
-EARLIER_FINDINGS: Final = {} if release_of("0.7.0") == EARLIER else REFUSED
-"""For a denied license in Trivy's spelling, which Sigward understands after 0.7.0."""
 
 
 def push_earlier_image(cluster: Cluster, source: Path) -> None:
@@ -190,7 +188,7 @@ def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_ve
     running, never_run = sigward.publisher.release("shop/running:1"), sigward.publisher.release("shop/never-run:1")
     sigward.run_pod(namespace, "running", running, nodeName=WORKER.name)
     stored_by_earlier = run_once(sigward, namespace, "stored-by-earlier")
-    assert_admission(sigward, namespace, tainted, is_refused=bool(EARLIER_FINDINGS))
+    assert_admission(sigward, namespace, tainted, is_refused=True)
 
     # "Every upgrade", steps 1 and 4. The chart installs the CRDs, and the lab has pushed the image.
     assert command_lines.findings("current") == REFUSED
@@ -207,12 +205,12 @@ def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_ve
     kinds = "clustertrustpolicies,trustpolicies,trustroots,trustexceptions,advisoryfeeds"
     lint = command_lines.attempt("earlier", "lint", "-", stdin=cluster.kubectl("get", kinds, "-A", "-o", "yaml"))
     assert lint.returncode == 0, lint.stdout + lint.stderr
-    assert command_lines.findings("earlier") == EARLIER_FINDINGS
+    assert command_lines.findings("earlier") == REFUSED
     with sigward.load() as load:
         cluster.helm("rollback", "sigward", "1", OWN, TIMEOUT)
         wait_until_only(sigward, "earlier")
     load.assert_undisturbed()
-    assert_admission(sigward, namespace, tainted, is_refused=bool(EARLIER_FINDINGS))
+    assert_admission(sigward, namespace, tainted, is_refused=True)
     wait_for_the_store(sigward)
     known = {"running-3": running, "stored-by-current": stored_by_current}
     assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
