@@ -566,6 +566,8 @@ def vulnerability_gate(bench: ExampleBuilder) -> None:
         "clean": (),
         "medium": (medium,),
         "severe": (severe, medium),
+        "rescanned": (severe,),
+        "overdue": (severe,),
         "not-affected": (severe,),
         "hearsay": (severe,),
         "ignored": (ignored,),
@@ -576,6 +578,8 @@ def vulnerability_gate(bench: ExampleBuilder) -> None:
         image = bench.image(f"edge/proxy:{tag}")
         if tag != "unsigned":
             bench.signer.sign(image, release)
+        if days_since_pass := {"rescanned": 5, "overdue": 15}.get(tag):
+            _scanned(bench, image, SigningParties(scanner, now - days_since_pass * 86400, sigstore.rekor1))
         if tag in found:
             when = now - (30 * 86400 if tag == "old" else 3600)
             _scanned(bench, image, SigningParties(scanner, when, sigstore.rekor1), *found[tag])

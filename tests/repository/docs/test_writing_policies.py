@@ -103,7 +103,7 @@ def test_links_within_the_page_work() -> None:
 
 async def test_a_team_can_try_its_own_policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     title = "Add a requirement in your team's namespace"
-    (command,) = re.findall(r"^sigward (.*)", SECTIONS[title], re.MULTILINE)
+    (command,) = re.findall(r"^sigward (verify IMAGE .*)", SECTIONS[title], re.MULTILINE)
     text = yaml.safe_dump_all(
         [policy(title).value, config_map("team-keys", "shop", **{"qa.pub": SECURITY.public_pem}).value]
     )
