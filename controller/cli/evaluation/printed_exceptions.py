@@ -8,8 +8,9 @@ After a key has leaked, an exception must not admit what the attacker has pushed
 revocation. So the image of a revoked key must be named by digest, and an image with a violation in a distrusted document
 gets no exception.
 
-Nothing is printed if the user may not read a key, trusted root or feed that a waived requirement needs: the cluster may
-know of a violation. Any other unknown result gets an exception, because break-glass must work in an outage.
+Nothing is printed if the user may not read something that a waived requirement depends on: the cluster may know of a
+violation. Any other unknown result gets an exception, because break-glass must work in an outage. A note then names the
+requirements that are waived unread.
 """
 
 import argparse
@@ -18,7 +19,7 @@ import json
 import re
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from controller.base.errors import API_SERVER, Code, Invalid, Trait, Undecided
@@ -26,10 +27,12 @@ from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.evaluation import evaluate
-from controller.cli.evaluation.forbidden_trust import missing_permissions
+from controller.cli.evaluation.forbidden_trust import missing_for_policy, missing_for_requirement
+from controller.cli.evaluation.unread_waivers import unread_waivers
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.inspection.evaluation.inventory import Inventory
 from controller.messages.causes import Cause, causes_without_exceptions, complete_causes, refusal_causes
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.messages.kinds import DENIED_CONTENT
@@ -40,16 +43,17 @@ from controller.output.yaml import as_yaml
 from controller.policy.api.exception import EVERY
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.api.files import TRUST_EXCEPTION, Document
-from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.exceptions import compile_exception
+from controller.registry.mirrors import collecting_unread
 
 _LEAKED_KEY_CAUTION: Final = (
     "a key is revoked, so an attacker may have pushed this image. Apply the exception only if the records of your build "
     "system have its digest"
 )
 _WITHOUT_PERMISSION: Final = (
-    "ask for the missing permission ('Access' in the manual), or see 'Write an exception by hand' "
+    "get the missing credentials or permission ('Access' in the manual), or see 'Write an exception by hand' "
     "('Exceptions' in the manual)"
 )
 _STEM_LENGTH: Final = 40
@@ -74,20 +78,21 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: The flags are wrong, or the images could not be checked.
     """
     _check_flags(arguments)
-    evaluation = _evaluate(arguments)
+    with collecting_unread() as unread_mirrors:
+        evaluation = _evaluate(arguments)
     request = evaluation.request
     limits = request.settings.limits
     if arguments.duration > limits.exception_lifetime:
         expected = f"at most {limits.exception_lifetime / 3600:g}h (limits.exceptionLifetime)"
         raise Invalid(Code.INVALID_USAGE, "is too long", field="--duration", expected=expected)
     denied = [report for report in evaluation.reports if report.enforced is Verdict.DENY]
-    if forbidden := [text for report in denied for text in _unread_by_user(report, request.policies)]:
+    if forbidden := [text for report in denied for text in _unread_by_user(report, request)]:
         for text in dict.fromkeys([*forbidden, _WITHOUT_PERMISSION]):
             note(text)
         return exit_codes.UNDECIDED
     for report in denied:
         _check_image(report)
-    return _print_exceptions(evaluation, denied, arguments)
+    return _print_exceptions(evaluation, denied, unread_mirrors, arguments)
 
 
 def _evaluate(arguments: argparse.Namespace) -> evaluate.EvaluatedRequest:
@@ -99,7 +104,12 @@ def _evaluate(arguments: argparse.Namespace) -> evaluate.EvaluatedRequest:
         raise
 
 
-def _print_exceptions(evaluation: evaluate.EvaluatedRequest, denied: list[Report], arguments: argparse.Namespace) -> int:
+def _print_exceptions(
+    evaluation: evaluate.EvaluatedRequest,
+    denied: list[Report],
+    unread_mirrors: Mapping[str, str],
+    arguments: argparse.Namespace,
+) -> int:
     """Print the exceptions that admit the `denied` images, and what they waive. Return the exit status."""
     request, now = evaluation.request, time.time()
     limits = request.settings.limits
@@ -121,7 +131,8 @@ def _print_exceptions(evaluation: evaluate.EvaluatedRequest, denied: list[Report
             notes += _why_still_refused(after)
         elif before.enforced is Verdict.DENY and not after.passed:  # a registry may have recovered meanwhile
             admitted.append(before)
-            notes += [f"{image}: {text}" for text in _cautions(before, after, request.settings, request.policies)]
+            cautions = _cautions(before, after, request.settings, request.policies)
+            notes += [f"{image}: {text}" for text in (*cautions, *_unread(before, request.policies, unread_mirrors))]
     if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, request.policies)]:
         print(as_yaml(*needed), end="")
     for text in dict.fromkeys([*notes, *left_out.lines(unread)]):
@@ -130,17 +141,23 @@ def _print_exceptions(evaluation: evaluate.EvaluatedRequest, denied: list[Report
     return exit_codes.REFUSED if violating else evaluation.document().exit_code
 
 
-def _unread_by_user(report: Report, snapshot: Snapshot) -> Iterator[str]:
-    """Name each missing permission without which the user cannot see what an exception would waive."""
+def _unread_by_user(report: Report, inventory: Inventory) -> Iterator[str]:
+    """Name each missing permission or login without which the user cannot see what an exception would waive."""
+    prefix = f"no exception is printed, because you cannot check {report.container_image.image} against"
+    for policy, result in _denying_policies(report, inventory.policies):
+        for missing in missing_for_policy(policy, result, report, inventory):
+            yield f"{prefix} policy {result.policy}: {missing}"
+        for requirement in result.requirements:
+            for missing in missing_for_requirement(policy, requirement) if _denies(requirement, report) else ():
+                yield f'{prefix} policy {result.policy}, requirement "{requirement.name}": {missing}'
+
+
+def _denying_policies(report: Report, snapshot: Snapshot) -> Iterator[tuple[CompiledPolicy, PolicyResult]]:
+    """Yield the policies that need an exception, except those in subdirectories, which were not read."""
     policies = {policy.id: policy for policy in snapshot.policies}
     for result in report.policies:
-        for requirement in result.requirements:
-            if _denies(requirement, report):
-                for permission in missing_permissions(policies[result.policy], requirement):
-                    yield (
-                        f"no exception is printed, because you cannot check {report.container_image.image} against "
-                        f'policy {result.policy}, requirement "{requirement.name}": {permission}'
-                    )
+        if _denies(result, report) and result.policy in policies:
+            yield policies[result.policy], result
 
 
 def _why_still_refused(report: Report) -> Iterator[str]:
@@ -187,14 +204,8 @@ def _distrusted_violations(report: Report) -> list[Cause]:
 def _cautions(before: Report, after: Report, settings: Settings, policies: Snapshot) -> Iterator[str]:
     """Yield the facts to know before granting an exception. The reports are those without and with the exception."""
     for result in before.policies:
-        if not _denies(result, before):
-            continue
-        yield from _lifted(result, before)
-        if result.is_undecided:
-            yield (
-                f"the result of policy {result.policy} is unknown, so the exception waives its requirements unread: "
-                f"{before.undecided_reason}"
-            )
+        if _denies(result, before):
+            yield from _lifted(result, before)
     yield from _unchecked_rules(before)
     if _may_be_from_attacker(before, policies):
         yield _LEAKED_KEY_CAUTION
@@ -204,6 +215,11 @@ def _cautions(before: Report, after: Report, settings: Settings, policies: Snaps
         yield "it is currently admitted, and needs the exception in mode Enforce"
     elif after.enforced is Verdict.DENY:
         yield "it would still be refused if every mode were Enforce; to prepare for that, apply this and repeat the command"
+
+
+def _unread(report: Report, snapshot: Snapshot, unread_mirrors: Mapping[str, str]) -> Iterator[str]:
+    for policy, result in _denying_policies(report, snapshot):
+        yield from unread_waivers(policy, result, report, _names_to_waive(policy, result, report), unread_mirrors)
 
 
 def _unchecked_rules(report: Report) -> Iterator[str]:
@@ -260,16 +276,15 @@ def _narrowest_specs(denied: Iterable[Report], snapshot: Snapshot) -> Iterator[d
 def _refusals_of(report: Report, snapshot: Snapshot) -> Iterator[_Refusal]:
     if report.reference is None or report.digest is None:
         return
-    for result in report.policies:
-        if not _denies(result, report):
-            continue
-        names = frozenset(requirement.name for requirement in result.requirements if _denies(requirement, report))
-        if result.reason is not None:  # the policy has failed as a whole
-            policy = next((policy for policy in snapshot.policies if policy.id == result.policy), None)
-            if policy is None:  # it is in a subdirectory, and was not read
-                continue
-            names = names_of_all_requirements(policy) or frozenset({EVERY})
-        yield _Refusal(str(report.reference.repository), str(report.digest), str(result.policy), tuple(sorted(names)))
+    for policy, result in _denying_policies(report, snapshot):
+        names = _names_to_waive(policy, result, report)
+        yield _Refusal(str(report.reference.repository), str(report.digest), str(result.policy), names)
+
+
+def _names_to_waive(policy: CompiledPolicy, result: PolicyResult, report: Report) -> tuple[str, ...]:
+    if result.reason is not None:  # the policy has failed as a whole
+        return tuple(sorted(names_of_all_requirements(policy) or {EVERY}))
+    return tuple(sorted({requirement.name for requirement in result.requirements if _denies(requirement, report)}))
 
 
 def _document(narrowest: dict[str, Any], arguments: argparse.Namespace, now: float) -> dict[str, Any]:

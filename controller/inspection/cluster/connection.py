@@ -116,6 +116,7 @@ class LiveCluster(Struct, frozen=True):
         settings: The settings of the command line and of the installation.
         has_settings: Whether the settings of the installation could be read.
         is_preview: Whether flags replace settings that decide verdicts, so that the cluster may decide differently.
+        are_settings_forbidden: Whether the user may not read the settings of the installation.
         left_out: The parts of the settings and the policies that could not be read so far.
         namespaces: The Namespaces that were read so far, by name.
         documents: The objects from which `policies` has compiled its result.
@@ -125,6 +126,7 @@ class LiveCluster(Struct, frozen=True):
     settings: Settings
     has_settings: bool
     is_preview: bool = False
+    are_settings_forbidden: bool = False
     left_out: list[LeftOut] = field(default_factory=list)
     namespaces: dict[str, Document] = field(default_factory=dict)
     documents: list[Document] = field(default_factory=list)
@@ -214,7 +216,12 @@ async def open_configured(environment: Environment, *, shows_left_out: bool = Fa
         with _noting_default_settings(installed, only_on_error=shows_left_out):
             settings = environment.settings(None)
             yield LiveCluster(
-                client, settings, has_settings=False, is_preview=environment.sets_unmatched, left_out=[unknown]
+                client,
+                settings,
+                has_settings=False,
+                is_preview=environment.sets_unmatched,
+                are_settings_forbidden=installed.code is Code.UNAUTHORIZED,
+                left_out=[unknown],
             )
 
 

@@ -105,6 +105,7 @@ class Inventory(Struct, frozen=True):
         enforcement: Where the policies are enforced; None if they come from files.
         has_settings: Whether the settings come from a file or an installation, and not from defaults.
         is_preview: Whether flags replace settings of the cluster that decide verdicts.
+        are_settings_forbidden: Whether the user may not read the settings of the installation.
         documents: The objects behind `policies`, if these are the policies of the cluster.
     """
 
@@ -117,6 +118,7 @@ class Inventory(Struct, frozen=True):
     enforcement: "Enforcement | None" = None
     has_settings: bool = False
     is_preview: bool = False
+    are_settings_forbidden: bool = False
     documents: Sequence[Document] = ()
 
 
@@ -180,6 +182,7 @@ async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_polici
             cluster=described,
             enforcement=enforcement,
             is_preview=cluster.is_preview,
+            are_settings_forbidden=cluster.are_settings_forbidden,
             documents=cluster.documents,
         )
 

@@ -89,6 +89,11 @@ def forbidden(what: LeftOutKind, message: str) -> LeftOut:
     return entry(what, f"{message} (your role does not include it)", ASK_PLATFORM_TEAM)
 
 
+def has_forbidden(omissions: Iterable[LeftOut], what: LeftOutKind) -> bool:
+    """Whether `forbidden` has made an entry of this kind."""
+    return any(omission.what == what and omission.next == ASK_PLATFORM_TEAM for omission in omissions)
+
+
 def unreadable_namespace(name: str, reason: Reason) -> LeftOut:
     """Describe a Namespace. Only a policy that needs its labels gives an unknown result."""
     return unreadable("Namespaces", f"namespace {name}", reason)

@@ -162,11 +162,11 @@ async def test_an_exception_for_an_unread_image_says_so_and_lifts_no_rule_on_tri
     tmp_path: Path, faulty_registry: FaultyRegistry
 ) -> None:
     image, host = ImageBuilder(faulty_registry).image("shop/web", "1"), faulty_registry.host
-    faulty_registry.inject(faults.status(401))
+    faulty_registry.inject(faults.status(503))
     file = write(tmp_path / "corp.yaml", corp(host), corp(host, name="trial", mode="Audit"))
     printed = await sigward("verify", image.pinned, "-n", "shop", "--policy", file, "--insecure-registry", host, *PRINT)
     assert yaml.safe_load(printed.out)["spec"]["policies"] == ["corp"]
-    assert ("waives its requirements unread" in printed.err, "still be refused" in printed.err) == (True, True)
+    assert (" unread: " in printed.err, "still be refused" in printed.err) == (True, True)
 
 
 async def test_the_report_does_not_advise_to_enforce_a_revoked_key(tmp_path: Path, registry: EmbeddedRegistry) -> None:

@@ -409,7 +409,7 @@ class _Evaluation:
             report = replace(report, earlier_problem="the earlier evidence needs an advisory feed that is missing or stale")
         if facts := [each.mirrors for case in cases for each in case.view.evidence.values() if each.mirrors]:
             if all(case.view.earlier_from or case.result.is_undecided for case in cases):  # the mirrors have not sufficed
-                facts = [MirrorFacts(rejecting=each.rejecting) for each in facts]
+                facts = [MirrorFacts(rejecting=each.rejecting, needing_login=each.needing_login) for each in facts]
             report = replace(report, mirrors=MirrorFacts.joined(facts))
         return replace(report, stale=True) if resolved.stale or origins else report
 
