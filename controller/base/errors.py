@@ -206,6 +206,10 @@ class Clue(Enum):
     AGE = auto()
     MAX_AGE = auto()
     """The values of both are seconds."""
+    HAS_NEWER = auto()
+    """A document is too old and fails `select: All`, although another one is recent enough."""
+    OTHER_SCANNER = auto()
+    """A failing scan is outvoted only by newer scans of another scanner."""
     SUBJECT = auto()
     TRUSTED_SUBJECT = auto()
     """The subject of a keyless signer, and the authority's pattern that it does not match."""

@@ -76,6 +76,7 @@ _BY_PIPELINE: Final = "deploy a build by the pipeline that the policy names as {
 _ASK_FOR_SETUP: Final = "If that is your pipeline, ask the platform team for the current key or signing setup"
 _NOT_ACCEPTED: Final = "its {evidence} {fault}"
 _ONLY_EXPECTED: Final = ", but the policy accepts only {expected}"
+_EACH_RECENT: Final = ", and with select: All, the limit of {max_age} applies to each of them"
 _OTHER_BUILD: Final = "deploy a build from the source and the builder that the policy expects"
 
 
@@ -274,6 +275,20 @@ class Kind(Enum):
         needed="a new {}",
         when_failed=(Clue.AGE,),
     )
+    EARLIER_TOO_OLD = Definition(
+        "one of its {evidence}s is {age} old",
+        Fix.NEW_EVIDENCE,
+        addition=_EACH_RECENT,
+        needed="a new {}",
+        when_failed=((Clue.AGE, Clue.HAS_NEWER),),
+    )
+    EARLIER_SCAN_TOO_OLD = Definition(
+        "one of its {evidence}s is {age} old",
+        Fix.CORRECTION,
+        addition=_EACH_RECENT,
+        step="ask the platform team for select: Any; with select: Newest, workloads cannot restart after a new finding",
+        when_failed=(("vulnerabilities", Clue.AGE, Clue.HAS_NEWER),),
+    )
     OUTDATED = Definition(
         _NOT_ACCEPTED,
         Fix.NEW_EVIDENCE,
@@ -416,7 +431,7 @@ class Kind(Enum):
         "it has a vulnerability that the policy tolerates only until {time}: {items}",
         Fix.NEW_IMAGE,
         step=_REMOVE,
-        when_passed=(Code.IN_GRACE,),
+        when_passed=(Code.IN_GRACE, (Code.OUTVOTED, Clue.TIME)),
     )
     OUTVOTED = Definition(
         "one of its {evidence}s lists {items}",

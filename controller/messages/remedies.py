@@ -210,7 +210,7 @@ FOR_REPORT: Final[Mapping[str, str]] = {
     ),
     Code.EXCEPTED: "correct these images before their exceptions expire",
     Code.UNSIGNED_ALLOWED: f"use signed images, then remove unsafeAllowUnsigned; see {UNSIGNED_VENDORS}",
-    Code.OUTVOTED: "rebuild these images, and set select to All or Newest",
+    Code.OUTVOTED: "rebuild these images. For SBOMs, set select: All; for scans, set maxAge if it is missing",
 }
 """What the platform team can do about all images that are admitted with one of these codes."""
 _CLUSTER_BY_CODE: Final = {

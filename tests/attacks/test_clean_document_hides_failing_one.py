@@ -144,7 +144,7 @@ def test_a_failing_scan_is_named_unless_a_passing_scan_is_provably_newer(
     text = warning(evaluate({"vulnerabilities": {}}, *evidence))
     assert bool(text) is bool(select)
     if select:
-        assert f"select: {select} would refuse the scan in " in text
+        assert ("select: All would refuse the scan in " if select == "All" else "maxAge would limit how long") in text
         assert "Vulnerable: CVE-2026-1234" in text
         assert reason_codes(evaluate({"vulnerabilities": {"select": select}}, *evidence)) == {Code.VULNERABLE}
 

@@ -57,7 +57,7 @@ def test_a_clean_report_of_grype_counts_like_every_scan(
 ) -> None:
     assert result(select, clean("grype")) == ALLOWED
     assert result(select, scans.predicate(clean("grype")), kind=VULN) == ALLOWED
-    assert result(select, FAILING, clean("grype")) == after_a_fix
+    assert result(select, {**FAILING, "metadata": clean("grype")["metadata"]}, clean("grype")) == after_a_fix
     assert result(select, clean("grype"), FAILING) == after_a_new_finding
     assert result(select, clean("grype", version="sha256:" + "ab" * 32))[0] == "Deny"
 

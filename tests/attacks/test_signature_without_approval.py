@@ -9,7 +9,7 @@ import pytest
 
 from controller.base.errors import Invalid, Undecided
 from controller.policy.api.files import Document
-from controller.policy.api.predicate_types import CYCLONEDX
+from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.tools.demo import payloads
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer, Style
@@ -17,12 +17,14 @@ from controller.tools.demo.signing_keys import SigningKey
 from controller.tools.signing.approvals import RequestEvaluator
 from controller.tools.signing.push import Pusher
 from controller.tools.signing.request import APPROVES, RESULT_OF, Object
-from tests.support.builders.evidence import bill
+from tests.support.builders import scans
+from tests.support.builders.evidence import bill, statement
 from tests.support.drivers.signing import HOUR, PARTS, PEOPLE, PLACE, RELEASE, Release, revoke, withdraw
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers import rekor
-from tests.support.signers.authorities import Identity
+from tests.support.signers.authorities import T0, Identity
 from tests.support.signers.keyless import trust_root_of
+from tests.support.signers.logged import SigningParties, attach
 from tests.support.signers.sigstore import CERTIFICATE, ENTRY, PrivateSigstore
 
 ISSUER = "https://login.example.com"
@@ -276,6 +278,26 @@ async def test_only_the_warning_about_an_sbom_without_licenses_prevents_no_signa
     release.approve("alice", "bob")
     if problem:
         assert problem in await release.unsigned()
+    else:
+        await release.signed()
+
+
+@pytest.mark.parametrize("select", ["Any", "Newest"])
+@pytest.mark.parametrize("is_failing_scan_last", [False, True])
+async def test_an_earlier_failing_scan_by_another_scanner_prevents_no_signature(
+    release: Release, select: str, *, is_failing_scan_last: bool
+) -> None:
+    sigstore, key = PrivateSigstore(), SigningKey.generate()
+    release.cluster.referenced_objects.append(Document(trust_root_of(sigstore)))
+    release.spec["authorities"].append({"name": "scanner", "keys": [{"pem": key.public_pem}], "trustRoot": "private"})
+    release.spec["require"].append({"name": "cves", "vulnerabilities": {"of": ["scanner"], "select": select}})
+    for report, time in ((scans.trivy(), T0 + 30), (scans.grype(scans.grype_match()), T0 + 60 * is_failing_scan_last)):
+        content = statement(VULN, scans.predicate(report), release.image.digest)
+        attach(Signer(release.registry), release.image, SigningParties(key, time, sigstore.rekor1), content)
+    await release.request()
+    release.approve("alice", "bob")
+    if is_failing_scan_last:
+        assert "CVE-2026-1" in await release.unsigned()
     else:
         await release.signed()
 

@@ -418,3 +418,11 @@
   test: tests/unit/verify/test_foreign_proofs.py::test_a_strangers_timestamp_neither_refuses_nor_proves_a_time
 - reason: The document of one platform hid the warning about that of another. The verdict is Warn instead of Allow.
   test: tests/integration/gate/test_platform_documents.py::TestDocumentsForTheIndex::test_a_platform_does_not_hide_the_warning_of_another
+- reason: With advisories and maxAge, an earlier clean scan outvoted an exploited finding. The verdict is Deny instead of Warn.
+  test: tests/attacks/test_earlier_scan_hides_later_finding.py::test_no_earlier_scan_outvotes_an_exploited_finding
+- reason: An old clean report that was signed again replaced a later failing scan. The verdict is Deny under Newest, and Warn under Any, instead of Allow.
+  test: tests/attacks/test_earlier_scan_hides_later_finding.py::test_an_old_report_that_is_signed_again_replaces_nothing
+- reason: A passing scan hid the failing scan of another scanner. The verdict is Warn instead of Allow.
+  test: tests/attacks/test_earlier_scan_hides_later_finding.py::test_a_failing_scan_by_another_scanner_warns_until_max_age
+- reason: An image with old passing scans and recent failing ones was refused as TooOld instead of Vulnerable.
+  test: tests/integration/gate/test_scan_window.py::test_the_warning_names_the_finding_and_the_date_and_then_the_finding_refuses

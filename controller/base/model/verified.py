@@ -94,6 +94,22 @@ class RemotePredicate(ABC):
         """Return the result of `function` for the predicate. The function must have no side effect."""
 
 
+class ScanRecord(Struct, frozen=True, gc=False):
+    """What the decision needs to compare a vulnerability scan with other scans, and to tell when it stops passing.
+
+    Attributes:
+        scanner: The scanner's name in lower case, such as `trivy`; empty if the report does not say.
+        created: The time in the report (POSIX seconds), which nothing proves; None if it is missing or zero.
+        too_old_after: When the scan exceeds `maxAge` (POSIX seconds), by the earliest time that is known of it.
+        ignored: The findings that count once their `ignore` entry expires, in the order of their expiry.
+    """
+
+    scanner: str = ""
+    created: float | None = None
+    too_old_after: float = math.inf
+    ignored: tuple[Any, ...] = ()
+
+
 class Verified(Struct, frozen=True, gc=False):
     """A *fact*: `signer` signed `digest` or made a statement about it, and `authority` trusts this signer.
 
@@ -136,6 +152,8 @@ class Verified(Struct, frozen=True, gc=False):
         second_opinion: The opinion of sigstore-python, if the setting `secondOpinion` asks for it.
         is_unconfirmed: Whether sigstore-python has to agree (`secondOpinion: Require`) and does not. Then `problem` is set.
         false_validation: The first false validation that does not read `now`, even if `problem` is another one.
+        scan: Set for a vulnerability scan that could be read.
+        is_exploited: Whether a scan has an exploited finding that no earlier scan may outvote. Only the decision sets it.
     """
 
     digest: Digest
@@ -168,6 +186,8 @@ class Verified(Struct, frozen=True, gc=False):
     listed: bytes = b""
     in_grace: tuple[Any, ...] = ()
     false_validation: Reason | None = None
+    scan: ScanRecord | None = None
+    is_exploited: bool = False
 
     @property
     def revocable_ids(self) -> frozenset[str]:

@@ -18,6 +18,7 @@ from controller.base.wording import first_few
 from controller.gate.decision.findings import Findings
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
+from controller.policy.predicates.markers import is_about_age
 from controller.policy.predicates.scans.check import ScanRule, vulnerable_reason, waiver_note, worst_first
 from controller.policy.predicates.scans.model import ScanFinding
 
@@ -28,7 +29,11 @@ if TYPE_CHECKING:  # every replica imports this module, and only one with a feed
 def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
     """Return a fact with the problem, the findings and the warnings that it has under the rule's feeds at the time `now`."""
     if isinstance(rule, CompiledVulnerabilities):
-        return _judge_scan(rule.scan_rule, rule.feeds, fact, now) if rule.scan_rule and fact.problem is None else fact
+        if rule.scan_rule is None:
+            return fact
+        if rule.has_window and rule.feeds:
+            return _judge_scan_in_window(rule.scan_rule, rule.feeds, fact, now)
+        return _within_limit(rule.scan_rule, _judge_scan(rule.scan_rule, rule.feeds, fact, now))
     return _judge_sbom(rule.feeds, fact, now)
 
 
@@ -89,8 +94,39 @@ def _describe(match: "Match", feed: CompiledFeed) -> str:
     return f"{match} ({match.id} in feed {feed.name})" + (f" at {match.path}" if match.path else "")
 
 
+def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, now: float) -> Verified:
+    """Also mark a scan with exploited findings, which no earlier scan outvotes.
+
+    That includes a scan with too many findings, or without a time. Such a scan fails anyway, so only its exploited findings
+    are left in `content`, for the comparison with OpenVEX.
+    """
+    problem = scan.problem
+    has_findings = problem is None or problem.code is Code.VULNERABLE or is_about_age(problem)
+    if not has_findings or scan.scan is None or now > scan.scan.too_old_after:
+        return scan
+    judged = _judge_scan(rule, feeds, replace(scan, problem=None), now)
+    if judged.problem:  # a feed cannot look up all findings, and any of them may be exploited
+        return replace(judged, is_exploited=True)
+    exploited = tuple(finding for finding in judged.content if finding.exploited)
+    scan = scan if problem else _within_limit(rule, judged)
+    if not exploited:
+        return scan
+    if scan.problem:
+        scan = _within_limit(rule, replace(scan, content=exploited))
+    return replace(scan, is_exploited=True)
+
+
+def _within_limit(rule: ScanRule, scan: Verified) -> Verified:
+    """Fail a scan with too many findings for the comparison with OpenVEX."""
+    if len(scan.content) <= rule.max_blocking_findings:
+        return scan
+    return replace(scan, problem=vulnerable_reason(scan.content, rule.expected), content=(), in_grace=())
+
+
 def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, now: float) -> Verified:
     """Add the exploited findings to those that count, and move the others that are in their grace to `in_grace`."""
+    if scan.problem:
+        return scan
     counting: list[ScanFinding] = []
     in_grace: list[ScanFinding] = []
     for finding in scan.content:
@@ -113,8 +149,6 @@ def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, n
     scan = _noting(scan, rule.ignored_note(ignored, now))
     counting += filter(None, (_as_exploited(rule, feeds, finding, now) for finding in not_ignored))
     counting.sort(key=worst_first)
-    if len(counting) > rule.max_blocking_findings:  # too many for the comparison with OpenVEX
-        return replace(scan, problem=vulnerable_reason(counting, rule.expected), content=())
     return replace(scan, content=tuple(counting), in_grace=tuple(in_grace))
 
 

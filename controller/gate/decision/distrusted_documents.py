@@ -15,7 +15,6 @@ The facts and the passes of step 2 never leave this module. So a distrusted docu
 signer, or enter a signer history.
 """
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -32,7 +31,7 @@ from controller.gate.decision.platforms import evaluate_platforms
 from controller.gate.decision.report import DecidingEvidence, Depth, Outcome, RequirementResult
 from controller.gate.decision.requirements import required_evidence
 from controller.gate.decision.revoked_signers import RevokedSigners, revoking_policy
-from controller.gate.decision.statement_selection import is_provably_older, select_statements
+from controller.gate.decision.statement_selection import not_superseded, select_statements
 from controller.gate.decision.statements import describes_image, is_document, kind_of, statement_results
 from controller.gate.decision.vex import VexStatements, is_vex
 from controller.policy.api.field_types import Select
@@ -245,8 +244,7 @@ class _ViolationSearch(Task, frozen=True):
         clean = [fact for fact in facts if fact.problem is None]
         if self.rule.select is not Select.ALL:
             # An outdated document could not pass if it were trusted. So it only supersedes documents that are older.
-            times = [fact.signed_at for fact in clean if fact.signed_at is not None]
-            violating = [fact for fact in violating if not is_provably_older(fact, max(times, default=-math.inf))]
+            violating = not_superseded(violating, clean)
             clean = [fact for fact in clean if not self.documents[fact.evidence].is_outdated]
         if self.rule.select is Select.NEWEST:  # without a proven time, it could not pass either
             clean = [fact for fact in clean if fact.signed_at is not None]

@@ -19,6 +19,7 @@ from controller.gate.decision.report import Outcome, PolicyResult, RequirementRe
 from controller.gate.decision.requirements import allow_unsigned
 from controller.gate.decision.revoked_digests import is_treated_as_revoked, revocation_effect
 from controller.gate.decision.revoked_signers import RevokedSigners
+from controller.gate.decision.scan_window import name_end_of_window
 from controller.policy.api.field_types import Platforms
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import CEILING, Effect
@@ -45,7 +46,8 @@ def evaluate_policy(
     for requirement in policy.requirements:
         task = Task(policy, requirement, revoked_signers, revoked_by_namespace)
         own_findings = findings.for_requirement(policy, requirement.name)
-        requirement_results += add_distrusted_violations(task, own_findings, evaluate_platforms(task, own_findings))
+        results = add_distrusted_violations(task, own_findings, evaluate_platforms(task, own_findings))
+        requirement_results += name_end_of_window(task, own_findings, results)
     if findings.platforms:
         positions = {platform.name: position for position, platform in enumerate(findings.platforms)}
         requirement_results.sort(key=lambda result: positions.get(result.platform, _BEFORE_PLATFORMS))

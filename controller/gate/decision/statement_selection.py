@@ -4,6 +4,7 @@ A statement is a `Verified` fact. It passes if its `problem` is None.
 
 Example: an old scan passes and a new scan has a forbidden vulnerability. With `select: Any`, the old scan
 *outvotes* the new one: the requirement passes with a warning. It fails with `Newest` and with `All`.
+With `maxAge`, it also fails if the vulnerability is exploited.
 """
 
 import math
@@ -16,7 +17,7 @@ from controller.base.errors import Clue, Code, Reason, Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.policy.api.field_types import Select
-from controller.policy.compile.requirements import CompiledAttestation, CompiledSbom
+from controller.policy.compile.requirements import CompiledAttestation, CompiledSbom, CompiledVulnerabilities
 from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 
 NO_PROVEN_TIME: Final = Reason(
@@ -58,7 +59,8 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
         case Select.ANY:
             if is_sbom and _only_empty_sboms_pass(facts):
                 return _select_all([fact for fact in facts if fact.problem is None or _has_component_problem(fact)])
-            return _select_any(_ordered_by_excused_findings(facts))
+            selection = _select_any(_ordered_by_excused_findings(facts))
+            return selection if rule.passes_by_any else _unless_exploited(selection, facts)
         case Select.ALL:
             return _select_all(facts)
         case Select.NEWEST:
@@ -100,30 +102,90 @@ def _confirm_by_other_signatures(facts: Sequence[Verified]) -> list[Verified]:
 
 
 def outvoted_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> list[Verified]:
-    """Return the documents that show something forbidden, and that a pass under `select: Any` therefore warns about.
+    """Return the documents that show something forbidden, and that a pass therefore warns about. The newest scan is first.
 
-    A scan is left out if a passing scan is provably newer. An SBOM is not: the content of an image never changes.
+    A scan is left out if a passing scan supersedes it. An SBOM is not: the content of an image never changes.
     """
-    violating = [fact for fact in facts if fact.problem and fact.problem.trait is Trait.VIOLATION]
+    violating = list(filter(_is_violation, facts))
     if not violating or isinstance(rule, CompiledSbom):
         return violating
-    newest_pass = _time_of_newest_pass(facts)
-    return [fact for fact in violating if not is_provably_older(fact, newest_pass)]
+    return sorted(not_superseded(violating, facts), key=_newest_first)
+
+
+def outvoted_by_other_scanners(rule: CompiledAttestation, facts: Sequence[Verified], now: float) -> list[Verified]:
+    """Return the failing scans within `maxAge` that no passing scan of the same scanner supersedes, the newest first."""
+    if not isinstance(rule, CompiledVulnerabilities) or not rule.warns_of_other_scanners:
+        return []
+    recent = [fact for fact in facts if _is_violation(fact) and fact.scan and now <= fact.scan.too_old_after]
+    passing = _dated_passes(facts) if recent else []
+    outvoted = (
+        scan for scan in recent if not any(_has_same_scanner(each, scan) and _supersedes(each, scan) for each in passing)
+    )
+    return sorted(outvoted, key=_newest_first)
+
+
+def not_superseded(statements: Sequence[Verified], facts: Sequence[Verified]) -> list[Verified]:
+    """Return the `statements` for which none of the passing `facts` is provably newer."""
+    passing = _dated_passes(facts) if statements else []
+    return [statement for statement in statements if not any(_supersedes(each, statement) for each in passing)]
+
+
+def _superseding(superseded: Sequence[Verified], facts: Sequence[Verified]) -> list[Verified]:
+    """Return for each of these statements the newest passing one that supersedes it."""
+    passing = _dated_passes(facts) if superseded else []
+    return [next(each for each in passing if _supersedes(each, statement)) for statement in superseded]
+
+
+def _dated_passes(facts: Sequence[Verified]) -> list[Verified]:
+    """Return the passing statements with their earliest proven times, the newest first."""
+    return sorted((fact for fact in _backdate_passing_statements(facts) if fact.problem is None), key=_newest_first)
+
+
+def _supersedes(passing: Verified, other: Verified) -> bool:
+    """Whether a log or a timestamp proves that a passing statement is newer than another one.
+
+    A pipeline may sign an old report again, with a new key. So against the findings of the same scanner, a passing scan
+    is only as new as its report says. That time is not proven, so it never makes a failing scan older.
+    """
+    if passing.signed_at is None or other.signed_at is None:
+        return False
+    time = passing.signed_at
+    has_findings = _is_violation(other) or _warns_about_finding(other)
+    if has_findings and passing.scan and passing.scan.created is not None and _has_same_scanner(passing, other):
+        time = min(time, passing.scan.created)
+    return other.signed_at < time
+
+
+def _has_same_scanner(first: Verified, second: Verified) -> bool:
+    return first.scan is not None and second.scan is not None and first.scan.scanner == second.scan.scanner
+
+
+def _is_violation(fact: Verified) -> bool:
+    return fact.problem is not None and fact.problem.trait is Trait.VIOLATION
+
+
+def _is_too_old(fact: Verified) -> bool:
+    return fact.problem is not None and fact.problem.code is Code.TOO_OLD
+
+
+def _newest_first(fact: Verified) -> float:
+    return -math.inf if fact.signed_at is None else -fact.signed_at
 
 
 def _ordered_by_excused_findings(facts: Sequence[Verified]) -> Sequence[Verified]:
     """Put the scans that warn about a finding first, so that a clean scan does not hide their warning.
 
-    Such a scan comes last if a passing scan is provably newer: it causes no warning either once the finding applies.
+    Such a scan comes last if a passing scan supersedes it: it causes no warning either once the finding applies.
     """
-    if not any(map(_warns_about_finding, facts)):
+    warning = list(filter(_warns_about_finding, facts))
+    if not warning:
         return facts
-    newest_pass = _time_of_newest_pass(facts)
+    current = set(map(id, not_superseded(warning, facts)))
 
     def rank(fact: Verified) -> int:
         if not _warns_about_finding(fact):
             return 0
-        return 1 if is_provably_older(fact, newest_pass) else -1
+        return -1 if id(fact) in current else 1
 
     return sorted(facts, key=rank)
 
@@ -132,20 +194,14 @@ def _warns_about_finding(fact: Verified) -> bool:
     return fact.problem is None and any(warning.code in _EXCUSED_FINDING_CODES for warning in fact.warnings)
 
 
-def _time_of_newest_pass(facts: Sequence[Verified]) -> float:
-    times = [fact.signed_at for fact in _backdate_passing_statements(facts) if fact.problem is None]
-    return max((time for time in times if time is not None), default=-math.inf)
-
-
-def is_provably_older(fact: Verified, time: float) -> bool:
-    """Whether a log or a timestamp proves that the statement was signed before `time` (POSIX seconds)."""
-    return fact.signed_at is not None and fact.signed_at < time
-
-
-def refusing_select(rule: CompiledAttestation, facts: Sequence[Verified]) -> Select:
-    """Return the `select` to recommend against an outvoted document. Without proven times, `Newest` never passes."""
-    has_times = all(fact.signed_at is not None for fact in facts)
-    return Select.NEWEST if has_times and not isinstance(rule, CompiledSbom) else Select.ALL
+def _unless_exploited(selection: Selection, scans: Sequence[Verified]) -> Selection:
+    """Fail with the exploited scans that no passing scan supersedes. An unread scan may be one of them."""
+    exploited = [scan for scan in scans if scan.is_exploited]
+    if not selection.passing:
+        return replace(selection, failing=tuple(sorted(selection.failing, key=lambda scan: not scan.is_exploited)))
+    if failing := tuple(sorted(not_superseded(exploited, scans), key=_newest_first)):
+        return Selection(failing=failing, deciding=failing[:1])
+    return Selection(passing=selection.passing, deciding=(*selection.deciding, *_superseding(exploited, scans)))
 
 
 def _only_empty_sboms_pass(sboms: Sequence[Verified]) -> bool:
@@ -164,15 +220,19 @@ def _has_component_problem(sbom: Verified) -> bool:
 def _select_any(facts: Sequence[Verified]) -> Selection:
     passing = tuple(fact for fact in facts if fact.problem is None)
     if not passing:  # `deciding` stays empty, because no deletion can turn this failure into a pass
-        return Selection(failing=tuple(facts), needs_all=False)
+        return Selection(failing=tuple(sorted(facts, key=_is_too_old)), needs_all=False)
     # The pass must be based on an SBOM with components: left alone, an empty SBOM would not outvote a failing SBOM.
     not_empty = tuple(fact for fact in passing if fact.content != EMPTY_SBOM_CONTENT)
     return Selection(passing=(not_empty or passing)[:1], deciding=not_empty[:1], needs_all=False)
 
 
 def _select_all(facts: Sequence[Verified]) -> Selection:
-    failing = tuple(fact for fact in facts if fact.problem is not None)
+    failing = tuple(sorted((fact for fact in facts if fact.problem is not None), key=_is_too_old))
     if failing:
+        # If the first failure is the age, all are. So any other statement passes, and is newer.
+        first = failing[0]
+        if first.problem and first.problem.has(Clue.AGE) and len(failing) < len(facts):
+            failing = (replace(first, problem=first.problem.noting(Clue.HAS_NEWER)), *failing[1:])
         return Selection(failing=failing, deciding=failing[:1])
     passing = tuple(facts)
     return Selection(passing=passing, deciding=passing[:1])
@@ -189,7 +249,11 @@ def _select_newest(facts: Sequence[Verified]) -> Selection:
     failing = tuple(fact for fact in newest if fact.problem is not None)
     if failing:
         return Selection(failing=failing, deciding=failing)
-    return Selection(passing=newest, deciding=newest)
+    # The newest statements pass, but they may be old reports that were signed again.
+    violating = list(filter(_is_violation, facts))
+    if failing := tuple(sorted(not_superseded(violating, facts), key=_newest_first)):
+        return Selection(failing=failing, deciding=failing)
+    return Selection(passing=newest, deciding=(*newest, *_superseding(violating, facts)))
 
 
 def _backdate_passing_statements(facts: Sequence[Verified]) -> list[Verified]:

@@ -31,8 +31,8 @@ from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.statement_selection import (
     NO_PROVEN_TIME,
     Selection,
+    outvoted_by_other_scanners,
     outvoted_statements,
-    refusing_select,
     select_statements,
 )
 from controller.gate.decision.unused_documents import mention_unused_documents
@@ -142,9 +142,10 @@ def evaluate_attestation(
 ) -> Evaluation:
     """Evaluate a requirement for statements.
 
-    With `select: Any`, a single passing statement is enough, and no additional evidence changes the outcome. `Newest` and
-    `All` also depend on failing statements. So they do not pass while evidence is unread: otherwise an attacker could push
-    so much evidence that a limit hides a failing statement. A registry that hides a statement is not detected.
+    With `select: Any`, a single passing statement is enough, and no additional evidence changes the outcome. `Newest`,
+    `All`, and scans with both `maxAge` and feeds also depend on failing statements. So they do not pass while evidence is
+    unread: otherwise an attacker could push so much evidence that a limit hides a failing statement. A registry that hides a
+    statement is not detected.
     """
     situation = _situation(policy, rule, findings, revoked)
     return (
@@ -225,8 +226,11 @@ def _passed(situation: _Situation) -> Evaluation | None:
     if not selection.passing or (selection.needs_all and (situation.undecided_reason or situation.limit_reason)):
         return None
     warning, deciding_evidence = None, situation.deciding_evidence
-    if outvoted := _certainly_outvoted(situation):
-        warning = _outvoted_warning(rule, outvoted, situation.documents)
+    if outvoted := _certain(situation, outvoted_statements(rule, situation.documents) if rule.may_outvote else []):
+        warning = _outvoted_warning(rule, outvoted, _stricter_setting(rule, situation.documents))
+    elif outvoted := _certain(situation, outvoted_by_other_scanners(rule, situation.documents, situation.findings.now)):
+        warning = _other_scanner_warning(rule, outvoted)
+    if outvoted:
         deciding_evidence |= DecidingEvidence(frozenset({outvoted[0].evidence}))
     return Evaluation(
         kind_of(rule),
@@ -240,10 +244,9 @@ def _passed(situation: _Situation) -> Evaluation | None:
     )
 
 
-def _certainly_outvoted(situation: _Situation) -> list[Verified]:
-    """Return the failing documents of this image that a passing one outvotes."""
-    rule, findings = situation.rule, situation.findings
-    outvoted = outvoted_statements(rule, situation.documents) if rule.may_outvote else []
+def _certain(situation: _Situation, outvoted: Sequence[Verified]) -> list[Verified]:
+    """Return those of the outvoted documents that are about this image, and certainly fail."""
+    findings = situation.findings
     outvoted = [fact for fact in outvoted if findings.may_be_subject_of(fact)]
     if not outvoted or not situation.vex.results:
         return outvoted
@@ -332,12 +335,12 @@ def kind_of(rule: CompiledAttestation) -> str:
     return _KINDS[type(rule)].field
 
 
-def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], facts: Sequence[Verified]) -> Reason:
+def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], stricter_setting: str) -> Reason:
     """Name the first outvoted document and its finding."""
     fact = outvoted[0]
     problem = fact.problem or NO_PROVEN_TIME  # it always has a problem
-    noun = "SBOM" if isinstance(rule, CompiledSbom) else "scan"
-    remark = f"select: {refusing_select(rule, facts)} would refuse the {noun} in {short_name(fact.origin)}"
+    document = f"the {'SBOM' if isinstance(rule, CompiledSbom) else 'scan'} in {short_name(fact.origin)}"
+    remark = f"{stricter_setting} {document}" if stricter_setting else f"{document} fails"
     message = f"passed, but {remark} ({problem.code}: {problem.found})"
     found = f"it in {registry_name(fact.origin, fact).removeprefix('only ')}"
     if further_count := len({(other.origin.manifest, other.payload_sha256) for other in outvoted}) - 1:
@@ -345,7 +348,22 @@ def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], f
     reason = Reason(
         Code.OUTVOTED, message, found=found, items=problem.items or (problem.found,), item_count=problem.item_count
     )
-    return reason.noting(Clue.REMARK, f"a policy with {remark}")
+    return reason.noting(Clue.REMARK, f"a policy with {remark}") if stricter_setting else reason
+
+
+def _stricter_setting(rule: CompiledAttestation, facts: Sequence[Verified]) -> str:
+    """Say what would end the outvoting; empty if `maxAge` already does. Without proven times, `maxAge` never passes."""
+    if isinstance(rule, CompiledVulnerabilities) and rule.has_window:
+        return ""
+    can_expire = isinstance(rule, CompiledVulnerabilities) and all(fact.signed_at is not None for fact in facts)
+    return "maxAge would limit how long an earlier scan outvotes" if can_expire else "select: All would refuse"
+
+
+def _other_scanner_warning(rule: CompiledAttestation, outvoted: Sequence[Verified]) -> Reason:
+    reason = _outvoted_warning(rule, outvoted, stricter_setting="")
+    scanner = outvoted[0].scan.scanner if outvoted[0].scan else ""
+    remark = f"the failing scan is by {scanner or 'an unnamed scanner'}, and the newer one by another scanner"
+    return replace(reason, message=f"{reason.message}; {remark}").noting(Clue.OTHER_SCANNER).noting(Clue.REMARK, remark)
 
 
 def _join_inventories(
@@ -386,13 +404,13 @@ def _check_subjects(facts: Sequence[Verified], findings: Findings) -> tuple[list
     manifest_error: Undecided | None = None
     for fact in facts:
         if reason := _sibling_platform_reason(fact, findings):
-            checked_facts.append(replace(fact, problem=reason))
-        elif fact.problem or findings.may_be_subject_of(fact):
+            checked_facts.append(replace(fact, problem=reason, is_exploited=False))
+        elif findings.may_be_subject_of(fact) or (fact.problem and not fact.is_exploited):
             checked_facts.append(fact)
         elif findings.unanswered_manifest:  # the document may name a digest in this manifest
             manifest_error = findings.unanswered_manifest
         else:
-            checked_facts.append(replace(fact, problem=_other_image_reason(fact, findings)))
+            checked_facts.append(replace(fact, problem=_other_image_reason(fact, findings), is_exploited=False))
     return checked_facts, manifest_error
 
 

@@ -24,7 +24,7 @@ from controller.gate.decision.findings import (
 )
 from controller.gate.decision.platform_task import Task
 from controller.gate.decision.report import Depth
-from controller.policy.api.field_types import Platforms, Select
+from controller.policy.api.field_types import Platforms
 from controller.policy.compile.requirements import CompiledAttestation
 
 
@@ -147,7 +147,7 @@ def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) ->
     signature would only verify the same documents again. With `Newest` and `All`, its time or its signer may fail the
     requirement, so all gaps stay.
     """
-    if rule.select is not Select.ANY or not any(gap.holder for gap in findings.gaps):
+    if not rule.passes_by_any or not any(gap.holder for gap in findings.gaps):
         return findings.gaps
     signed_holders = set()
     for piece in findings.pieces:

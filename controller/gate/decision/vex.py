@@ -108,8 +108,9 @@ class VexStatements:
         If a document is unreadable, nothing is suppressed, and the result depends on this document alone.
         `needs_all_statements` says that an additional document could turn a pass into a failure, by canceling a suppression.
         """
-        # The `content` of a scan is its findings. OpenVEX matters only for a scan that has findings and no other problem.
-        if not any(scan.content and scan.problem is None for scan in scans):
+        # The `content` of a scan is its findings. OpenVEX matters only for a scan that has findings and no other problem,
+        # or exploited findings.
+        if not any(scan.content and (scan.problem is None or scan.is_exploited) for scan in scans):
             return DecidingEvidence()
         if self._unreadable_facts:
             return DecidingEvidence(frozenset({self._unreadable_facts[0].evidence}), needs_all_statements=True)
@@ -132,15 +133,20 @@ class VexStatements:
             scan = replace(scan, warnings=(vulnerabilities.grace_warning(in_grace, self._grace), *scan.warnings))
         if scan.problem is None and (warning := self._dropped_statement_warning((*scan.content, *scan.in_grace))):
             scan = replace(scan, warnings=(warning, *scan.warnings))
-        if scan.problem is not None or not (scan.content or waived):
+        if (scan.problem is not None and not scan.is_exploited) or not (scan.content or waived):
             return scan
         remaining = tuple(finding for finding in scan.content if remains(finding))
+        if scan.is_exploited:  # these findings decide, so the reason names them first
+            remaining = tuple(sorted(remaining, key=lambda finding: not finding.exploited))
+            scan = replace(scan, is_exploited=any(finding.exploited for finding in remaining))
         if remaining:
             reason = vulnerabilities.vulnerable_reason(remaining, self._expected)
             if self._unreadable_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
                 remark = f"OpenVEX cannot be read: {self._unreadable_reason.message}"
                 reason = replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)
             return replace(scan, problem=vex_explanation.add_explanation(reason, remaining, self._vex))
+        if scan.problem is not None:
+            return scan
         # If the pass is based on the statements, their warnings are shown, too.
         facts = (scan, *self._facts) if scan.content else (scan,)
         warnings = dict.fromkeys(warning for fact in facts for warning in fact.warnings)

@@ -316,7 +316,10 @@ class Vulnerabilities(Part):
     )
     select: Select = Field(
         default=Select.ANY,
-        description="Which scans must pass if a platform has several: `Any` (at least one), `Newest` or `All`.",
+        description=(
+            "Which scans must pass if a platform has several: `Any` (at least one), `Newest` or `All`. With `Newest` or "
+            "`All`, running workloads cannot restart after a new finding."
+        ),
     )
     vex: Vex | None = Field(
         default=None, description="Trusted OpenVEX statements, which can suppress findings. By default there are none."

@@ -127,6 +127,11 @@ class CompiledAttestation(Struct, frozen=True):
         return self.has_content_rules and self.select is Select.ANY
 
     @property
+    def passes_by_any(self) -> bool:
+        """Whether a single passing document is enough, whatever the other documents show."""
+        return self.select is Select.ANY
+
+    @property
     def places(self) -> tuple[DocumentPlace, ...]:
         """The locations of accepted documents that are not attestations, such as an SBOM inside a signed index."""
         return tuple(place for place in DocumentPlace if place.stored_as in self.stored_as)
@@ -164,6 +169,7 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
         vex_match_by_name: Whether a statement may name its product by the image's repository alone.
         expected: Description of an acceptable scan, for messages.
         scan_rule: The reader of the scans.
+        warns_of_other_scanners: Whether a failing scan causes a warning if only another scanner's newer scan passes.
     """
 
     vex: tuple[int, ...] = ()
@@ -171,6 +177,22 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
     vex_match_by_name: bool = False
     expected: str = ""
     scan_rule: "ScanRule | None" = None
+    warns_of_other_scanners: bool = True
+
+    @property
+    def may_outvote(self) -> bool:
+        """Whether a passing scan can outvote a failing one. Under `Newest`, the scan of another scanner can."""
+        return self.select is not Select.ALL
+
+    @property
+    def has_window(self) -> bool:
+        """Whether a passing scan outvotes later failing ones for a limited time: `select: Any` with `maxAge`."""
+        return self.select is Select.ANY and self.scan_rule is not None and self.scan_rule.max_age is not None
+
+    @property
+    def passes_by_any(self) -> bool:
+        """Whether a single passing scan is enough. In a window, it does not outvote a later exploited finding."""
+        return self.select is Select.ANY and not (self.has_window and self.feeds)
 
     @property
     def grace(self) -> float | None:

@@ -338,7 +338,13 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "failing-document-outvoted": LintRule(
             _WARNING,
             "one passing SBOM or scan admits the image, and another that fails only causes a warning",
-            "set select: All for SBOMs, and Newest for scans if their signing time is proven, or else All",
+            "set select: All for SBOMs. For scans, write select: Any with maxAge; with Newest, running workloads cannot "
+            "restart after a new finding. Without a proven signing time, use All",
+        ),
+        "old-scans-refuse": LintRule(
+            _WARNING,
+            "with select: All, an image is refused once its first scan exceeds maxAge, even if newer scans pass",
+            "set select: Any, or Newest if you accept that running workloads cannot restart after a new finding",
         ),
         "select-trusts-the-listing": LintRule(
             _INFO,

@@ -85,15 +85,23 @@ def _check_lenient_settings(policy: LintedPolicy, requirement: Requirement, fiel
 
 
 def _check_outvoting(policy: LintedPolicy, index: int) -> Iterator[LintFinding]:
-    """Report `select: Any` for SBOMs and scans. If it is written, it may be intended, and the finding is only a note."""
+    """Report `select: Any` for SBOMs and scans. If it is written, it may be intended, and the finding is only a note.
+
+    For scans with `maxAge`, a written `Any` is the recommended value, and `All` is a mistake.
+    """
     requirement, rule = (policy.spec.require or ())[index], policy.compiled.requirements[index].rule
     settings = requirement.sbom or requirement.vulnerabilities
-    if settings and isinstance(rule, CompiledAttestation) and rule.may_outvote:
-        field = f"spec.require[{index}].{'sbom' if requirement.sbom else 'vulnerabilities'}.select"
-        if settings.select and "select" in settings.model_fields_set:
-            yield policy.finding("failing-document-outvoted", field, "Any", LintSeverity.INFO)
-        else:
+    if not settings or not isinstance(rule, CompiledAttestation):
+        return
+    field = f"spec.require[{index}].{'sbom' if requirement.sbom else 'vulnerabilities'}.select"
+    scans_expire = requirement.vulnerabilities is not None and settings.max_age is not None
+    if scans_expire and rule.select is Select.ALL:
+        yield policy.finding("old-scans-refuse", field, "All")
+    if rule.may_outvote and rule.select is Select.ANY:
+        if not settings.select or "select" not in settings.model_fields_set:
             yield policy.finding("failing-document-outvoted", field, "Any (the default)")
+        elif not scans_expire:
+            yield policy.finding("failing-document-outvoted", field, "Any", LintSeverity.INFO)
 
 
 def _check_provable_age(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

@@ -17,7 +17,7 @@ from controller.base.errors import STOP_EXCEPTIONS, Clue, Code, Reason, Refused
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
-from controller.base.model.verified import EvidenceVerifier, RemotePredicate, Verified, map_facts
+from controller.base.model.verified import EvidenceVerifier, RemotePredicate, ScanRecord, Verified, map_facts
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import matches_type
 from controller.policy.predicates.reading import ReadContext, ReadResult
@@ -199,10 +199,19 @@ class ContentAuthority:
                 note="; ".join(filter(None, (fact.note, result.note))),
                 predicate=None,  # the fact is cached, and must not hold a long document
             )
+        if result.scan:
+            fact = self._with_scan(fact, result.scan, result.created, now)
         problem = result.problem or age_problem
         if problem:  # the content of an outdated scan still matters once its key is distrusted (rule 15)
             return replace(fact, problem=problem, valid_until=min(fact.valid_until, result.content_until))
         return replace(fact, valid_until=min(fact.valid_until, too_old_at, result.until))
+
+    def _with_scan(self, fact: Verified, scan: ScanRecord, created: float | None, now: float) -> Verified:
+        """Add the record of a scan. Even a failing scan changes when it exceeds `max_age`, because it stops mattering."""
+        earliest = min((time for time in (fact.signed_at, created) if time is not None), default=math.inf)
+        too_old_after = math.inf if self._max_age is None else earliest + self._max_age
+        valid_until = min(fact.valid_until, too_old_after) if now <= too_old_after else fact.valid_until
+        return replace(fact, scan=replace(scan, too_old_after=too_old_after), valid_until=valid_until)
 
     def _check_age(self, created_at: float | None, now: float) -> tuple[Reason | None, float]:
         """Return the problem with a statement's age, or None, and the time at which it becomes too old (POSIX seconds).

@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from controller.base.errors import Reason
 from controller.base.model.reference import Digest
+from controller.base.model.verified import ScanRecord
 
 
 class ReadContext(Struct, frozen=True):
@@ -44,6 +45,7 @@ class ReadResult(Struct, frozen=True):
         database_built: When the database of a scan was built (POSIX seconds), if the scan says so.
         listed: The value for `Verified.listed`.
         content_until: When `content` may change (POSIX seconds). Unlike `until`, it also applies to a failing statement.
+        scan: The value for `Verified.scan`, without the result of the check of the age.
     """
 
     problem: Reason | None = None
@@ -57,3 +59,4 @@ class ReadResult(Struct, frozen=True):
     database_built: float | None = None
     listed: bytes = b""
     content_until: float = math.inf
+    scan: ScanRecord | None = None

@@ -27,7 +27,7 @@ from controller.gate.pipeline.gate import Gate
 from controller.policy.api.requirements import Signature
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
-from controller.policy.compile.requirements import CompiledRequirement, CompiledSbom
+from controller.policy.compile.requirements import CompiledRequirement, CompiledSbom, CompiledVulnerabilities
 from controller.policy.quorum import unify_signers
 from controller.tools.signing.approval_rule import ApprovalRule, FilteredVerifier, lists_signer
 from controller.tools.signing.people import Candidate, People
@@ -140,14 +140,19 @@ def _filtered_snapshot(signer: ValidSigner, rule: ApprovalRule) -> Snapshot:
         replace(authority, verifier=FilteredVerifier(authority.verifier, rule.filter_facts, rule.record_refusal))
         for authority in signer.policy.authorities
     )
-    requirements = tuple(map(_accepting_sboms_without_licenses, signer.policy.requirements))
+    requirements = tuple(map(_without_harmless_warnings, signer.policy.requirements))
     filtered_policy = replace(signer.policy, authorities=authorities, requirements=requirements)
     return replace(signer.revocations, policies=(filtered_policy, *signer.revocations.policies))
 
 
-def _accepting_sboms_without_licenses(requirement: CompiledRequirement) -> CompiledRequirement:
-    """Drop the warning about an SBOM without any license. It must refuse nothing, but any warning prevents a signature."""
+def _without_harmless_warnings(requirement: CompiledRequirement) -> CompiledRequirement:
+    """Drop the warnings that must refuse nothing, because any warning prevents a signature.
+
+    They are about an SBOM without any license, and about a failing scan before the passing scan of another scanner.
+    """
     rule = requirement.rule
+    if isinstance(rule, CompiledVulnerabilities):
+        return replace(requirement, rule=replace(rule, warns_of_other_scanners=False))
     if not isinstance(rule, CompiledSbom):
         return requirement
 

@@ -415,6 +415,10 @@ CASES += [
      require({"name": "cves", "vulnerabilities": {"select": "All"}})),
     ("failing-document-outvoted", require({"name": "bill", "sbom": {"packages": {"deny": ["pkg:npm/a"]}}}),
      require({"name": "bill", "sbom": {"allowEmpty": True, "packages": {"deny": []}}})),
+    ("failing-document-outvoted", require({"name": "cves", "vulnerabilities": {"maxAge": "14d"}}),
+     require({"name": "cves", "vulnerabilities": {"select": "Any", "maxAge": "14d"}})),
+    ("old-scans-refuse", require({"name": "cves", "vulnerabilities": {"select": "All", "maxAge": "14d"}}),
+     require({"name": "cves", "vulnerabilities": {"select": "All"}})),
     ("select-trusts-the-listing", require({"name": "cves", "vulnerabilities": {"select": "Newest"}}),
      require({"name": "cves", "vulnerabilities": {"select": "Newest", "maxAge": "168h"}})),
 ]  # fmt: skip

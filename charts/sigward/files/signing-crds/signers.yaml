@@ -1405,7 +1405,7 @@ spec:
                           pattern: ^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$
                         select:
                           description: 'Which scans must pass if a platform has several: `Any` (at least one), `Newest` or
-                            `All`.'
+                            `All`. With `Newest` or `All`, running workloads cannot restart after a new finding.'
                           type: string
                           enum:
                           - Any

@@ -13,6 +13,7 @@ from typing import Any, Final
 from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.model.validity import format_time
+from controller.base.model.verified import ScanRecord
 from controller.base.remedy import Remedy
 from controller.base.wording import MAX_WAIVED, first_few
 from controller.policy.api import predicate_types
@@ -114,7 +115,8 @@ class ScanRule(Fingerprinted, frozen=True):
         problem = None
         if len(blocking) > self.max_blocking_findings:
             problem = vulnerable_reason(blocking, self.expected)
-            blocking, minor = [], []  # the scan fails whatever OpenVEX says, so its findings are not passed on
+            # The scan fails whatever OpenVEX says. Its findings only matter if they are exploited, like the minor ones.
+            blocking, minor = [], [*blocking, *minor] if self.lists_minor else []
         elif self.max_age is not None and scan.created is None:
             problem = Reason(Code.TOO_OLD, "the scan does not say when it was made", "a time of the scan", "none")
         warnings, database_old_at = self._check_database(scan.database_built, context.now)
@@ -129,7 +131,14 @@ class ScanRule(Fingerprinted, frozen=True):
             database_built=scan.database_built,
             listed=pack_findings(minor),
             content_until=until,
+            scan=self._record(scan, ignored),
         )
+
+    def _record(self, scan: Scan, ignored: Iterable[ScanFinding]) -> ScanRecord:
+        # A reproducible build writes the time zero. And one finding over the limit is enough to fail a scan.
+        created = scan.created if scan.created is not None and scan.created > 0 else None
+        first_to_count = sorted(ignored, key=self.ignored_until)[: self.max_blocking_findings + 1]
+        return ScanRecord(scan.scanner, created, ignored=tuple(first_to_count))
 
     def _check_database(self, built: float | None, now: float) -> tuple[tuple[Reason, ...], float]:
         """Return the warning about a database that is older than `maxAge`, or else the time at which it will be."""

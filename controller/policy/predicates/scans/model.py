@@ -15,6 +15,8 @@ DOCUMENT_NAME: Final = "the scan"
 """Names the document in reasons."""
 MAX_VALUE_LENGTH: Final = 80
 """Maximum length of a document's value in a reason, in characters."""
+TRIVY: Final = "trivy"
+GRYPE: Final = "grype"
 
 
 class ScanSeverity(IntEnum):
@@ -124,12 +126,14 @@ class Scan(Struct, frozen=True):
         subject_digests: SHA-256 digests (lower-case hex) of the scanned image in the report; empty if the report has no
             digest.
         database_built: When the scanner's database was built (POSIX seconds); None if the report does not say.
+        scanner: The scanner's name in lower case, without its version; empty if the report does not say.
     """
 
     findings: Iterable[ScanFinding]
     created: float | None
     subject_digests: frozenset[str] = frozenset()
     database_built: float | None = None
+    scanner: str = ""
 
 
 class NoScanError(Exception):
@@ -138,6 +142,13 @@ class NoScanError(Exception):
     def __init__(self, found: str, message: str = "it is not a scan") -> None:
         super().__init__(found)
         self.reason = Reason(Code.WRONG_PREDICATE_TYPE, message, "the report of a scanner", found)
+
+
+def scanner_name(names: Iterable[str]) -> str:
+    """Return one name for the tools of a report, which may be URLs. Trivy and Grype have the same name in every format."""
+    without_versions = {name.lower().partition("@")[0] for name in names}
+    written = ", ".join(sorted(filter(None, without_versions)))
+    return next((known for known in (TRIVY, GRYPE) if known in written), written[:MAX_VALUE_LENGTH])
 
 
 def parse_severity(word: Any) -> ScanSeverity:

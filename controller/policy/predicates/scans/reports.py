@@ -14,14 +14,18 @@ from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.policy.predicates import wrappers
 from controller.policy.predicates.fields import as_list, member, posix_time, read_document, text
+from controller.policy.predicates.sbom.cyclonedx import tools
 from controller.policy.predicates.scans import cyclonedx, cyclonedx_subject, grype, in_toto, other_scans, trivy
 from controller.policy.predicates.scans.model import (
     DOCUMENT_NAME,
+    GRYPE,
     MAX_VALUE_LENGTH,
+    TRIVY,
     NoScanError,
     Scan,
     earliest,
     optional_value,
+    scanner_name,
 )
 
 _SUPPORTED_FORMATS: Final = "a report of Trivy (schema 2) or Grype as JSON, or CycloneDX 1.4 to 1.7 with vulnerabilities"
@@ -70,6 +74,7 @@ def read_in_toto(predicate: Any) -> Scan:
         in_toto.findings(result),
         created=earliest(_scan_times(document)),
         database_built=_database_built(document, report={}),
+        scanner=scanner_name([text(member(document, "scanner").get("uri"))]),
     )
     return _require_vulnerability_scan(scan, document, report={})
 
@@ -122,10 +127,10 @@ def _read_report(report: Mapping[str, Any], times: list[Any]) -> Scan:
         return _read_bom(report, times)
     if "SchemaVersion" in report:
         created = earliest([*times, *optional_value(report, "CreatedAt")])
-        return Scan(trivy.findings(report), created, trivy.subject_digests(report))
+        return Scan(trivy.findings(report), created, trivy.subject_digests(report), scanner=TRIVY)
     if "matches" in report and text(member(report, "descriptor").get("name")) == "grype":
         created = earliest([*times, *optional_value(member(report, "descriptor"), "timestamp")])
-        return Scan(grype.findings(report), created, grype.subject_digests(report))
+        return Scan(grype.findings(report), created, grype.subject_digests(report), scanner=GRYPE)
     wrappers.refuse_if_wrapped(report, f"{DOCUMENT_NAME}: scanner.result", _REPORT_MEMBERS, path="scanner.result")
     found = ", ".join(sorted(map(str, report))[:4])[:MAX_VALUE_LENGTH] or "nothing"
     raise Refused(
@@ -157,4 +162,4 @@ def _read_bom(bom: Any, times: list[Any]) -> Scan:
     cyclonedx_subject.check_scan(bom)
     cyclonedx_subject.check_image(bom)
     created = earliest([*times, *optional_value(member(bom, "metadata"), "timestamp")])
-    return Scan(cyclonedx.findings(bom), created, cyclonedx_subject.subject_digests(bom))
+    return Scan(cyclonedx.findings(bom), created, cyclonedx_subject.subject_digests(bom), scanner=scanner_name(tools(bom)))

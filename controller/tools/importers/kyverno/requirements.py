@@ -164,7 +164,8 @@ class Requirements:
                 _add_validation(requirement, rule.validation)
                 requirement["select"] = "All"
                 problem = "every trusted attestation of the type must pass, and Kyverno reads only one of them"
-                self._run.stricter(self._attestation(rule.attestation), problem, "for repeated scans, set select: Newest")
+                advice = "for repeated scans, use vulnerabilities with maxAge and select: Any"
+                self._run.stricter(self._attestation(rule.attestation), problem, advice)
 
     def _attestors_of_type(self, type_fields: Json) -> tuple[str, ...]:
         """Return the attestors of all checks that verify an attestation of this type."""

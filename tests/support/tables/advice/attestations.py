@@ -13,8 +13,10 @@ from controller.tools.demo.signer import Style
 from tests.support.advisories import feed_bytes, osv_record
 from tests.support.builders import provenances, scans
 from tests.support.builders.evidence import statement
+from tests.support.drivers.gates import authority
 from tests.support.scenes.feeds import advisory_feed, push_feed
 from tests.support.signers.authorities import T0, Identity
+from tests.support.signers.logged import SigningParties, attach
 from tests.support.signers.pki import DAY, NOW, moment
 from tests.support.tables.advice.keyless import Pipeline
 from tests.support.tables.advice.scenario import RELEASE, Scenario, Table
@@ -401,6 +403,51 @@ def old_scan(scenario: Scenario) -> Iterator[None]:
     scan_at(T0 - 2 * DAY)
     yield
     scan_at(T0)
+
+
+def attest_by_pipeline(ci: Pipeline, kind: str, predicate: object) -> None:
+    ci.push(ci.sigstore.sign_statement(content=statement(ALIASES[kind], predicate, ci.scenario.image.digest)))
+
+
+@TABLE.row(Code.TOO_OLD)
+def old_scan_under_select_all(scenario: Scenario) -> Iterator[None]:
+    ci, scenario.now = Pipeline(scenario), T0 + 60
+    scenario.require(vulnerabilities={"select": "All", "maxAge": "7d"})
+    for time in (T0 - 8 * DAY, T0):
+        attest_by_pipeline(ci, "vuln", predicates.scan(scenario.image, moment(time), ()))
+    yield
+    scenario.require(vulnerabilities={"select": "Any", "maxAge": "7d"})
+
+
+@TABLE.row(Code.TOO_OLD)
+def old_sbom_under_select_all(scenario: Scenario) -> Iterator[None]:
+    def attest(time: float) -> None:
+        sbom = predicates.cyclonedx(scenario.image, moment(time), [DemoComponent("koa", "2")])
+        content = statement(CYCLONEDX, sbom, scenario.image.digest)
+        attach(scenario.signer, scenario.image, SigningParties(RELEASE, time, sigstore.rekor1), content)
+
+    sigstore, scenario.now = Pipeline(scenario).sigstore, T0 + 8 * DAY
+    scenario.spec["authorities"] = [authority("release", RELEASE, trustRoot="private")]
+    scenario.require(sbom={"select": "All", "maxAge": "7d"})
+    attest(T0)
+    attest(scenario.now)
+    yield
+    scenario.rebuild()
+    attest(scenario.now)
+
+
+@TABLE.row(Code.OUTVOTED, warns=True)
+def failing_rescan(scenario: Scenario) -> Iterator[None]:
+    def attest(*found: dict[str, object]) -> None:
+        attest_by_pipeline(ci, "vuln", {"scanner": {"result": scans.trivy(*found, CreatedAt=moment(T0 - DAY).isoformat())}})
+
+    ci, scenario.now = Pipeline(scenario), T0 + 60
+    scenario.require(vulnerabilities={"select": "Any", "maxAge": "14d"})
+    attest()
+    attest(scans.trivy_vulnerability())
+    yield
+    scenario.rebuild()
+    attest()
 
 
 @TABLE.row(Code.TOO_OLD)

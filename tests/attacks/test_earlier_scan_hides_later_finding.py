@@ -1,0 +1,141 @@
+"""A clean scan hides a failing one: it outvotes an exploited finding, is signed again, or is by another scanner."""
+
+from collections.abc import AsyncIterator
+from typing import Any, Final
+
+import pytest
+
+from controller.base.settings import Limits
+from controller.messages.denial import message
+from controller.messages.warnings import warnings
+from controller.policy.api.predicate_types import CYCLONEDX
+from tests.support.builders import scans
+from tests.support.scenes.rescans import EXPLOITED, Rescans, day, ignore, rescans
+
+CVE: Final = "CVE-2026-1"
+ALLOWED: Final[tuple[str, list[str]]] = ("Allow", [])
+OUTVOTED: Final = ("Warn", ["FailingDocumentOutvoted"])
+VULNERABLE: Final = ("Deny", ["Vulnerable"])
+MANY: Final = tuple(f"CVE-2026-{number}" for number in range(1, 5))
+"""More findings than `site` compares with OpenVEX."""
+MINOR: Final = scans.trivy_vulnerability(EXPLOITED, "LOW")
+
+
+@pytest.fixture
+async def site() -> AsyncIterator[Rescans]:
+    async with rescans(Limits(vulnerabilities_kept=3)) as scene:
+        yield scene
+
+
+@pytest.mark.parametrize("others", [(), MANY[:1], MANY[:3], MANY], ids=["alone", "few", "at the limit", "over the limit"])
+@pytest.mark.parametrize("finding", [EXPLOITED, MINOR], ids=["High", "Low"])
+@pytest.mark.parametrize(("signed", "made"), [(1, day(1)), (None, day(1)), (1, None)], ids=["dated", "unproven", "undated"])
+async def test_no_earlier_scan_outvotes_an_exploited_finding(
+    site: Rescans, finding: Any, others: tuple[str, ...], signed: float | None, made: str | None
+) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(0)
+    site.scan(signed, *others, finding, made=made)
+    assert await site.result(2) == VULNERABLE
+    assert f"it is vulnerable to {EXPLOITED}" in message([await site.report(2)])
+    site.rule["ignore"] = ignore(EXPLOITED, 30)
+    assert (await site.report(2)).verdict != "Deny"
+    del site.rule["ignore"]
+    site.suppress(EXPLOITED)
+    assert (await site.report(3)).verdict != "Deny"
+
+
+async def test_without_max_age_an_earlier_scan_outvotes_an_exploited_finding(site: Rescans) -> None:
+    site.rule = {"advisories": ["daily"]}
+    site.scan(0)
+    site.scan(1, EXPLOITED)
+    assert await site.result(2) == OUTVOTED
+
+
+async def test_only_a_newer_scan_ends_an_exploited_finding(site: Rescans) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(1, EXPLOITED)
+    site.scan(2, made=day(0))
+    assert await site.result(3) == VULNERABLE
+    site.scan(3, scanner="grype")
+    assert await site.result(4) == OUTVOTED
+    site.scan(4)
+    assert await site.result(5) == ALLOWED
+
+
+async def test_an_exploited_finding_without_a_proven_time_ends_with_max_age(site: Rescans) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(None, EXPLOITED, made=day(0))
+    site.scan(10)
+    assert await site.result(13.9) == VULNERABLE
+    assert await site.result(14.1) == ALLOWED
+
+
+@pytest.mark.parametrize("others", [(), MANY])
+async def test_an_exploited_finding_in_another_image_refuses_nothing(site: Rescans, others: tuple[str, ...]) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(0)
+    site.scan(1, EXPLOITED, *others, about=site.images.image("shop/api", "1"))
+    assert await site.result(2) == ALLOWED
+
+
+async def test_an_unread_scan_may_have_an_exploited_finding() -> None:
+    async with rescans(Limits(referrers_per_image=2, evidence_rounds=1)) as site:
+        for _ in range(3):
+            site.scan(0)
+        assert await site.result(2) == ALLOWED
+        site.rule["advisories"] = ["daily"]
+        assert await site.result(2) == ("Deny", ["LimitExceeded"])
+
+
+@pytest.mark.parametrize(("select", "expected"), [("Newest", VULNERABLE), ("Any", OUTVOTED)])
+async def test_an_old_report_that_is_signed_again_replaces_nothing(
+    site: Rescans, select: str, expected: tuple[str, list[str]]
+) -> None:
+    site.rule["select"] = select
+    site.scan(4, CVE)
+    site.scan(5, made=day(0))
+    assert await site.result(6) == expected
+    site.scan(4.5)  # a real rescan, although it is not the last to be signed
+    assert await site.result(7) == ALLOWED
+
+
+@pytest.mark.parametrize("made", [None, "0001-01-01T00:00:00Z", "1970-01-01T00:00:00Z"])
+async def test_without_a_time_in_the_report_the_signing_time_decides(site: Rescans, made: str | None) -> None:
+    site.rule = {"select": "Newest"}
+    site.scan(4, CVE)
+    site.scan(5, made=made)
+    assert await site.result(6) == ALLOWED
+
+
+async def test_the_time_in_a_report_makes_no_scan_newer_and_no_failing_scan_older(site: Rescans) -> None:
+    site.rule["select"] = "Newest"
+    site.scan(3, made=day(5))
+    site.scan(4, CVE, made=day(1))
+    assert await site.result(6) == VULNERABLE
+
+
+@pytest.mark.parametrize("select", ["Any", "Newest"])
+@pytest.mark.parametrize("found", [(CVE,), MANY])
+async def test_a_failing_scan_by_another_scanner_warns_until_max_age(
+    site: Rescans, select: str, found: tuple[str, ...]
+) -> None:
+    site.rule["select"] = select
+    site.scan(1, *found, scanner="grype")
+    site.scan(2, made=day(0.5))  # the time in the report does not count against another scanner
+    assert await site.result(3) == OUTVOTED
+    line = warnings([await site.report(3)])[0]
+    assert CVE in line
+    assert line.endswith(". This is only a warning.")
+    site.scan(10)
+    assert await site.result(14.9) == OUTVOTED
+    assert await site.result(15.1) == ALLOWED
+
+
+async def test_a_scanner_is_the_same_in_every_format(site: Rescans) -> None:
+    site.rule = {"select": "Newest"}
+    site.attest(1, CYCLONEDX, scans.cyclonedx_scan(scans.report_vulnerability()))
+    site.scan(2, scanner="grype")
+    assert await site.result(3) == OUTVOTED
+    site.scan(3)
+    assert await site.result(4) == ALLOWED
