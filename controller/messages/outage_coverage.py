@@ -5,6 +5,7 @@ from typing import Final
 from controller.json_models.status_models import OutageCoverage
 
 MORE_ROOM: Final = (
+    "if images have many old scans, remove them ('Scans in production' in the manual). Otherwise "
     "set sharedCache.outages: true with a Valkey or Redis server. If it is set, raise the server's maxmemory, "
     "or the setting sharedCache.entryBytes or cache.sharedBytes (at most 31Mi), and run kubectl sigward recheck"
 )

@@ -16,19 +16,19 @@ _ELEMENT: Final = struct.Struct("<IIII")
 _MAGIC: Final = 0xED0CDAED
 
 
-def write_database(cache: Path, package: str, vulnerability: str) -> None:
-    """Write a database in which every version of an npm package has a critical vulnerability."""
+def write_database(cache: Path, package: str, vulnerability: str, **details: str) -> None:
+    """Write a database in which every version of an npm package has a vulnerability, which is critical by default."""
     advisory = json.dumps({"VulnerableVersions": ["<999.0.0"], "PatchedVersions": ["999.0.0"]}).encode()
     buckets = {
         "npm::Test": {package: {vulnerability: advisory}},
-        "vulnerability": {vulnerability: json.dumps({"Severity": "CRITICAL"}).encode()},
+        "vulnerability": {vulnerability: json.dumps({"Severity": "CRITICAL", **details}).encode()},
     }
     pages = [b"", b"", _HEADER.pack(2, _FREELIST, 0, 0)]
     root = _add_bucket(pages, buckets)
     for number in (0, 1):
         meta = struct.pack("<IIIIQQQQQ", _MAGIC, 2, _PAGE, 0, root, 0, 2, len(pages), number)
         pages[number] = _HEADER.pack(number, _META, 0, 0) + meta + struct.pack("<Q", _fnv1a(meta))
-    (cache / "db").mkdir(parents=True)
+    (cache / "db").mkdir(parents=True, exist_ok=True)
     (cache / "db/trivy.db").write_bytes(b"".join(page.ljust(_PAGE, b"\0") for page in pages))
     (cache / "db/metadata.json").write_text(json.dumps({"Version": 2, "DownloadedAt": "2026-01-01T00:00:00Z"}))
 

@@ -83,7 +83,7 @@ async def test_a_gap_is_announced_and_what_cannot_fit_is_not_downloaded_again(si
         await until(lambda: any(each["reason"] == "OutageStoreFull" for each in site.api.all("events")))
         (note,) = (each["note"] for each in site.api.all("events") if each["reason"] == "OutageStoreFull")
         assert note.startswith("1 of 3 running images can start again in an outage")
-        assert "sharedCache.outages" in note
+        assert ("old scans" in note, "sharedCache.outages" in note) == (True, True)
         assert await site.next_round(operator) == 0
         site.api.delete("pods", "bad", "shop")
         await site.next_round(operator)

@@ -1,0 +1,85 @@
+"""What the nightly job of docs/guides/policies/scans.md needs on loopback: a database for Trivy, and timestamps."""
+
+import json
+import re
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from tests.interop.timestamping import time_service
+from tests.support.signers.keyless import trust_root_of
+from tests.support.signers.sigstore import PrivateSigstore
+from tests.support.signers.timestamps import TimestampAuthority
+
+GUIDES: Final = Path(__file__).parents[3] / "docs/guides/policies"
+
+
+def printed(page: str, language: str, containing: str = "") -> str:
+    """Return the only block of this language in a page of `GUIDES` that contains the string."""
+    blocks: list[str] = re.findall(rf"(?ms)^```{language}\n(.*?)^```", (GUIDES / page).read_text(encoding="utf-8"))
+    (block,) = (each for each in blocks if containing in each)
+    return block
+
+
+def offline_trivy(cache: Path) -> dict[str, str]:
+    """Return the environment in which Trivy uses the database in `cache`, and contacts only the image's registry."""
+    switches = (
+        "SKIP_DB_UPDATE",
+        "SKIP_JAVA_DB_UPDATE",
+        "OFFLINE_SCAN",
+        "SKIP_VERSION_CHECK",
+        "DISABLE_TELEMETRY",
+        "INSECURE",
+    )
+    return {"TRIVY_CACHE_DIR": str(cache), **{f"TRIVY_{switch}": "true" for switch in switches}}
+
+
+def npm_package(name: str, version: str = "1.0.0") -> dict[str, bytes]:
+    """Return the files of an image with this package."""
+    return {f"app/node_modules/{name}/package.json": json.dumps({"name": name, "version": version}).encode()}
+
+
+class _Clock(TimestampAuthority):
+    def answer(self, request: bytes, _: float) -> bytes:  # type: ignore[override] # it is called by position
+        return super().answer(request, time.time())
+
+
+@dataclass(frozen=True)
+class Timestamps:
+    """A timestamp authority with the current time.
+
+    Attributes:
+        url: Its address.
+        trust_root: The TrustRoot `private`, which trusts it.
+        configured: The flags with which cosign 3 gets a timestamp for a bundle.
+    """
+
+    url: str
+    trust_root: dict[str, Any]
+    configured: tuple[str, ...]
+
+
+@contextmanager
+def timestamps(folder: Path) -> Iterator[Timestamps]:
+    """Serve timestamps until the block ends. `folder` gets the files for cosign."""
+    instance = PrivateSigstore()
+    instance.tsa = _Clock("nightly tsa")
+    with time_service(instance.tsa, 0) as service:
+        listed = {
+            "url": service.url,
+            "majorApiVersion": 1,
+            "validFor": {"start": "2025-01-01T00:00:00Z"},
+            "operator": "corp",
+        }
+        config = {
+            "mediaType": "application/vnd.dev.sigstore.signingconfig.v0.2+json",
+            "tsaUrls": [listed],
+            "tsaConfig": {"selector": "ANY"},
+        }
+        files = {"signing-config": config, "trusted-root": instance.document()}
+        for name, document in files.items():
+            (folder / f"{name}.json").write_text(json.dumps(document), encoding="utf-8")
+        yield Timestamps(service.url, trust_root_of(instance), tuple(f"--{name}={folder / name}.json" for name in files))
