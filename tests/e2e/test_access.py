@@ -141,14 +141,24 @@ def healthy(empty: Cluster, release: Installation, open_registry: FaultyRegistry
 
 
 PROMISES = {
-    "developer": ["explain {image} -n ledger", "verify {image} -n ledger", "verify -f {manifest}", "tree {image}"],
+    "developer": [
+        *("explain {image} -n ledger", "verify {image} -n ledger", "verify -f {manifest}", "tree {image}"),
+        "verify --running -n ledger --policy {policy} --unmatched allow",
+    ],
+    "responder": ["status --failing", "status --failing ledger"],
     "viewer": ["suggest -n ledger", "verify --running -n ledger --policy {policy}", "find --image {image} -n ledger"],
     "auditor": ["history {image}"],
     "rechecker": ["recheck"],
     "ops": ["status", "status --failing ledger", "check", "report -n ledger -o markdown", "verify --running -n ledger"],
 }
 """The commands that the manual promises to each role."""
-GROUPS = {"developer": "developers", "rechecker": "developers", "auditor": "auditors", "ops": "platform"}
+GROUPS = {
+    "developer": "developers",
+    "rechecker": "developers",
+    "auditor": "auditors",
+    "ops": "platform",
+    "responder": "on-call",
+}
 
 
 @pytest.mark.parametrize(("user", "command"), [(user, each) for user, commands in PROMISES.items() for each in commands])
