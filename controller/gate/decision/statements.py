@@ -162,10 +162,11 @@ def _situation(policy: CompiledPolicy, rule: CompiledAttestation, findings: Find
     documents, manifest_error = _find_documents(rule, results, findings)
     documents, vex = _apply_openvex(rule, documents, findings, revoked)
     selection = select_statements(rule, documents)
-    checks = _report_checks(rule, results, documents, selection, vex, revoked)
     types = " or ".join(rule.predicate_types[:_MAX_TYPES_IN_MESSAGE])
     expected = f"{_KINDS[type(rule)].description} of type {types} by {reasons.describe_authorities(policy, rule.of)}"
     undecided_reason = reasons.undecided_reason(findings, (*results, *vex.results), expected, manifest_error)
+    unsettled = _unsettled_scans(rule, results, documents, undecided_reason)
+    checks = _report_checks(rule, results, (*documents, *unsettled), selection, vex, revoked)
     return _Situation(rule, findings, results, documents, selection, vex, checks, expected, undecided_reason)
 
 
@@ -194,6 +195,20 @@ def _apply_openvex(
         # not fetched may take that back. So drop the scans that pass only because of a suppression.
         scans = [scan for scan in scans if not _passes_by_suppression(scan)]
     return scans, _Vex(statements.results, statements.checks, deciding)
+
+
+def _unsettled_scans(
+    rule: CompiledAttestation, results: Sequence[AuthorityResult], evaluated: Sequence[Verified], reason: Reason | None
+) -> list[Verified]:
+    """Return the scans that were left out because evidence is unread, with this `reason` as their problem.
+
+    Another scan may still admit the image. The report must not show them as passing, or a job would remove that scan.
+    """
+    if reason is None or not isinstance(rule, CompiledVulnerabilities):
+        return []
+    settled = {fact.evidence for fact in evaluated}
+    scans = (fact for result in results for fact in result.facts if is_document(rule, fact))
+    return [replace(scan, problem=reason) for scan in scans if scan.evidence not in settled]
 
 
 def _report_checks(
