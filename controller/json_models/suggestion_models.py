@@ -43,12 +43,16 @@ class FoundSigner(Struct, frozen=True, rename="camel"):
 
 
 class UnexpectedSigner(Struct, frozen=True):
-    """A signer of a known publisher's images that the publisher's document `source` does not name."""
+    """A signer of a known publisher's images that the publisher's document `source` does not name.
+
+    `note` is the remark in Sigward's list of publishers, such as that older releases have another signer.
+    """
 
     publisher: str
     source: str
     signer: str
     images: list[str]
+    note: str = ""
 
 
 class UnreadImages(Struct, frozen=True):
@@ -79,6 +83,8 @@ class SuggestedPolicy(Struct, frozen=True, rename="camel"):
     """A policy, with the number of images that it matches, and of those that have the required evidence.
 
     `exactTags` are the Git tags that its identities name exactly. A release with another tag will be refused.
+    `changingRefs` are the other exact values that change with releases: branches with a version, and the commit or tag of a
+    reusable workflow.
     """
 
     name: str
@@ -86,6 +92,22 @@ class SuggestedPolicy(Struct, frozen=True, rename="camel"):
     images: int
     passing: int
     exact_tags: list[str] = []
+    changing_refs: list[str] = []
+
+
+class InstalledPolicy(Struct, frozen=True, rename="camel"):
+    """A ClusterTrustPolicy that requires a signature for `repositories`, or that an earlier `suggest` has written.
+
+    The latter is `printed` unchanged, and its repositories get no new policy. `subjectsWithoutRef` are the workflows that it
+    trusts without a claim about the Git ref that was built. `missingRevokedDigests` are malicious releases of a publisher.
+    """
+
+    name: str
+    mode: str
+    repositories: list[str]
+    printed: bool
+    subjects_without_ref: list[str]
+    missing_revoked_digests: list[str]
 
 
 class OpenRepository(Struct, frozen=True):
@@ -146,3 +168,5 @@ class Suggestion(Struct, frozen=True, rename="camel", tag_field="kind", tag="Sug
     unread: list[UnreadImages]
     left_out: list[LeftOut]
     unsigned_repositories: list[str]  # fully read, without any evidence, and not of a known publisher
+    installed: list[InstalledPolicy] = []
+    next: list[str] = []  # the steps that install the new `policies`

@@ -4,19 +4,21 @@
 lays out its result, a `Suggestion`, as tables. Tables without rows are left out.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from controller.base.model.reference import Reference
 from controller.base.wording import counted, first_few
-from controller.json_models.suggestion_models import Maturity, Share, Suggestion, SurveyedImage
+from controller.json_models.suggestion_models import InstalledPolicy, Maturity, Share, Suggestion, SurveyedImage
 from controller.messages.remedies import UNSIGNED_VENDORS
-from controller.messages.sanitize import short_digests
+from controller.messages.sanitize import clip_words, short_digests
 from controller.output import html, left_out
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
 
 _MAX_LISTED_NAMES: Final = 3
+_MAX_PROBLEM: Final = 160
+"""The characters of an error in a row. JSON has the whole error."""
 _REACHED_WORDS: Final = {"Reached": "yes", "NotReached": "no", "Unknown": "unknown"}
 
 
@@ -24,18 +26,27 @@ def text(document: Suggestion, style: TerminalStyle) -> str:
     """Return the report without the policies. The summary is last, where a terminal shows it."""
     tables = [table.text(style) for table in (*_state_tables(document), *_problem_tables(document)) if table.rows]
     summary = [*left_out.lines(document.left_out), _summary(document)]
-    if document.policies:
-        summary.append("next: review the signers, then run `sigward verify --running --policy FILE`")
-    summary += _steps_for_unsigned(document)
+    summary += _steps(document)
     return "\n\n".join([*tables, "\n".join(map(style.wrap, summary))])
 
 
 def page(document: Suggestion, now: float) -> str:
     """Return the report with the policies. `now` is in POSIX seconds."""
     tables = [table for table in (*_problem_tables(document), *_state_tables(document)) if table.rows]
-    policies = document.yaml if document.policies else ""
-    remarks = [*left_out.lines(document.left_out), *_steps_for_unsigned(document)]
+    policies = document.yaml if document.policies or _unchanged(document) else ""
+    remarks = [*left_out.lines(document.left_out), *_steps(document)]
     return html.tables_page(_summary(document), tables, now, remarks=remarks, policies=policies)
+
+
+def _unchanged(document: Suggestion) -> list[InstalledPolicy]:
+    return [policy for policy in document.installed if policy.printed]
+
+
+def _steps(document: Suggestion) -> list[str]:
+    steps = list(document.next)
+    if steps and _unchanged(document):
+        steps.append("kubectl reports AlreadyExists for the installed policies in the file, and still creates the new ones")
+    return [*steps, *_steps_for_unsigned(document)]
 
 
 def _steps_for_unsigned(document: Suggestion) -> list[str]:
@@ -48,7 +59,8 @@ def _steps_for_unsigned(document: Suggestion) -> list[str]:
 def _summary(document: Suggestion) -> str:
     total = document.total
     policy_count = len(document.policies)
-    unmatched = total.images - sum(policy.images for policy in document.policies)
+    covered = {name for policy in (*document.policies, *document.installed) for name in policy.repositories}
+    unmatched = sum(1 for image in document.images if _repository(image.image) not in covered)
     parts = [
         f"{total.signed} of {total.images} images have a verified signature",
         f"{policy_count} {'policy' if policy_count == 1 else 'policies'} suggested",
@@ -61,8 +73,12 @@ def _summary(document: Suggestion) -> str:
         parts.append(f"{total.unread} not fully read")
     if total.unverified:
         parts.append(f"{total.unverified} with evidence that does not verify (add --key or --trusted-root)")
-    if with_exact_tags := sum(1 for policy in document.policies if policy.exact_tags):
-        parts.append(f"{with_exact_tags} of the policies will refuse the next release")
+    if unchanged := _unchanged(document):
+        parts.append(f"{counted(len(unchanged), 'installed policy', 'installed policies')} printed unchanged")
+    if with_exact_refs := sum(1 for policy in document.policies if policy.exact_tags or policy.changing_refs):
+        parts.append(f"{with_exact_refs} of the policies will refuse the next release")
+    if with_gaps := sum(1 for policy in document.installed if any(_gaps(policy))):
+        parts.append(f"WARNING: {with_gaps} of the installed policies may admit images that are not releases")
     if document.unexpected_signers:
         parts.append("WARNING: images of a known publisher have another signer")
     return "; ".join(parts)
@@ -79,6 +95,11 @@ def _state_tables(document: Suggestion) -> list[Table]:
         (policy.name, f"{policy.passing} of {policy.images}", _first_names(policy.repositories))
         for policy in document.policies
     ]
+    installed = [
+        (policy.name, policy.mode, "unchanged" if policy.printed else "no", _first_names(policy.repositories))
+        for policy in document.installed
+    ]
+    all_apply = "An image must pass all its policies. A repository of a policy that is printed unchanged gets no new one."
     warning = "Everybody who may push an image can sign it. Check that you know each suggested signer."
     return [
         _evidence_table("Registry", document.registries),
@@ -87,6 +108,7 @@ def _state_tables(document: Suggestion) -> list[Table]:
         Table("Next steps for the images that were read", ("Goal", "Images to go", "Step"), steps),
         Table("Signers", ("ID", "Images", "Suggested", "Signer"), signers, warning),
         Table("Suggested policies", ("Name", "Images that pass", "Repositories"), policies, tone="good"),
+        Table("Installed policies", ("Name", "Mode", "Printed", "Repositories"), installed, all_apply),
         *_image_tables(document),
     ]
 
@@ -148,17 +170,35 @@ def _problem_tables(document: Suggestion) -> list[Table]:
         for case in document.unexpected_signers
     ]
     alarm = "The publisher has changed its signer, or these images are not its releases. Compare with the source."
+    notes = dict.fromkeys(f"About {case.publisher}: {case.note}" for case in document.unexpected_signers if case.note)
+    alarm = " ".join([alarm, *notes])
+    gaps = [(policy.name, *gap) for policy in document.installed for gap in _gaps(policy)]
+    edit = "Edit these policies as in \"Update an installed policy\" ('From no policy to Enforce' in the manual)."
     open_choices = [(entry.repository, entry.why, ", ".join(entry.signers)) for entry in document.open_repositories]
     advice = "These repositories get no policy. Name the signers that you trust with --signer ID or --key FILE."
-    exact_tags = [(policy.name, _first_names(policy.exact_tags)) for policy in document.policies if policy.exact_tags]
-    widen = "These policies name exact Git tags. Use a glob for the signer's release tags in subject and claimPatterns."
-    unread = [(short_digests(_first_names(failure.images)), failure.next, failure.problem) for failure in document.unread]
+    refs_by_policy = {policy.name: [*policy.exact_tags, *policy.changing_refs] for policy in document.policies}
+    exact_refs = [(name, _first_names(refs)) for name, refs in refs_by_policy.items() if refs]
+    widen = (
+        "These policies name exact Git tags, branches or commits. For tags, use a glob in subject and claimPatterns. "
+        "Add each new branch or commit before you upgrade."
+    )
+    unread = [
+        (short_digests(first_few(failure.images, 1)), failure.next, clip_words(short_digests(failure.problem), _MAX_PROBLEM))
+        for failure in document.unread
+    ]
     return [
         Table("WARNING: unexpected signers", ("Images", "Signer", "Publisher", "Source"), unexpected, alarm, tone="bad"),
         Table("Your choice is needed", ("Repository", "Why", "Signers"), open_choices, advice, tone="warn"),
-        Table("The next release will be refused", ("Policy", "Tags"), exact_tags, widen, tone="warn"),
+        Table("WARNING: installed policies need an edit", ("Policy", "Missing", "For"), gaps, edit, tone="bad"),
+        Table("The next release will be refused", ("Policy", "Refs"), exact_refs, widen, tone="warn"),
         Table("Not read", ("What", "Next", "Why"), unread, tone="open"),
     ]
+
+
+def _gaps(policy: InstalledPolicy) -> Iterator[tuple[str, str]]:
+    """Yield what an installed policy is missing, and for which workflow or digest."""
+    yield from (("a claim about the Git ref", subject) for subject in policy.subjects_without_ref)
+    yield from (("an entry in revoked.digests", digest) for digest in policy.missing_revoked_digests)
 
 
 def _evidence_table(heading: str, shares: Sequence[Share]) -> Table:

@@ -169,6 +169,7 @@ def test_from_no_policy_to_deny(company: Company) -> None:
     company.upgrade(10)
     everything_restarts(company, hook)
     only_releases_of_the_vendors_are_admitted(company)
+    a_second_team_with_the_same_key(company)
     a_team_cannot_admit_its_own_image(company)
     the_stricter_ways_for_unsigned_vendors(company)
 
@@ -259,6 +260,38 @@ def only_releases_of_the_vendors_are_admitted(company: Company) -> None:
     shop.settles(shop.unsigned("library/postgres", "18"), admitted=True, at_once=True)
     for foreign in (company.release("scaler", "v2.20.0", owner="stranger"), shop.unsigned("scaler/scaler", "v2.21.0")):
         shop.settles(foreign, admitted=False, saying=DENIED, at_once=True)
+
+
+def a_second_team_with_the_same_key(company: Company) -> None:
+    """Two teams go live one after the other under `Deny`, and step 9 is repeated. No installed policy changes."""
+    day, shop = company.day, company.day.shop
+    page = (REPOSITORY / "docs" / GOING_LIVE).read_text(encoding="utf-8")
+    steps = page.split("\n## Add a team or vendor later\n")[1].partition("\n#")[0]
+    (day.folder / "cosign.pub").write_text(RELEASE.public_pem, encoding="utf-8")
+    for team in ("cart", "pay"):
+        image = shop.signed(f"acme/{team}")
+        shop.settles(image, admitted=False, saying=UNCOVERED)
+        (day.folder / team).mkdir()
+        manifest = workload_object("Deployment", "shop", pod_spec(named(image)), team)
+        (day.folder / team / "deployment.yaml").write_text(yaml.safe_dump(manifest), encoding="utf-8")
+        day.follow(steps.replace("pay", team))
+        shop.settles(image, admitted=True)
+        day.deploy(team, image)
+
+    def installed() -> dict[str, Any]:
+        return {each["metadata"]["name"]: each["spec"] for each in shop.cluster.get("clustertrustpolicies")["items"]}
+
+    before = installed()
+    suggest, preview, enforce = re.findall(r"(?s)```sh\n(.*?)```", ADOPTION)[0].splitlines()
+    with day.as_reader():
+        assert "0 policies suggested" in day.run(suggest).stderr
+        assert "would replace" not in day.must(preview)
+        assert "AlreadyExists" in day.run(enforce).stderr
+    assert installed() == before
+    for team in ("cart", "pay"):
+        shop.settles(shop.unsigned(f"acme/{team}", "2"), admitted=False, saying="no signature", at_once=True)
+        shop.settles(shop.signed(f"acme/{team}", tag="3"), admitted=True, at_once=True)
+        shop.kubectl("delete", "deployment", team, "--cascade=foreground")
 
 
 def a_team_cannot_admit_its_own_image(company: Company) -> None:

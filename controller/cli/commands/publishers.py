@@ -11,7 +11,7 @@ from controller.cli.inputs import options
 from controller.cli.inputs.argument_parser import did_you_mean
 from controller.cli.messages import style
 from controller.inspection.inputs.settings_file import load
-from controller.messages import unmatched_warning
+from controller.messages import install_steps, unmatched_warning
 from controller.output import exit_codes
 from controller.output.notes import note
 from controller.output.tables import Table
@@ -75,6 +75,9 @@ def run(arguments: argparse.Namespace) -> int:
     if warning and unmatched_setting is Unmatched.DENY:
         # Repeat the warning on standard error: nobody sees the comment if standard output goes straight to kubectl.
         note(warning)
+    note("next: see whether the images that you run pass: sigward verify --running --policy FILE")
+    for step in [install_steps.CREATE] if mode is Mode.ENFORCE else install_steps.for_unenforced_policies(unmatched_setting):
+        note(step)
     return exit_codes.PASS
 
 

@@ -13,8 +13,10 @@ from controller.cli.messages import print_result, style
 from controller.gate.decision.report import Verdict
 from controller.inspection.evaluation import session
 from controller.inspection.inputs import flag_policy
+from controller.messages import install_steps
 from controller.messages.enforcement import count_refused
 from controller.output import exit_codes, junit, many_images
+from controller.output.notes import note
 from controller.output.text import summary
 from controller.output.tree import write
 from controller.policy.api.files import Document
@@ -193,7 +195,8 @@ def _print_policy(arguments: argparse.Namespace) -> int:
     if policy is None:
         raise Invalid(Code.INVALID_POLICY, "works with --key and not with --policy", field="--print-policy")
     images = session.repositories_of(arguments.image)
-    documents = policy.documents(images, flag_policy.policy_name(images))
+    documents = policy.with_roots_named_by_content().documents(images, flag_policy.policy_name(images))
     session.compile_all([Document(document, "command line") for document in documents], limits)  # print only a valid policy
     print(yaml_output.as_yaml(*documents), end="")
+    note(install_steps.CREATE)
     return exit_codes.PASS

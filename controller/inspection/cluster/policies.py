@@ -6,11 +6,12 @@ for the signer with that key is then unknown, neither pass nor fail.
 """
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
 from msgspec import Struct
+from pydantic import ValidationError
 
 from controller.base.errors import API_SERVER, Clue, Code, Invalid, Reason, Undecided
 from controller.base.settings import Limits
@@ -27,7 +28,8 @@ from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
 from controller.kube.responses import FORBIDDEN, ApiResponse, status_error, unexpected_response
 from controller.messages.remedies import cluster_remedy
-from controller.policy.api.files import ADVISORY_FEED, SECRET, Document
+from controller.policy.api.files import ADVISORY_FEED, SECRET, TRUST_ROOT, Document
+from controller.policy.api.resources import TrustPolicyResource
 from controller.policy.compile.feeds import feed_documents
 from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
 
@@ -215,7 +217,48 @@ async def read_settings(client: ClusterClient, limits: Limits) -> str:
     return str(data.get(_SETTINGS_KEY) or "") if isinstance(data, dict) else ""
 
 
-async def list_documents(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
+async def read_installed(client: ClusterClient, limits: Limits) -> list[Document]:
+    """Return the ClusterTrustPolicies and TrustRoots with their labels and annotations; none without Sigward.
+
+    Raises:
+        Undecided: They could not be read.
+    """
+    documents: list[Document] = []
+    for resource in (resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS):
+        with suppress(Invalid):
+            documents += await list_documents(client, resource, _ALL_NAMESPACES, limits, resources.without_managed_fields)
+    return documents
+
+
+async def replaced_objects(client: ClusterClient, given: Sequence[Document], limits: Limits) -> list[Document]:
+    """Return the installed policies and TrustRoots that applying `given` would change, as far as the user may list them."""
+    by_name = {(document.kind, document.namespace, document.name): document for document in given}
+    replaced = []
+    for resource in (resources.CLUSTER_TRUST_POLICIES, resources.TRUST_POLICIES, resources.TRUST_ROOTS):
+        for namespace in sorted({document.namespace for document in given if document.kind == resource.kind}):
+            with suppress(Invalid, Undecided):
+                for installed in await list_documents(client, resource, namespace, limits):
+                    new = by_name.get((installed.kind, installed.namespace, installed.name))
+                    if new and _effective_spec(new) != _effective_spec(installed):
+                        replaced.append(installed)
+    return replaced
+
+
+def _effective_spec(document: Document) -> object:
+    """Return the `spec` with its defaults, which the API server adds to a stored policy."""
+    if document.kind != TRUST_ROOT:
+        with suppress(ValidationError):
+            return TrustPolicyResource.model_validate(document.value).spec
+    return document.value.get("spec")
+
+
+async def list_documents(
+    client: ClusterClient,
+    resource: ApiResource,
+    namespace: str,
+    limits: Limits,
+    kept_fields: Callable[[ApiResource, Mapping[str, Any]], Mapping[str, Any]] = resources.kept_fields,
+) -> list[Document]:
     """Return all objects of a resource, page by page.
 
     Raises:
@@ -236,7 +279,7 @@ async def list_documents(client: ClusterClient, resource: ApiResource, namespace
 
     items = read_items(client, resource.path(namespace), {}, limits, longest=limits.cluster_page_bytes, parse=parse)
     try:
-        return [Document(resources.kept_fields(resource, item)) async for item in items]
+        return [Document(kept_fields(resource, item)) async for item in items]
     except Undecided as error:
         if not await is_not_installed(client, resource, error.reason):
             raise

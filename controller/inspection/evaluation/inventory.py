@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, SigwardError
+from controller.base.errors import Code, Invalid, Reason, SigwardError, Undecided
 from controller.base.settings import Limits, Settings, Unmatched
 from controller.base.structs import replace
 from controller.inspection.cluster import connection as live_cluster
@@ -107,6 +107,7 @@ class Inventory(Struct, frozen=True):
         is_preview: Whether flags replace settings of the cluster that decide verdicts.
         are_settings_forbidden: Whether the user may not read the settings of the installation.
         documents: The objects behind `policies`, if these are the policies of the cluster.
+        installed: Only for `SUGGEST` with a cluster: its ClusterTrustPolicies and TrustRoots, or why they are unknown.
     """
 
     workloads: Workloads
@@ -120,6 +121,7 @@ class Inventory(Struct, frozen=True):
     is_preview: bool = False
     are_settings_forbidden: bool = False
     documents: Sequence[Document] = ()
+    installed: Sequence[Document] | Reason | None = None
 
 
 def read_inventory(sources: Sources, purpose: Purpose, *, needs_policies: bool = True) -> Inventory:
@@ -184,7 +186,17 @@ async def _read_with_cluster(sources: Sources, purpose: Purpose, *, needs_polici
             is_preview=cluster.is_preview,
             are_settings_forbidden=cluster.are_settings_forbidden,
             documents=cluster.documents,
+            installed=await _read_installed(cluster) if purpose is Purpose.SUGGEST else None,
         )
+
+
+async def _read_installed(cluster: LiveCluster) -> Sequence[Document] | Reason:
+    from controller.inspection.cluster.policies import read_installed  # noqa: PLC0415 - an extra
+
+    try:
+        return await read_installed(cluster.client, cluster.settings.limits)
+    except Undecided as error:
+        return error.reason
 
 
 async def _excluded_namespaces(cluster: LiveCluster, purpose: Purpose) -> Sequence[str]:
@@ -281,13 +293,15 @@ async def _compile_for_cluster(
     Raises:
         Invalid: A file or a policy in it cannot be used.
     """
-    from controller.inspection.cluster.policies import with_cluster_objects  # noqa: PLC0415 - an extra
+    from controller.inspection.cluster.policies import replaced_objects, with_cluster_objects  # noqa: PLC0415 - an extra
 
     limits = cluster.settings.limits
     # An exception in a file has no creation time yet. Treat it as if it were created at this moment.
     given = list(with_creation_time(read_policies(paths, limits), datetime.now(UTC)))
     combined = await with_cluster_objects(cluster.client, given, limits)
     cluster.left_out.extend(combined.left_out)
+    if replaced := await replaced_objects(cluster.client, given, limits):
+        cluster.left_out.append(left_out.replaced_policies(replaced))
     # Policy files may contain Namespaces as examples for tests. Replace them with the cluster's, whose labels decide.
     documents = [document for document in combined.documents if document.kind != "Namespace"]
     documents += workloads.namespaces

@@ -5,6 +5,7 @@ signer) named "cosign" and a requirement named "signed", and is evaluated like a
 """
 
 import base64
+import hashlib
 import json
 import re
 import textwrap
@@ -18,6 +19,7 @@ from controller.base.errors import Code, Invalid
 from controller.base.model.kms import KMS_PREFIXES, KmsKeyName
 from controller.base.parsing import text_files
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.inspection.inputs.files import read_file, read_root_documents, read_root_json
 from controller.policy.api.field_types import API_VERSION, TransparencyLog
 from controller.policy.api.files import TRUST_ROOT
@@ -118,6 +120,13 @@ class FlagPolicy(Struct, frozen=True):
             policies.append({"apiVersion": API_VERSION, "kind": "ClusterTrustPolicy", "metadata": metadata, "spec": spec})
         return (*self._trust_roots(), *policies)
 
+    def with_roots_named_by_content(self) -> "FlagPolicy":
+        """Return the policy with the names that its TrustRoots need in a cluster."""
+        if not self.identity:
+            return self
+        root, *further = map(named_by_content, (self.identity.root, *self.identity.further_roots))
+        return replace(self, identity=replace(self.identity, root=root, further_roots=tuple(dict.fromkeys(further))))
+
     def _check_threshold(self) -> None:
         distinct_keys = {parse(key.pem.encode()).spki_sha256 for key in self.keys} | {key.uri for key in self.kms_keys}
         signers = len(distinct_keys) if distinct_keys else 1  # without keys, the identity is the only signer
@@ -184,10 +193,31 @@ def _numbered(name: str, number: int) -> str:
     return name if number == 1 else f"{name}-{number}"
 
 
-def policy_name(images: Sequence[str]) -> str:
-    """Return a name made of the images, so that policies for different images get different names."""
+def readable_name(images: Sequence[str]) -> str:
+    """Return a valid name of an object that is made of the images. Different images may give the same name."""
     names = (_INVALID_IN_NAME.sub("-", image.lower()).strip("-") for image in sorted(set(images)))
     return "-and-".join(names)[:_POLICY_NAME_LENGTH].strip("-") or NAME
+
+
+def policy_name(images: Sequence[str]) -> str:
+    """Return a name made of the images, so that policies for different images get different names.
+
+    A hash follows if the name was cut, or if a path has another separator than `/`: `a/b-c` and `a-b/c` both give `a-b-c`.
+    """
+    name = readable_name(images)
+    segments = [segment for image in images for segment in image.split("/")[1:]]
+    if len(name) < _POLICY_NAME_LENGTH - 1 and all(segment.isalnum() and segment != "and" for segment in segments):
+        return name
+    return f"{name}-{_short_hash(repr(sorted(set(images))))}"
+
+
+def named_by_content(root: Root) -> Root:
+    """Name a root from a file after its content, so that installing it never replaces a different root."""
+    return replace(root, name=f"sigstore-{_short_hash(root.text)}") if root.text else root
+
+
+def _short_hash(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:10]
 
 
 def read_key_flags(values: Sequence[str]) -> tuple[tuple[FlagKey, ...], tuple[KmsKeyName, ...]]:

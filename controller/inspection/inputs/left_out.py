@@ -18,6 +18,7 @@ from controller.output.left_out import ASK_PLATFORM_TEAM
 
 if TYPE_CHECKING:
     from controller.inspection.inputs.manifests import Manifests, SkippedObject
+    from controller.policy.api.files import Document
     from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 
 NO_WEBHOOK: Final = "no webhook enforces the policies, so every image can start"
@@ -87,6 +88,22 @@ def unreadable(what: LeftOutKind, part: str, reason: Reason) -> LeftOut:
 def forbidden(what: LeftOutKind, message: str) -> LeftOut:
     """Describe what the user's role does not include. This is normal for developers, so the error is not quoted."""
     return entry(what, f"{message} (your role does not include it)", ASK_PLATFORM_TEAM)
+
+
+def replaced_policies(installed: "Sequence[Document]") -> LeftOut:
+    """Describe the installed policies and TrustRoots that have the names of different ones in the files."""
+    names = ", ".join(f"{each.kind} {f'{each.namespace}/' if each.namespace else ''}{each.name}" for each in installed)
+    advice = (
+        "compare them with `kubectl diff -f FILE`: they would lose their mode, their edits, and images that only they match"
+    )
+    return entry("Policies", f"applying the files would replace these installed objects: {names}", advice)
+
+
+def unread_installed_policies(reason: Reason | None) -> LeftOut:
+    """Describe the policies that `suggest` could not compare with. Without a `reason`, it has read no cluster."""
+    why = "were not read, because the images come from files" if reason is None else f"could not be read ({reason.message})"
+    advice = "check that no earlier suggestion covers these repositories, because an image must pass all its policies"
+    return entry("Policies", f"the installed policies {why}", advice)
 
 
 def has_forbidden(omissions: Iterable[LeftOut], what: LeftOutKind) -> bool:

@@ -34,7 +34,7 @@ def undocumented_facts(image: ObservedImage) -> list[Fact]:
 
 def unexpected_signers(images: Sequence[ObservedImage]) -> list[UnexpectedSigner]:
     """Return the signers of known images that the publisher does not document."""
-    images_by_signer: dict[tuple[str, str, str], set[str]] = defaultdict(set)
+    images_by_signer: dict[tuple[str, str, str, str], set[str]] = defaultdict(set)
     for image in images:
         if image.publisher is None:
             continue
@@ -43,10 +43,12 @@ def unexpected_signers(images: Sequence[ObservedImage]) -> list[UnexpectedSigner
         if image.unverified and not any(fact.is_documented for fact in image.facts):
             signers.add(_UNKNOWN_SIGNER)
         for signer in signers:
-            images_by_signer[image.publisher.name, image.publisher.source, signer].add(str(image.reference))
+            images_by_signer[image.publisher.name, image.publisher.source, signer, image.publisher.note].add(
+                str(image.reference)
+            )
     return [
-        UnexpectedSigner(publisher_name, documentation_url, signer, sorted(image_names))
-        for (publisher_name, documentation_url, signer), image_names in sorted(images_by_signer.items())
+        UnexpectedSigner(publisher_name, documentation_url, signer, sorted(image_names), note)
+        for (publisher_name, documentation_url, signer, note), image_names in sorted(images_by_signer.items())
     ]
 
 

@@ -18,6 +18,9 @@ _TAGS: Final = "refs/tags/"
 _VERSION_WITH_V: Final = re.compile(r"refs/tags/v[0-9][^/@]*")
 _VERSION_WITHOUT_V: Final = re.compile(r"refs/tags/[0-9]+\.[0-9][^/@]*")
 """Also written into policies, because a glob cannot require a digit."""
+_NUMBER_IN_REF: Final = re.compile(r"refs/[^/]+/.*(?:[0-9]\.[0-9x]|[-_/]v?[0-9]+(?![A-Za-z0-9]))")
+"""Matches `release-1.4` and `stable/v2`, but not `k8s`, or a major version such as `v2`, which moves with its releases."""
+_COMMIT_IN_SUBJECT: Final = re.compile(r"@([0-9a-f]{40}|[0-9a-f]{64})$")
 
 
 class _Pattern(Struct, frozen=True, order=True):
@@ -51,6 +54,23 @@ def exact_tags(facts: Iterable[Fact]) -> list[str]:
         if built_ref.startswith(_TAGS) and any(pattern.kind == "exact" for pattern in patterns):
             tags.add(built_ref)
     return sorted(tags)
+
+
+def changing_refs(facts: Iterable[Fact]) -> list[str]:
+    """Return what else the identities of these facts name exactly, although it changes with releases.
+
+    These are branches with a version, and the commit or tag at which a reusable workflow is called. They are never widened,
+    because nothing shows which other branches and commits are releases.
+    """
+    facts = list(facts)
+    refs = set()
+    for fact in facts:
+        exact = [pattern.text for _, pattern in _ref_patterns(fact) if pattern.kind == "exact"]
+        if _subject_pattern(fact).kind == "exact":
+            exact.append(_workflow_ref(fact))
+            refs.update(_COMMIT_IN_SUBJECT.findall(fact.subject))
+        refs.update(ref for ref in exact if _NUMBER_IN_REF.match(ref))
+    return sorted(refs.difference(exact_tags(facts)))
 
 
 def _workflow_ref(fact: Fact) -> str:

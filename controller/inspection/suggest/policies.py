@@ -7,18 +7,19 @@ all images and attested their CycloneDX SBOMs, the policy has one authority and 
 A `Fact` is a verified signature or attestation. Policies are built as plain dictionaries, and printed as YAML.
 """
 
-import hashlib
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from controller.base.model.document_places import StoredAs
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.base.wording import counted
+from controller.base.wording import counted, first_few
 from controller.inspection.evaluation import session
-from controller.inspection.inputs.flag_policy import SIGNED, policy_name
+from controller.inspection.inputs.flag_policy import SIGNED
 from controller.inspection.suggest.documented import publisher_names_by_signer
-from controller.inspection.suggest.identities import exact_tags, identities_of
+from controller.inspection.suggest.identities import changing_refs, exact_tags, identities_of
+from controller.inspection.suggest.installed import Installed
+from controller.inspection.suggest.names import policy_name_of
 from controller.inspection.suggest.signers import SIGNATURE, CandidateSigner, Fact
 from controller.inspection.suggest.sources import ImageSource
 from controller.output.yaml import as_comment, as_yaml
@@ -27,26 +28,14 @@ from controller.policy.api.files import TRUST_ROOT, Document
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX
 
 _SHORT_NAMES: Final = {uri: name for name, uri in ALIASES.items()}
+_UNCHANGED: Final = "This is installed already, and is printed unchanged."
 _MAX_IDENTITIES: Final = 32
 """The maximum length of `keyless.identities`."""
 
 
-def policy_name_of(source: ImageSource) -> str:
-    """Return the name of a source's policy. It stays the same when images are added.
-
-    The name begins with the source's `folder`: `ghcr.io/acme` for the repository `ghcr.io/acme/app`. A hash follows, because
-    several sources can share a directory.
-    """
-    parts = (
-        source.folder,
-        [signer.id for signer in source.signers],
-        source.required,
-        source.first_repository_position,  # differs between the parts of a group that was too large for one policy
-        *source.signature_repositories,
-    )
-    readable_prefix = policy_name([source.folder])[-50:].strip("-")
-    unique_suffix = hashlib.sha256(repr(parts).encode()).hexdigest()[:10]
-    return f"{readable_prefix}-{unique_suffix}"
+def name_of(source: ImageSource, installed: Installed) -> str:
+    """Return the name of a source's policy. An installed policy that was edited may have the usual name."""
+    return policy_name_of(source, taken={name for _, name in installed.names})
 
 
 def check_compiles(source: ImageSource, limits: Limits) -> None:
@@ -56,7 +45,10 @@ def check_compiles(source: ImageSource, limits: Limits) -> None:
         Invalid: The webhook would reject it, for example because a signer's name is too long.
     """
     session.compile_all(
-        [Document(resource, "its policy") for resource in (*_trust_root_resources([source]), _policy_resource(source))],
+        [
+            Document(resource, "its policy")
+            for resource in (*_trust_root_resources([source]), _policy_resource(source, policy_name_of(source)))
+        ],
         limits,
     )
 
@@ -92,11 +84,27 @@ def trial_policy(
     ]
 
 
-def as_file(sources: Sequence[ImageSource], warnings: Iterable[str], confirmed_ids: Collection[str]) -> str:
-    """Return the warnings as comments, the TrustRoots that the policies need, and the policies with their comments."""
-    parts = [as_yaml(root) for root in _trust_root_resources(sources)]
-    parts += [as_comment(_policy_comments(source, confirmed_ids)) + as_yaml(_policy_resource(source)) for source in sources]
+def as_file(
+    sources: Sequence[ImageSource], installed: Installed, warnings: Iterable[str], confirmed_ids: Collection[str]
+) -> str:
+    """Return the warnings as comments, the earlier suggestions, and the new TrustRoots and policies with their comments.
+
+    An installed TrustRoot is not printed as a new one, because `kubectl create` would fail for it.
+    """
+    parts = [as_comment([_UNCHANGED]) + as_yaml(resource) for resource in installed.printed]
+    new_roots = (
+        root for root in _trust_root_resources(sources) if (TRUST_ROOT, root["metadata"]["name"]) not in installed.names
+    )
+    parts += map(as_yaml, new_roots)
+    for source in sources:
+        policy = _policy_resource(source, name_of(source, installed))
+        parts.append(as_comment(_policy_comments(source, confirmed_ids)) + as_yaml(policy))
     return as_comment(warnings) + "---\n".join(parts)
+
+
+def changing_refs_of(source: ImageSource) -> list[str]:
+    """Return the branches and commits that the source's policy names exactly, so that it refuses a later release."""
+    return changing_refs(_identity_facts(source))
 
 
 def exact_tags_of(source: ImageSource) -> list[str]:
@@ -118,6 +126,8 @@ def _policy_comments(source: ImageSource, confirmed_ids: Collection[str]) -> Ite
         yield "The publisher has declared the revoked digests malicious. They are denied even in Audit mode."
     if exact_tags_of(source):
         yield "An identity names a single Git tag. Widen it, or the next release will be refused."
+    if refs := changing_refs_of(source):
+        yield f"An identity names {first_few(refs)}. Add the next branch, commit or tag, or its releases will be refused."
 
 
 def _trust_root_resources(sources: Sequence[ImageSource]) -> list[dict[str, Any]]:
@@ -131,7 +141,7 @@ def _resource(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
     return {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def _policy_resource(source: ImageSource) -> dict[str, Any]:
+def _policy_resource(source: ImageSource, policy_name: str) -> dict[str, Any]:
     """Return the ClusterTrustPolicy of a source. If it has several authorities, their names get a number."""
     unnamed_authorities = [(signer, authority) for signer in source.signers for authority in _authorities(signer, source)]
     authorities = []
@@ -155,7 +165,7 @@ def _policy_resource(source: ImageSource) -> dict[str, Any]:
     spec |= {"authorities": authorities, "require": require}
     if source.revoked_digests:  # the identity also accepts the signatures of these releases
         spec["revoked"] = {"digests": source.revoked_digests}
-    return _resource("ClusterTrustPolicy", policy_name_of(source), spec)
+    return _resource("ClusterTrustPolicy", policy_name, spec)
 
 
 def _requirement(evidence_type: str, authority_names: list[str], source: ImageSource) -> dict[str, Any]:

@@ -14,15 +14,17 @@ from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits, Unmatched
 from controller.inspection.suggest import documented, maturity, policies
 from controller.inspection.suggest.enforcement import ClusterEnforcement
+from controller.inspection.suggest.installed import Installed
 from controller.inspection.suggest.signers import SIGNATURE
 from controller.inspection.suggest.sources import ImageSource, find_sources
 from controller.inspection.suggest.survey import PROVENANCE, SBOM, ObservedImage
 from controller.json_models import suggestion_models as models
 from controller.json_models.output_models import LeftOut
-from controller.messages import unmatched_warning
+from controller.messages import install_steps, unmatched_warning
 from controller.output import exit_codes, left_out
 from controller.policy.api.predicate_types import VULN
 
+_PREVIEW: Final = "next: review the signers, then run `sigward verify --running --policy FILE`"
 _NAME_SIGNER: Final = "add --key or --trusted-root for the unverified images"
 # The advice for an image that could not be read, by the code of the error.
 _ADVICE_BY_CODE: Final = {
@@ -40,11 +42,13 @@ class SurveyContext(Struct, frozen=True):
         left_out: Everything that was not read.
         unmatched: The setting `unmatchedImages`; None without settings.
         enforcement: The signatures that the cluster enforces; None if its policies were not read.
+        installed: The policies that the cluster already has.
     """
 
     left_out: Sequence[LeftOut]
     unmatched: Unmatched | None
     enforcement: ClusterEnforcement | None
+    installed: Installed
 
 
 def suggestion(
@@ -53,7 +57,7 @@ def suggestion(
     """Return the policies and the report. `confirmed_ids` are the IDs of signers that the user trusts."""
     # A source is a group of repositories that share a policy. An "open" repository gets no policy: the user must first
     # choose its signers, or its policy does not compile.
-    candidates, open_repositories = find_sources(images, confirmed_ids)
+    candidates, open_repositories = find_sources(context.installed.uncovered(images), confirmed_ids)
     sources: list[ImageSource] = []
     for source in candidates:
         try:
@@ -78,11 +82,12 @@ def suggestion(
         exit_code = exit_codes.REFUSED
     suggested_policies = [
         models.SuggestedPolicy(
-            name=policies.policy_name_of(source),
+            name=policies.name_of(source, context.installed),
             repositories=source.repositories,
             images=len(source.images),
             passing=source.covered_count,
             exact_tags=policies.exact_tags_of(source),
+            changing_refs=policies.changing_refs_of(source),
         )
         for source in sources
     ]
@@ -99,7 +104,7 @@ def suggestion(
         level=_last_complete_level(levels),
         levels=levels,
         gaps=gaps,
-        yaml=policies.as_file(sources, warnings, confirmed_ids),
+        yaml=policies.as_file(sources, context.installed, warnings, confirmed_ids),
         maturity=maturity.assess(images, context.enforcement, is_complete=has_all_workloads),
         # `levels` counts an unread image as lacking everything. `steps` is the same list without the unread images.
         steps=_levels(fully_read) if fully_read else [],
@@ -107,6 +112,8 @@ def suggestion(
         unread=_group_unread_images(images),
         left_out=list(context.left_out),
         unsigned_repositories=_unsigned_repositories(images),
+        installed=list(context.installed.policies),
+        next=[_PREVIEW, *install_steps.for_unenforced_policies(context.unmatched)] if sources else [],
     )
 
 
@@ -129,6 +136,7 @@ def _warnings(
     for signer in unexpected:
         image = signer.images[0]
         yield f"WARNING: {image} has a signer that the publisher {signer.publisher} does not document: {signer.signer}"
+        yield signer.note
     for repository in open_repositories:
         yield f"No policy for {repository.repository}: {repository.why}."
 

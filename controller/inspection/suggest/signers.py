@@ -38,7 +38,7 @@ from controller.verify.roots import TrustedRoot
 SIGNATURE: Final = ""
 """Stands for a signature of the image among predicate types, which are never empty."""
 _REPOSITORY_CLAIMS: Final = ("sourceRepositoryURI", "githubWorkflowRepository")
-_REF_CLAIMS: Final = ("sourceRepositoryRef", "githubWorkflowRef")
+REF_CLAIMS: Final = ("sourceRepositoryRef", "githubWorkflowRef")
 """The claims for the repository and the Git ref of a CI run: first the current name, then that in older certificates.
 
 See https://github.com/sigstore/fulcio/blob/main/docs/oid-info.md.
@@ -101,6 +101,7 @@ class Fact(Struct, frozen=True):
         is_documented: Whether the list of publishers names this signer, with this subject, for the image.
         documented_identity: The identity in that list, if the signer is documented and keyless.
         stored_as: The value of `storedAs` that a policy needs to accept the document.
+        revoked_digests: The malicious releases of the publishers whose signer this is, whatever the image's name is.
     """
 
     signer: CandidateSigner
@@ -110,6 +111,7 @@ class Fact(Struct, frozen=True):
     is_documented: bool = False
     documented_identity: DocumentedIdentity | None = None
     stored_as: StoredAs = StoredAs.ATTESTATION
+    revoked_digests: frozenset[str] = frozenset()
 
     def has_type(self, evidence_type: str) -> bool:
         """Whether it has this type, as a policy compares types."""
@@ -214,7 +216,7 @@ class SignerFinder:
         claimed = identity.read(certificate)
         subject = claimed.name.value
         repository_claim = _first_claim(certificate.claims, _REPOSITORY_CLAIMS)
-        ref_claim = _first_claim(certificate.claims, _REF_CLAIMS)
+        ref_claim = _first_claim(certificate.claims, REF_CLAIMS)
         exact_identity = identity.TrustedIdentity(
             identity.IdentityPattern("exact", claimed.issuer),
             identity.IdentityPattern("exact", subject),
@@ -257,6 +259,18 @@ def _with_documented_identity(fact: Fact, publisher: Publisher | None) -> Fact:
         if documented.matches(signer.issuer, fact.subject, dict(signer.repository + fact.ref)):
             return replace(fact, is_documented=True, documented_identity=documented)
     return fact
+
+
+def with_revoked_digests(fact: Fact, publishers: Sequence[Publisher]) -> Fact:
+    """Add the revoked digests of the signer's publishers. The signer has also signed these, and a copy has any name."""
+
+    def is_signer_of(publisher: Publisher) -> bool:
+        if key := fact.signer.key:
+            return any(parse_key(pem.encode(), Path(publisher.name)).pem == key.pem for pem in publisher.keys)
+        return _with_documented_identity(replace(fact, is_documented=False), publisher).is_documented
+
+    revoking = (publisher for publisher in publishers if publisher.revoked_digests and is_signer_of(publisher))
+    return replace(fact, revoked_digests=frozenset(digest for each in revoking for digest in each.revoked_digests))
 
 
 def _first_claim(claims: Mapping[str, str], names: Sequence[str]) -> Claims:

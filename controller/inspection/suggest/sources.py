@@ -39,8 +39,6 @@ class ImageSource(Struct, frozen=True):
         required: `SIGNATURE` and predicate types.
         signature_repositories: Additional repositories in which their publisher stores signatures.
         images: All images of the repositories, with the facts of the chosen signers only.
-        first_repository_position: 0, 256, 512 and so on, if a group has too many repositories for a policy and is split into
-            several sources. It makes the names of their policies differ.
     """
 
     folder: str
@@ -48,7 +46,6 @@ class ImageSource(Struct, frozen=True):
     required: tuple[str, ...]
     signature_repositories: tuple[str, ...] = ()
     images: tuple[ObservedImage, ...] = ()
-    first_repository_position: int = 0
 
     @property
     def repositories(self) -> list[str]:
@@ -58,7 +55,7 @@ class ImageSource(Struct, frozen=True):
     @property
     def revoked_digests(self) -> list[str]:
         """The releases that the publishers of the images have declared malicious."""
-        return sorted({digest for image in self.images if image.publisher for digest in image.publisher.revoked_digests})
+        return sorted({digest for image in self.images for digest in image.revoked_digests})
 
     @property
     def covered_count(self) -> int:
@@ -108,7 +105,7 @@ def _split_into_sources(groups: dict[ImageSource, list[list[ObservedImage]]]) ->
     for source, images_by_repository in groups.items():
         for start in range(0, len(images_by_repository), _MAX_IMAGE_PATTERNS):
             part_images = tuple(chain.from_iterable(images_by_repository[start : start + _MAX_IMAGE_PATTERNS]))
-            sources.append(replace(source, images=part_images, first_repository_position=start))
+            sources.append(replace(source, images=part_images))
     return sources
 
 

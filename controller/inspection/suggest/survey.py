@@ -25,7 +25,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.inspection.evaluation.session import Session
 from controller.inspection.evaluation.workloads import OwnedWorkload
-from controller.inspection.suggest.signers import SIGNATURE, Fact, SignerFinder, keys_in_force
+from controller.inspection.suggest.signers import SIGNATURE, Fact, SignerFinder, keys_in_force, with_revoked_digests
 from controller.output.notes import note
 from controller.output.progress import map_parallel
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX
@@ -69,6 +69,12 @@ class ObservedImage(Struct, frozen=True):
     publisher: Publisher | None = None
     is_index: bool = False
 
+    @property
+    def revoked_digests(self) -> set[str]:
+        """The releases that its publisher, or the publisher of a signer, has declared malicious."""
+        of_name = self.publisher.revoked_digests if self.publisher else ()
+        return {*of_name, *(digest for fact in self.facts for digest in fact.revoked_digests)}
+
     def has(self, *types: str) -> bool:
         """Whether a fact has any of the types."""
         return any(fact.has_type(wanted_type) for fact in self.facts for wanted_type in types)
@@ -103,10 +109,15 @@ class Survey:
                     workloads_by_image[Reference.parse(name)].append(workload)
                 except Invalid as error:
                     note(f"{workload.title}: skipped an image: {error.reason}")
-        # Merge the tags of a repository that have the same digest.
+        # Merge the tags of a repository that have the same digest. A running image is named twice, with and without its
+        # digest. If the tag cannot be resolved, it is assumed to be that of the running image.
+        running_digests = {replace(name, digest=None): name.digest for name in workloads_by_image if name.digest}
         distinct_images: dict[object, ObservedImage] = {}
         for image in await map_parallel(self._observe, sorted(workloads_by_image, key=str), parallel, "images"):
-            key = (image.reference.repository, image.digest or image.reference)
+            name = image.reference
+            assumed_digest = name.digest or running_digests.get(name) if image.undecided else None
+            # An unread image is never merged with one that was read, because that would hide one of the two results.
+            key = (name.repository, image.digest is None, image.digest or assumed_digest or name)
             first_image = distinct_images.get(key, image)
             distinct_images[key] = replace(
                 first_image,
@@ -290,7 +301,7 @@ class Survey:
                 for parsed_evidence in formats.read(attachment, self._settings.limits):
                     evidence = formats.with_image_manifest(parsed_evidence, manifest.raw, manifest.media_type)
                     new_facts = self._finder.facts(evidence, manifest.digest, time.time(), publisher, keys)
-                    facts.update(new_facts)
+                    facts.update(with_revoked_digests(fact, self._publishers) for fact in new_facts)
                     if not new_facts:
                         unverified_count += 1
             except Refused:

@@ -39,7 +39,7 @@ async def test_policies_are_in_mode_audit_with_source_and_unsigned_images() -> N
 @pytest.mark.parametrize(
     ("setting", "mode", "in_policies", "on_stderr"),
     [
-        (None, "Audit", True, False),
+        (None, "Audit", True, True),
         ("Deny", "Audit", True, True),
         ("Deny", "warn", True, True),
         ("Deny", "Enforce", False, False),

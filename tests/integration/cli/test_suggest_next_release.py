@@ -41,7 +41,7 @@ def list_locally(world: SuggestScene, monkeypatch: pytest.MonkeyPatch, publisher
     """Make the entry cover two repositories on the local registry, under the private Sigstore instance."""
     (given,) = flag_policy.read_roots(world.write("root.json", json.dumps(PRIVATE.document())), Limits())
     images = (f"{world.registry.host}/shop/web", f"{world.registry.host}/shop/unused")
-    root = command._name_by_content(given).name
+    root = flag_policy.named_by_content(given).name
     local = replace(publisher, images=images, trust_root=root, signature_repositories=(), **changes)
     monkeypatch.setattr(command, "read_publishers", lambda: {local.name: local})
 
@@ -157,6 +157,25 @@ async def test_every_report_warns_of_an_exact_tag(world: SuggestScene, at: str) 
     assert await world.admits(ran, world.image(run(OWN, "refs/tags/release-8", at=at))) == [False]
 
 
+@pytest.mark.parametrize(
+    ("built", "at", "changing"),
+    [
+        ("refs/heads/release-{}.4", "", "refs/heads/release-{}.4"),
+        ("refs/tags/v1.0", "{}" * 40, "{}" * 40),
+        pytest.param("refs/tags/v1.0", "refs/heads/release/{}", "refs/heads/release/{}", marks=pytest.mark.slow),
+        pytest.param("refs/tags/v1.0", "refs/tags/build/v{}.0", "refs/tags/build/v{}.0", marks=pytest.mark.slow),
+    ],
+)
+async def test_a_changing_ref_is_announced_and_not_widened(world: SuggestScene, built: str, at: str, changing: str) -> None:
+    first, second = (run(SHARED, built.replace("{}", digit), at=at.replace("{}", digit)) for digit in "12")
+    world.image(first)
+    ran = await world.suggest("--report", world.folder / "report.json")
+    (suggested,) = json.loads((world.folder / "report.json").read_bytes())["policies"]
+    assert (suggested["changingRefs"], suggested["exactTags"]) == ([changing.replace("{}", "1")], [])
+    assert ("An identity names" in ran.out, "1 of the policies will refuse the next release" in ran.err) == (True, True)
+    assert await world.admits(ran, world.image(first), world.image(second)) == [True, False]
+
+
 @pytest.mark.slow
 async def test_the_list_does_not_replace_a_confirmed_signer_that_it_does_not_match(
     world: SuggestScene, monkeypatch: pytest.MonkeyPatch
@@ -183,12 +202,13 @@ async def test_the_list_widens_nothing_for_a_repository_that_it_does_not_cover(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("path", ["shop/web", "mirror/of/web"])
 async def test_the_pattern_does_not_admit_a_release_that_the_publisher_has_revoked(
-    world: SuggestScene, monkeypatch: pytest.MonkeyPatch
+    world: SuggestScene, monkeypatch: pytest.MonkeyPatch, path: str
 ) -> None:
     workflow = KNOWN["trivy"].identities[0].subject.rpartition("@")[0]
     good, malicious = (
-        world.image(run(workflow, f"refs/tags/{tag}", repository="aquasecurity/trivy")) for tag in ("v1", "v2")
+        world.image(run(workflow, f"refs/tags/{tag}", repository="aquasecurity/trivy"), path=path) for tag in ("v1", "v2")
     )
     list_locally(world, monkeypatch, KNOWN["trivy"], revoked_digests=(str(malicious.digest),))
     ran = await world.suggest()

@@ -10,7 +10,6 @@ import yaml
 from controller.base.model.reference import Repository
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.cli.commands.suggest import command
 from controller.inspection.inputs import flag_policy
 from controller.tools.demo.signer import Signer
 from controller.tools.publishers import entries
@@ -31,7 +30,7 @@ def world(faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.M
 
 def publish(world: SuggestScene, **changes: Any) -> None:
     (given,) = flag_policy.read_roots(world.write("root.json", json.dumps(PRIVATE.document())), Limits())
-    root = command._name_by_content(given)
+    root = flag_policy.named_by_content(given)
     listed = entry(world.registry.host, **{"trustRoot": root.name} | changes)
     world.write("publishers.yaml", yaml.safe_dump([listed]))
 
@@ -112,3 +111,17 @@ async def test_the_publishers_key_does_not_settle_a_competition(world: SuggestSc
     Signer(world.registry).sign(world.image(UNTRUSTED), RELEASE)
     found = (await world.suggest("-o", "json")).document
     assert (found["exitCode"], found["policies"]) == (1, [])
+
+
+async def test_the_warning_about_another_signer_has_the_publishers_note(world: SuggestScene) -> None:
+    publish(world, keys=[signing_key("second").public_pem], note="Earlier releases have another key.")
+    Signer(world.registry).sign(world.image(), RELEASE)
+    ran = await world.suggest()
+    assert ("Earlier releases have another key." in ran.out, "About acme: Earlier releases" in ran.err) == (True, True)
+
+
+async def test_a_copy_with_the_publishers_key_gets_its_revoked_digests(world: SuggestScene) -> None:
+    digest = "sha256:" + "ab" * 32
+    publish(world, keys=[RELEASE.public_pem], revokedDigests=[digest])
+    Signer(world.registry).sign(world.image(path="mirror/web"), RELEASE)
+    assert digest in (await world.suggest(*world.key())).out

@@ -38,6 +38,7 @@ from controller.inspection.find.sbom_queries import LicenseQuery, PackageQuery, 
 from controller.inspection.find.search import ImageSearch
 from controller.inspection.find.targets import SearchTarget, find_targets
 from controller.json_models.search_models import SearchResult
+from controller.messages import install_steps
 from controller.output import json, progress
 from controller.output.notes import note
 from controller.output.tree import TerminalStyle, write
@@ -233,6 +234,7 @@ def _print_policies(answers: list[TargetAnswer], query: SbomQuery, inventory: In
     if text:
         write(text.rstrip("\n"))
         note(f"warning: {policies.UNMATCHED_WARNING}")
+        note(install_steps.CREATE)
     else:
         note("no policy is printed, because no trusted SBOM of an image itself has a match")
 

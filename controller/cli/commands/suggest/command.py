@@ -1,20 +1,21 @@
 """`sigward suggest`: find the signers of images, and print policies for them.
 
 1. Read the workloads, and verify the evidence of their images: `survey.py`, `signers.py`.
-2. Choose the signers of each repository, and group the repositories that can share a policy: `sources.py`.
+2. Set aside the repositories that an earlier suggestion covers: `installed.py`. Choose the signers of each other
+   repository, and group the repositories that can share a policy: `sources.py`.
 3. Look for SBOMs and provenance that only a signed index or manifest covers: `stored_documents.py`.
 4. Write the policies and the report: `policies.py`, `report.py`.
 """
 
 import argparse
 import asyncio
-import hashlib
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from controller.base.errors import Code, Invalid
+from controller.base.errors import Code, Invalid, Reason
 from controller.base.settings import SecondOpinion
 from controller.base.structs import replace
 from controller.cli.cluster.connection import read_environment
@@ -26,10 +27,12 @@ from controller.inspection.inputs.files import file_errors
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.suggest import report
 from controller.inspection.suggest.enforcement import enforcement_of
+from controller.inspection.suggest.installed import Installed, compare
 from controller.inspection.suggest.signers import SignerFinder
 from controller.inspection.suggest.sources import find_sources
 from controller.inspection.suggest.stored_documents import StoredDocumentFinder
-from controller.inspection.suggest.survey import Survey
+from controller.inspection.suggest.survey import ObservedImage, Survey
+from controller.json_models.output_models import LeftOut
 from controller.json_models.suggestion_models import Suggestion
 from controller.output import json, suggestion
 from controller.output.left_out import without_exceptions
@@ -118,7 +121,9 @@ async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> tuple
     cluster_policies = None if webhook is None else inventory.policies
     limits = settings.limits
     trusted_roots = [
-        _name_by_content(root) for path in arguments.trusted_root for root in flag_policy.read_roots(path, limits)
+        flag_policy.named_by_content(root)
+        for path in arguments.trusted_root
+        for root in flag_policy.read_roots(path, limits)
     ]
     trusted_roots += [flag_policy.built_in_root(name, limits) for name in roots.BUILT_IN]
     command_roots = CommandRoots(settings)
@@ -130,17 +135,21 @@ async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> tuple
     async with session.open_session(settings, arguments.timeout, inventory.policies.named_registries) as gate_session:
         survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()), cluster_policies)
         images = await survey.images(inventory.workloads.items, arguments.parallel)
+        installed, unread = _compare_with_installed(inventory, images, arguments)
         # A source is a group of repositories with their chosen signers. Here it only tells step 3 whose documents to look
         # for. `report.suggestion` groups the images again, with the documents that were found.
-        sources, _ = find_sources(images, arguments.signer)
+        sources, _ = find_sources(installed.uncovered(images), arguments.signer)
+        if inventory.installed is None and not sources:  # without a cluster, this only matters for new policies
+            unread = []
         images = await StoredDocumentFinder(gate_session, command_roots, arguments.parallel).add_documents(images, sources)
     enforcement = None
     if cluster_policies is not None and webhook is not None:
         enforcement = enforcement_of(images, cluster_policies, settings, webhook, time.time())
     context = report.SurveyContext(
-        left_out=left_out.in_order([*inventory.left_out, *workloads.unconfirmed_images(inventory.workloads.items)]),
+        left_out=left_out.in_order([*inventory.left_out, *unread, *workloads.unconfirmed_images(inventory.workloads.items)]),
         unmatched=settings.unmatched_images if inventory.has_settings else None,
         enforcement=enforcement,
+        installed=installed,
     )
     document = report.suggestion(images, arguments.signer, context, limits)
     unknown_ids = set(arguments.signer) - {signer.id for signer in document.signers}
@@ -153,6 +162,10 @@ async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> tuple
     return document, enforcement is not None and enforcement.needing_signature > 0
 
 
-def _name_by_content(root: flag_policy.Root) -> flag_policy.Root:
-    """Name a root after its content, so that applying it never replaces a different root in the cluster."""
-    return replace(root, name=f"sigstore-{hashlib.sha256(root.text.encode()).hexdigest()[:10]}")
+def _compare_with_installed(
+    inventory: Inventory, images: Sequence[ObservedImage], arguments: argparse.Namespace
+) -> tuple[Installed, list[LeftOut]]:
+    """Return what the cluster already has, and an entry if that is unknown."""
+    if inventory.installed is None or isinstance(inventory.installed, Reason):
+        return Installed(), [left_out.unread_installed_policies(inventory.installed)]
+    return compare(inventory.installed, images, inventory.settings, is_whole_cluster=not arguments.namespace), []
