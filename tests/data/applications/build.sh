@@ -11,9 +11,19 @@ debian() { # directory, further options. Like Debian's slim images, it keeps onl
     bookworm "$1" /etc/apt/sources.list.d/debian.sources
 }
 
-pip_install() { # directory, package
+pip_install() { # directory, packages
   python3 -m pip install --quiet --no-compile --python-version 3.11 --only-binary :all: \
-    --target "$1/app/venv/lib/python3.11/site-packages" "$2"
+    --target "$1/app/venv/lib/python3.11/site-packages" "${@:2}"
+}
+
+npm_install() {
+  npm install --ignore-scripts --omit=optional --no-audit --no-fund --loglevel=error "$@"
+}
+
+node_application() { # directory, dependencies
+  mkdir "$1/app"
+  echo '{"name": "shop", "version": "1.0.0", "private": true, "dependencies": {'"$2"'}}' >"$1/app/package.json"
+  (cd "$1/app" && npm_install)
 }
 
 debian debian
@@ -21,16 +31,17 @@ debian ghostscript --include=ghostscript
 
 debian flask --include=python3-venv
 chroot flask python3 -m venv /app/venv
-pip_install flask flask==3.1.2
+pip_install flask flask==3.1.2 requests==2.32.5 pillow==11.3.0
 cp -al flask pymupdf
 pip_install pymupdf pymupdf==1.26.3
 
 # As in the official images of Node and Temurin, no Debian package installs the runtime.
 cp -al debian express
 install -D "$(command -v node)" express/usr/local/bin/node
-mkdir express/app
-echo '{"name": "shop", "version": "1.0.0", "private": true, "dependencies": {"express": "5.1.0"}}' >express/app/package.json
-(cd express/app && npm install --ignore-scripts --no-audit --no-fund --loglevel=error)
+npm_install --global --prefix express/usr/local npm@11.6.2
+cp -al express next
+node_application express '"express": "5.1.0"'
+node_application next '"next": "16.0.10", "debug": "4.4.3"'
 
 cp -al debian java
 jlink --add-modules java.se --output java/opt/java/openjdk

@@ -23,7 +23,7 @@ from tests.interop import tools
 
 _ROOT: Final = Path(__file__).parents[4]
 _FOLDER: Final = _ROOT / "tests" / "data" / "applications"
-IMAGES: Final = ("debian", "flask", "express", "java", "go", "ghostscript", "pymupdf")
+IMAGES: Final = ("debian", "flask", "express", "next", "java", "go", "ghostscript", "pymupdf")
 _PLACEHOLDER: Final = "0" * 64
 """It stands for the digests of the image in a recording."""
 _FIELDS: Final = frozenset(
@@ -136,8 +136,9 @@ def _shorten(document: Mapping[str, Any]) -> dict[str, Any]:
 
 def _component(component: Mapping[str, Any]) -> dict[str, Any]:
     short = {name: value for name, value in component.items() if name in _FIELDS}
-    if sources := [each for each in component.get("properties", ()) if each["name"].startswith("aquasecurity:trivy:Src")]:
-        short["properties"] = sources
+    kept = ("aquasecurity:trivy:Src", "syft:location:0:path")
+    if properties := [each for each in component.get("properties", ()) if each["name"].startswith(kept)]:
+        short["properties"] = properties
     if urls := [each for each in component.get("externalRefs", ()) if each["referenceType"] == "purl"]:
         short["externalRefs"] = urls
     return short
