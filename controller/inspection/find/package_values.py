@@ -19,7 +19,7 @@ from controller.base.errors import Code, Invalid
 from controller.base.parsing import text_files
 from controller.base.structs import replace
 from controller.base.units import MIB
-from controller.inspection.find.package_tables import PackageTable
+from controller.inspection.find.package_tables import PackageTable, is_header
 from controller.inspection.inputs.files import read_file, with_origin
 from controller.policy.predicates.sbom import entry_mistakes, go_versions, package_urls
 from controller.policy.predicates.sbom.package_spellings import TYPE_ALIASES
@@ -44,11 +44,6 @@ _NAME: Final = re.compile(r"@?[\w*][\w*./:+~-]*")
 _COMMENT: Final = re.compile(r"(^|\s)#.*")
 _COLUMNS: Final = re.compile(
     r"(?P<name>(?:pkg:\w+/)?@?[\w*%./:+-]+)(?:\s*==\s*|[\s,;|]+)(?!\s*\d{4}-\d\d-\d\d)(?P<versions>(?:[<>=!~^\[(\s]*v?\d|\*).*)"
-)
-_HEADER: Final = re.compile(
-    r"(?!.*\b(?:all|any|every)\b)"  # `component-emitter, all versions` is a row
-    r"[\W_]*(?:[a-z]+[ _])?(?:package|name|component|library|module)[^\d@]{0,20}[\s,;|][^\d@]{0,80}version[^\d@]*",
-    re.IGNORECASE,
 )
 _IN_PARENTHESES: Final = re.compile(r"\(\s*(v?\d[\w.+-]*\s*,\s*v?\d[\w.+-]*)\s*\)")
 _SCOPE: Final = re.compile(r"@[a-z][\w.-]*/?")
@@ -142,10 +137,10 @@ def read_values(flags: Iterable[str], files: Iterable[Path]) -> list[PackageValu
     values = [parse_value(flag.strip()) for flag in flags]
     for path in files:
         raw = read_file(path, "list of packages", limit=_MAX_FILE_BYTES, field="--package-file")
-        lines = [_COMMENT.sub("", line).strip() for line in text_files.decode(raw, str(path), len(raw)).splitlines()]
+        lines = [_COMMENT.sub("", line).rstrip() for line in text_files.decode(raw, str(path), len(raw)).splitlines()]
         rows = [(number, line) for number, line in enumerate(lines, start=1) if line]
         table = None
-        if rows and _HEADER.fullmatch(rows[0][1]):
+        if rows and is_header(rows[0][1].strip()):
             number, header = rows.pop(0)
             try:
                 table = PackageTable.of_header(header)
@@ -156,7 +151,7 @@ def read_values(flags: Iterable[str], files: Iterable[Path]) -> list[PackageValu
             raise Invalid(Code.INVALID_USAGE, f"{path} names no package", field="--package-file", expected=_FORMS)
         for number, line in rows:
             try:
-                values.append(parse_value(_joined_columns(table.name_and_versions(line) if table else line)))
+                values.append(parse_value(_joined_columns(table.name_and_versions(line) if table else line.strip())))
             except Invalid as error:
                 raise with_origin(error, f"{path}:{number}") from None
     return list({value.text: value for value in values}.values())
