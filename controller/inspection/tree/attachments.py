@@ -58,6 +58,7 @@ class AttachedArtifact(Struct, frozen=True):
         platform_digest: Digest of the platform that an attestation manifest of BuildKit describes.
         results: The results of the authorities.
         reason: Why it cannot be read.
+        signed_manifest: Digest of the attestation manifest that a `ManifestSignature` signs.
     """
 
     kind: AttachmentKind
@@ -69,6 +70,7 @@ class AttachedArtifact(Struct, frozen=True):
     platform_digest: str = ""
     results: tuple[AttachmentResult, ...] = ()
     reason: Reason | None = None
+    signed_manifest: str = ""
 
     @property
     def verified(self) -> bool:
@@ -314,7 +316,9 @@ async def _manifest_signatures(
             if artifact.kind in {"Signature", "Unreadable"}:
                 kind: AttachmentKind = "ManifestSignature" if artifact.kind == "Signature" else artifact.kind
                 location, about = f"{artifact.location} of {name}", buildkit.subject_digest(entry)
-                signatures.append(replace(artifact, kind=kind, location=location, platform_digest=about))
+                signatures.append(
+                    replace(artifact, kind=kind, location=location, platform_digest=about, signed_manifest=str(entry.digest))
+                )
     return signatures, gaps
 
 

@@ -176,16 +176,18 @@ def _demanded_evidence(run: Translation, draft: Draft, authority: Node) -> list[
 def _attestation(run: Translation, draft: Draft, item: Node) -> Json:
     """Return the fields of an `attestation` for an item of `attestations`, with its CUE policy as CEL."""
     item["name"].mark_read()
-    attestation = attestation_types.in_toto(run, item["predicateType"], has_short_names=True)
+    expressions: list[str] = []
     if item["policy"]:
         with run.attempt(item["policy"], draft):
             expressions = cue.to_cel(item["policy"])
-            attestation["validations"] = [{"expression": expression} for expression in expressions]
             # CUE accepts a missing field, and CEL does not. Only fields below `predicate` can be missing.
             if any(expression.startswith("predicate") for expression in expressions):
                 run.stricter(
                     item["policy"], "a field that the attestation does not have fails", "use has() for optional fields"
                 )
+    attestation = attestation_types.in_toto(run, item["predicateType"], has_short_names=True, validations=expressions)
+    if expressions:
+        attestation["validations"] = [{"expression": expression} for expression in expressions]
     return attestation
 
 

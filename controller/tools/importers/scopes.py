@@ -39,6 +39,8 @@ _PATH: Final = "image.repository.substring(size(image.registry))"
 _SHORT_HUB_PATH: Final = "image.repository.substring(image.repository.startsWith('docker.io/library/') ? 18 : 10)"
 """CEL for the path of a repository in Docker Hub, without `library/`."""
 _WILDCARDS: Final = {"**": ".*", "*": "[^/]*", "?": "."}
+_MAY_MATCH_TAG: Final = re.compile(r"\*[^*]|[:@]")
+"""Searched in the last segment of a glob."""
 
 
 class Naming(Struct, frozen=True):
@@ -195,8 +197,12 @@ def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) ->
         problem = "a pattern that ends in :* also checks images that are named by a digest, and does not exempt them"
         run.stricter(node, problem, "sign these images, too")
     else:
-        problem = "the pattern depends on an image's tag or spelling: it checks every name that may match"
-        run.stricter(node, f"{problem}, and exempts only certain matches", "prefer patterns for whole repositories")
+        advice = "prefer patterns for whole repositories"
+        problem = "the pattern depends on an image's tag or spelling"
+        run.stricter(node, f"{problem}, so it exempts only names that certainly match", advice)
+        if not patterns and _MAY_MATCH_TAG.search(glob.rpartition("/")[2]):
+            problem = "as in the original, a Pod avoids this pattern if it names the digest with another tag, or with none"
+            run.note(node, problem, advice)
     if patterns:  # `possible` is then the whole repositories, so only `certain` needs CEL
         return ImportedScope(possible=(ImageSet(patterns),), certain=(ImageSet(patterns, certain_condition),))
     wider_patterns = _patterns_by_prefix(glob)
@@ -211,7 +217,7 @@ def _repository_patterns(glob: str, naming: Naming) -> tuple[str, ...]:
         return EVERY_IMAGE.patterns
     host = glob.partition("/")[0]
     # In the last segment, text after a wildcard may match the end of a tag: `web*-prod` matches `web:1-prod`.
-    if re.search(r"\*[^*]|[:@]", glob.rpartition("/")[2]) or host.count("**") > 1:
+    if _MAY_MATCH_TAG.search(glob.rpartition("/")[2]) or host.count("**") > 1:
         return ()
     if naming.long_hub and not literal_registry(glob):
         # The tool compares `index.docker.io`, and Sigward `docker.io`. A wildcard might match only one of the two names.

@@ -99,7 +99,9 @@ async def test_tree_shows_the_signature_of_each_attestation_manifest(world: Sugg
     signatures = [(each["what"], each["about"], each["proved"]) for each in attachments if "Signature" in each["what"]]
     amd64, arm64 = (str(platform.digest) for platform in image.platforms)
     assert signatures == [("ManifestSignature", amd64, True), ("ManifestSignature", arm64, False)]
-    assert "✓ signature of attestations" in (await under(example(), world, "tree", image.reference)).out
+    text = words(await under(example(), world, "tree", image.reference))
+    assert "✓ signature of attestations" in text
+    assert text.count("its manifest has a verified signature") == text.count("only with a signature on") > 0
 
 
 @pytest.mark.slow

@@ -174,6 +174,23 @@ def test_other_cue_blocks_the_policy(world: Signers, data: str) -> None:
     assert _specs(ran)[0]["require"][-1]["name"] == "untranslated"
 
 
+@pytest.mark.parametrize(
+    ("data", "is_laxer"), [('predicateType: "https://cyclonedx.org/bom"', False), ('predicate: a: "x"', True)]
+)
+def test_no_note_asks_for_a_validation_that_was_imported(world: Signers, data: str, *, is_laxer: bool) -> None:
+    attestation = {"predicateType": "https://cyclonedx.org/bom", "policy": {"type": "cue", "data": data}}
+    ran = _import(world, _policy(authorities=[{"key": {"data": "$alice"}, "attestations": [attestation]}]))
+    assert ("other names of this type" in " ".join(ran.err.split())) == is_laxer
+
+
+@pytest.mark.parametrize(
+    ("glob", "is_avoidable"), [("registry.example.com/web:v*", True), ("registry.example.com/**", False)]
+)
+def test_a_note_says_that_a_pattern_with_a_tag_can_be_avoided(world: Signers, glob: str, *, is_avoidable: bool) -> None:
+    ran = _import(world, _policy(images=[{"glob": glob}]))
+    assert ("a Pod avoids this pattern" in " ".join(ran.err.split())) == is_avoidable
+
+
 def test_an_invalid_translation_refuses_its_images(world: Signers) -> None:
     ran = _import(world, _policy(authorities=[{"key": {"data": "$alice"}, "attestations": [{"predicateType": "no uri"}]}]))
     assert ran.code == 1

@@ -8,7 +8,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from controller.base.errors import Code, SigwardError, Undecided
-from controller.base.model.reference import Digest, Reference
+from controller.base.model.reference import Reference
 from controller.base.settings import SecondOpinion, Settings
 from controller.cli.cluster.connection import read_environment
 from controller.cli.inputs import options, trust_flags
@@ -152,21 +152,31 @@ def _image_branch(image: str, inventory: Inventory) -> Branch:
         fields.append(Field("platforms", ", ".join(inventory.platforms)))
     if not inventory.has_policies:
         fields.append(Field("verified", "nothing: no key and no policy matches this image"))
-    children = [_attachment_branch(attachment, inventory.digest) for attachment in inventory.attachments]
+    children = [_attachment_branch(attachment, inventory) for attachment in inventory.attachments]
     children += [
         Branch(f"{gap.source}: could not be read", Mark.OPEN, (Field("why", str(gap.reason)),)) for gap in inventory.gaps
     ]
     return Branch(image, Mark.NONE, tuple(fields), tuple(children or [Branch("nothing is attached", Mark.NOTE)]))
 
 
-def _attachment_branch(attachment: AttachedArtifact, digest: Digest) -> Branch:
+def _trust_in(document: AttachedArtifact, inventory: Inventory) -> str:
+    """Return which signature vouches for a document in an attestation manifest of the index."""
+    verified = [each for each in inventory.attachments if each.verified]
+    if any(each.signed_manifest == document.manifest for each in verified):
+        return "its manifest has a verified signature, which storedAs: SignedManifest accepts"
+    if any(each.kind == "Signature" for each in verified):
+        return "the index has a verified signature, which storedAs: SignedIndex accepts"
+    return f"only with a signature on {inventory.digest.short}… itself, or on this manifest"
+
+
+def _attachment_branch(attachment: AttachedArtifact, inventory: Inventory) -> Branch:
     predicate = f" of type {attachment.predicate_type}" if attachment.predicate_type else ""
     title = f"{_TITLES[attachment.kind]}{predicate}: {attachment.format or attachment.type} at {attachment.location}"
     fields = []
     if attachment.platform_digest:
         fields.append(Field("about", attachment.platform_digest))
     if attachment.kind == "UnsignedAttestation":
-        fields.append(Field("trust", f"only with a signature on {digest.short}… itself, or on this manifest"))
+        fields.append(Field("trust", _trust_in(attachment, inventory)))
     if attachment.reason:
         fields.append(Field("why", str(attachment.reason)))
 
