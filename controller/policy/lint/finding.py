@@ -157,13 +157,14 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "tenant-chosen-condition": LintRule(
             _WARNING,
-            "the condition depends on the user or on fields that users write, so they may be able to avoid this policy",
-            "use namespace.labels or image in the condition, or add a policy for the same images without it",
+            "the condition depends on the user or on fields that users write, such as the tag beside a digest, so they may "
+            "be able to avoid this policy",
+            "use namespace.labels or image.repository in the condition, or add a policy for the same images without it",
         ),
         "condition-on-written-name": LintRule(
             _WARNING,
             "image.name is the name as the workload spells it, so another spelling of the same image can avoid this policy",
-            "use image.repository and image.tag, which are the same for every spelling",
+            "use image.repository, which is the same for every spelling",
         ),
         "unavailable-passes": LintRule(
             _WARNING,
@@ -234,6 +235,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             _WARNING,
             "every repository that may call this reusable workflow can sign: for a public one, every user of GitHub",
             "set the claim sourceRepositoryURI or sourceRepositoryOwnerURI",
+        ),
+        "any-cloud-build-project": LintRule(
+            _WARNING,
+            "Cloud Build signs the provenance of all its customers with the same key, so a build in any project passes",
+            "require your project in an attestation with a validation of runDetails.metadata.invocationId, and set source",
         ),
         "any-branch": LintRule(
             _WARNING,

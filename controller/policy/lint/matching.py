@@ -13,8 +13,13 @@ from controller.policy.lint import wildcards
 from controller.policy.lint.finding import MAX_FOUND_LENGTH, LintedPolicy, LintFinding, LintRule, LintSeverity
 from controller.policy.lint.patterns import covers
 
-_TENANT_FIELDS: Final = re.compile(r"\bobject\.metadata\.(?:labels|annotations)\b|\bobject\.spec\b|\brequest\.userInfo\b")
-"""Variables in a CEL condition that the creator of an object controls, or that identify this creator."""
+_TENANT_FIELDS: Final = re.compile(
+    r"\bobject\.metadata\.(?:labels|annotations)\b|\bobject\.spec\b|\brequest\.userInfo\b|\bimage\s*\.\s*tag\b"
+)
+"""Variables in a CEL condition that the creator of an object controls, or that identify this creator.
+
+Beside a digest, the tag is free text: `web:dev@sha256:…` runs the same image as `web:v1@sha256:…`.
+"""
 _DIGEST_IN_NAME: Final = re.compile(r"""image\.name\.(?:contains|find)\(['"](?:@|sha(?:256|512|\[0-9\]\+):)""")
 """Uses of `image.name` that read only the digest, which has a single spelling."""
 _LIST_OF_SPELLINGS: Final = re.compile(r"\[.*?\]\.exists\(", re.DOTALL)

@@ -22,6 +22,7 @@ from controller.policy.lint.patterns import overlap
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.provenance.check import LEVELS
+from controller.policy.predicates.provenance.check import TYPES as PROVENANCE_TYPES
 from controller.policy.predicates.sbom import entry_mistakes, license_exemptions, source_packages
 from controller.policy.predicates.sbom.packages import DeniedPackage
 from controller.policy.predicates.sbom.version_ranges import RangeMistake
@@ -49,6 +50,7 @@ def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
         yield from _check_license_exemptions(policy, requirement, field)
         yield from _check_denied_packages(policy, requirement, field)
         yield from _check_slsa_level(policy, requirement, field)
+        yield from _check_cloud_build(policy, requirement, field)
         yield from _check_stored_as(policy, requirement, field)
         yield from _check_summary_result(policy, requirement, field)
         if requirement.unsafe_allow_unsigned:
@@ -225,6 +227,21 @@ def _check_slsa_level(policy: LintedPolicy, requirement: Requirement, field: str
     if highest < provenance.level:
         found = f"{provenance.level}, but the highest level of its builders is {highest}"
         yield policy.finding("level-unreachable", f"{field}.provenance.level", found)
+
+
+def _check_cloud_build(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
+    """Report Cloud Build as a builder if the policy has neither its `source` nor a validation of provenance."""
+    provenance = requirement.provenance
+    builders = [each for each in provenance.builders if "cloudbuild.googleapis.com" in each] if provenance else []
+    if builders and not any(map(_ties_provenance_to_owner, policy.spec.require or ())):
+        yield policy.finding("any-cloud-build-project", f"{field}.provenance.builders", builders[0][:MAX_FOUND_LENGTH])
+
+
+def _ties_provenance_to_owner(requirement: Requirement) -> bool:
+    if attestation := requirement.attestation:
+        predicate_type = ALIASES.get(attestation.predicate_type, attestation.predicate_type)
+        return predicate_type in PROVENANCE_TYPES and bool(attestation.validations)
+    return requirement.provenance is not None and requirement.provenance.source is not None
 
 
 def _check_summary_result(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

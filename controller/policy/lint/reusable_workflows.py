@@ -22,6 +22,7 @@ _SHARED_WORKFLOW_REPOSITORIES: Final[Mapping[str, str]] = {
     "docker/github-builder": "build.yml",
     "fluxcd/gha-workflows": "controller-release.yaml",
     "grafana/shared-workflows": "sign-and-attest.yml",
+    "slsa-framework/actions": "attest_actions.yml",
     "slsa-framework/slsa-github-generator": "generator_container_slsa3.yml",
 }
 """Public repositories in which every workflow is reusable, with the file of an example."""

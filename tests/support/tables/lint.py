@@ -21,6 +21,18 @@ SAME = authority("same", signing_key("release"))
 IMAGES = {"images": ["registry.example.com/**"]}
 DIGEST, OTHER = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"
 GITHUB = {"exact": "https://token.actions.githubusercontent.com"}
+ATTESTER = "https://github.com/slsa-framework/actions/.github/workflows/attest_actions.yml@refs/tags/v1.0.0"
+CLOUD_BUILD: dict[str, Any] = {
+    "name": "built",
+    "provenance": {"builders": ["https://cloudbuild.googleapis.com/GoogleHostedWorker"]},
+}
+OWN_PROJECT: dict[str, Any] = {
+    "name": "project",
+    "attestation": {
+        "predicateType": "slsaprovenance1",
+        "validations": [{"expression": "predicate.runDetails.metadata.invocationId.contains('/projects/acme/')"}],
+    },
+}
 MAIN = "https://github.com/acme/shop/.github/workflows/release.yml@refs/heads/main"
 Documents = dict[str, Any] | list[dict[str, Any]]
 
@@ -163,6 +175,8 @@ CASES: list[tuple[str, Documents, Documents]] = [
     ("any-caller", keyless({"exact": MAIN.replace("release", "reusable-release")}),
      keyless({"exact": MAIN.replace("release", "reusable-release")},
              claims={"sourceRepositoryURI": "https://github.com/acme/shop"})),
+    ("any-caller", keyless({"exact": ATTESTER}),
+     keyless({"exact": ATTESTER}, claims={"sourceRepositoryURI": "https://github.com/acme/shop"})),
     ("any-branch", keyless({"glob": MAIN.replace("main", "*")}), keyless({"glob": MAIN.replace("release.yml", "*")})),
     ("any-commit", keyless({"glob": MAIN.replace("refs/heads/main", "*")}), keyless({"glob": MAIN})),
     ("any-caller", keyless({"exact": MAIN.replace("release", "reusable-release")},
@@ -299,6 +313,11 @@ CASES += [
         [IN_CONFIG_MAP, dict(config_map("keys", "shop", pub=signing_key("release").public_pem).value)],
     ),
     ("tenant-chosen-condition", match(matchConditions=CONDITION), match(matchConditions=PLACE)),
+    (
+        "tenant-chosen-condition",
+        match(matchConditions=[{"name": "release", "expression": "image.tag.startsWith('v')"}]),
+        match(matchConditions=[{"name": "release", "expression": "image.repository.endsWith('/web')"}]),
+    ),
     ("tenant-chosen-condition", match(matchConditions=REQUESTER), [match(matchConditions=REQUESTER), corp("all")]),
     *(
         (
@@ -386,6 +405,9 @@ def summary(version: str, *expressions: str) -> dict[str, Any]:
 
 
 CASES += [
+    ("any-cloud-build-project", require(CLOUD_BUILD), require(CLOUD_BUILD, OWN_PROJECT)),
+    ("any-cloud-build-project", require(CLOUD_BUILD, OWN_PROJECT | {"attestation": {"predicateType": "slsaprovenance1"}}),
+     require({"name": "built", "provenance": CLOUD_BUILD["provenance"] | {"source": {"repository": "https://a.test/b"}}})),
     ("summary-result-unchecked", summary("v1"), summary("v1", "predicate.verificationResult == 'PASSED'")),
     ("summary-result-unchecked", summary("v1", "has(predicate.verificationResult)"),
      summary("v1", "predicate.verificationResult != 'FAILED'")),
