@@ -300,6 +300,10 @@ class Clue(Enum):
     """An `allow` list refuses a package only because the SBOM states no license for it."""
     NO_LICENSES = auto()
     """An SBOM passes license rules, but states no license for any package."""
+    ONLY_EXEMPT_LICENSES = auto()
+    """Beside `NO_LICENSES`: packages that the requirement exempts do state licenses. The value counts the others."""
+    UNCERTAIN_PACKAGE = auto()
+    """Packages have a denied name, and the SBOM does not show whether any of them has a denied version."""
     OR_READ_AS_AND = auto()
     """A package is refused only because all its licenses apply, although the generator has joined them with `OR`."""
     MISPLACED_SBOM = auto()

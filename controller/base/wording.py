@@ -1,11 +1,26 @@
 """Counts and lists in messages."""
 
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 _MAX_JOINED: Final = 4
 MAX_WAIVED: Final = 50
 """How many exempted packages or waived vulnerabilities the note of a pass names."""
+
+
+class Item(NamedTuple):
+    """An item of a reason. Sentences show only its `text`, and the complete list also shows its `detail`."""
+
+    text: str
+    detail: str = ""
+
+    def __str__(self) -> str:
+        return self.text
+
+
+def with_detail(item: object) -> str:
+    """Return an item of a reason for the complete list."""
+    return f"{item.text}  {item.detail}".strip() if isinstance(item, Item) else str(item)
 
 
 def counted(count: int, noun: str, plural: str = "") -> str:

@@ -368,6 +368,14 @@ class Kind(Enum):
         denies_content=True,
         when_failed=(Code.PACKAGE_DENIED,),
     )
+    UNCERTAIN_PACKAGE = Definition(
+        "it may contain a denied version of {items}",
+        Fix.NEW_IMAGE,
+        step="check its version: if it is denied, update it or the package that bundles it; if not, rebuild with an SBOM "
+        "that states the release, or ask for an exception, which waives the whole requirement",
+        denies_content=True,
+        when_failed=(Clue.UNCERTAIN_PACKAGE,),
+    )
     LICENSE = Definition(
         "it contains {items}, whose license is not allowed",
         Fix.NEW_IMAGE,
@@ -405,6 +413,13 @@ class Kind(Enum):
         step="have your SBOM generator collect licenses, and build a new image; if it cannot, tell the platform team",
         owner_hint="licenses.onUnrecognized: Ignore turns this warning off, but a denied license can then pass unnoticed",
         when_passed=(Clue.NO_LICENSES,),
+    )
+    ONLY_EXEMPT_LICENSES = Definition(
+        "its SBOM states licenses only for exempt packages, and none for {only_exempt_licenses}",
+        Fix.CORRECTION,
+        step="ask the platform team to review the licenses of the packages that are not exempt",
+        owner_hint="licenses.onUnrecognized: Ignore turns this warning off; beside allow, unknown licenses stay refused",
+        when_passed=((Clue.NO_LICENSES, Clue.ONLY_EXEMPT_LICENSES),),
     )
     TOLERATED_LICENSE = Definition(
         "it contains {items}, whose license Sigward does not recognize",
@@ -449,10 +464,10 @@ class Kind(Enum):
         when_failed=(Clue.BUILT,),
     )
     LOW_LEVEL = Definition(
-        "its provenance has {found}",
+        "its build counts as {found}",
         Fix.NEW_IMAGE,
         addition=", but the policy requires {expected}",
-        step=_OTHER_BUILD,
+        step="build it with a builder of the policy that reaches this level; if there is none, tell the platform team",
         denies_content=True,
         when_failed=(Code.LEVEL_NOT_MET,),
     )

@@ -119,8 +119,20 @@ _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     ),
     Remedy.ATTEST_PROVENANCE: "build with a builder that signs its provenance as an attestation (storedAs: Attestation)",
     Remedy.REPORT_OTHER_RUN: (
-        "tell the platform team that a workflow has signed provenance of another run, and build a new image"
+        "tell the platform team that a pipeline has signed provenance of another run, and build a new image"
     ),
+    Remedy.USE_HOSTED_RUNNER: "build it again on a runner that GitHub hosts",
+    Remedy.BUILD_BY_TRIGGER: "build it again with a trigger of Cloud Build for the repository that the policy expects",
+    Remedy.REPORT_SOURCE_AS_RESULT: (
+        "have the pipeline report exactly one repository, in the results CHAINS-GIT_URL and CHAINS-GIT_COMMIT and not in "
+        "parameters of these names, and run it again"
+    ),
+    Remedy.BUILD_FROM_GIT: (
+        "build it again with the repository as its only context (docker buildx build URL#REF), with Docker's own frontend"
+    ),
+    Remedy.NAME_REF_IN_CONTEXT: "build it again from a context that names the ref (URL#REF), without fetch-by-commit",
+    Remedy.BUILDER_NAMES_NO_SOURCE: "tell the platform team that no provenance of this builder can meet source",
+    Remedy.BUILDER_NAMES_NO_REF: "tell the platform team that this builder records no ref, so no build can meet source.refs",
     Remedy.CHANGE_SIGNING_SETUP: "ask the platform team for the current signing setup, and then build the image again",
     Remedy.CHANGE_VAULT_KEY_TYPE: "tell the platform team that cosign needs an ECDSA or RSA key of Vault",
     Remedy.UPDATE_COSIGN: "give the pipeline a cosign that has the fix for RSA keys in Azure (sigstore/sigstore#2355)",
@@ -132,6 +144,10 @@ _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     Remedy.SCAN_PACKAGES: (
         "check that Trivy scans this image with --scanners vuln; only if the image really has no packages, scan it with "
         "Grype instead. Then run your pipeline again"
+    ),
+    Remedy.DROP_UNVERSIONED: (
+        "check its version: if it is denied, update the package that bundles it; if not, rebuild and run Syft with "
+        "SYFT_COMPLIANCE_MISSING_VERSION=drop, which hides all versionless packages from all rules"
     ),
     Remedy.ALLOW_OR_EXEMPT: _REPLACE_PACKAGES + "; or ask the platform team to allow the license or exempt the package",
     Remedy.ALLOW_LICENSE: _REPLACE_PACKAGES + "; or ask the platform team to allow the license",

@@ -116,7 +116,9 @@ def test_additions_of_packagers_do_not_hide_the_version(purl: str, denied: tuple
 
 def test_the_reason_says_that_a_version_cannot_be_compared() -> None:
     found = report_for(with_part(part("pkg:npm/event-stream@3.3.x")), CYCLONEDX)
-    assert "pkg:npm/event-stream@3.3.x (its version cannot be compared)" in str(found.policies[0].requirements[0].reason)
+    assert "pkg:npm/event-stream@3.3.x (uncertain: its version cannot be compared)" in str(
+        found.policies[0].requirements[0].reason
+    )
 
 
 HIDDEN: dict[str, dict[str, Any]] = {

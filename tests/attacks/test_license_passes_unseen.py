@@ -194,7 +194,7 @@ def test_an_sbom_without_any_license_passes_with_a_warning(
     found = report(cyclonedx(*components), licenses=licenses, allowEmpty=True)
     assert " ".join((found.verdict.value, *reason_codes(found))) == expected
     assert found.policies[0].requirements[0].note == note
-    assert ("states no license for any package" in words(found)) == (expected == WARNED)
+    assert ("states no license for any package" in words(found)) == (expected == WARNED and "ignore" not in licenses)
 
 
 @pytest.mark.parametrize("order", [1, -1])
@@ -305,3 +305,99 @@ def test_commands_show_the_warning_of_two_requirements_as_one_cause() -> None:
     found = verdict(written, scans.signed_document(CYCLONEDX, cyclonedx(component("pkg:golang/example.com/widget@v1.0.0"))))
     assert len(deciding_causes(found)) == 2
     assert [field.label for field in branch(found).fields].count("cause") == 1
+
+
+def test_the_warning_does_not_deny_the_licenses_of_exempt_packages() -> None:
+    found = report(cyclonedx(BASH, MODULE, component("pkg:generic/redis@7.4.0")), licenses=exempting("pkg:deb/*"))
+    assert found.verdict is Verdict.WARN
+    assert "licenses only for exempt packages, and none for the other 2 packages" in words(found)
+    assert "for any package" not in words(found)
+
+
+_UNREADABLE: Final[tuple[Any, ...]] = (
+    {"license": {"expression": "AGPL-3.0-only"}},
+    {"id": "AGPL-3.0-only"},
+    {"name": "GNU Affero General Public License v3.0", "acknowledgement": "concluded"},
+    {"license": "AGPL-3.0-only"},
+    {"license": {"id": ["AGPL-3.0-only"]}},
+    {"license": {"name": "NOASSERTION", "text": "AGPL-3.0-only"}},
+    {"expression": {"id": "AGPL-3.0-only"}},
+    [{"license": {"id": "AGPL-3.0-only"}}],
+)
+
+
+@pytest.mark.parametrize("entry", _UNREADABLE, ids=str)
+def test_an_unreadable_license_is_not_an_absent_one(entry: Any) -> None:
+    spdx = bill(SPDX)
+    spdx["packages"][-1] |= {"licenseConcluded": entry, "licenseDeclared": "MIT"}
+    for document in (cyclonedx(BASH, component("pkg:npm/a@1", licenses=[entry])), spdx):
+        assert result(document, licenses=NO_AGPL) == "Deny LicenseDenied"
+        assert result(document, licenses={"allow": ["NOASSERTION", "MIT", "GPL-*"]}) == "Deny LicenseDenied"
+        assert result(document, licenses={"deny": ["SSPL-*"], "onUnrecognized": "Deny"}) == "Deny LicenseDenied"
+        assert result(document, licenses={"deny": ["SSPL-*"]}) == "Allow"
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"licenses": [{"id": "MIT", "acknowledgement": "concluded"}, {"license": {"id": "AGPL-3.0-only"}}]},
+        {"licenses": [{"id": "MIT"}], "evidence": {"licenses": [{"license": {"id": "AGPL-3.0-only"}}]}},
+    ],
+)
+def test_an_unreadable_license_does_not_displace_a_denied_one(fields: dict[str, Any]) -> None:
+    assert result(cyclonedx(component("pkg:npm/a@1", **fields)), licenses=NO_AGPL) == "Deny LicenseDenied"
+
+
+@pytest.mark.parametrize(
+    "entry", [{}, None, {"license": {}}, {"license": {"name": "", "acknowledgement": "declared"}}], ids=str
+)
+def test_an_empty_entry_states_no_license(entry: Any) -> None:
+    document = cyclonedx(BASH, component("pkg:npm/a@1", licenses=[entry]))
+    assert result(document, licenses={"allow": ["NOASSERTION", "GPL-*"]}) == "Allow"
+
+
+_TRIVY_UNKNOWN: Final = {"name": "UNKNOWN", "extractedText": 'This component is licensed under "UNKNOWN"'}
+
+
+@pytest.mark.parametrize(
+    ("value", "descriptions", "expected"),
+    [
+        ("LicenseRef-UNKNOWN", [{"name": "UNKNOWN", "extractedText": "NOASSERTION"}], "Allow"),
+        ("LicenseRef-UNKNOWN", [{"name": "UNKNOWN"}], "Allow"),
+        ("LicenseRef-9e1bd2fbb2a1c6f0", [_TRIVY_UNKNOWN], "Allow"),
+        ("LicenseRef-UNKNOWN AND MIT", [{"name": "UNKNOWN"}], "Deny LicenseDenied"),
+        ("LicenseRef-UNKNOWN", [], "Deny LicenseDenied"),
+        ("LicenseRef-UNKNOWN", [{"name": "UNKNOWN", "extractedText": "Do not use."}], "Deny LicenseDenied"),
+        ("LicenseRef-UNKNOWN", [{"name": "UNKNOWN", "seeAlsos": ["https://acme.example/terms"]}], "Deny LicenseDenied"),
+        ("LicenseRef-UNKNOWN", [{"name": "Commercial"}, {"name": "UNKNOWN"}], "Deny LicenseDenied"),
+        ("LicenseRef-Commercial", [{"name": "NOASSERTION"}], "Deny LicenseDenied"),
+        ("LicenseRef-Commercial", [{"name": "UNKNOWN"}], "Deny LicenseDenied"),
+    ],
+)
+def test_a_reference_that_only_wraps_unknown_states_no_license(
+    value: str, descriptions: list[dict[str, Any]], expected: str
+) -> None:
+    document = bill(SPDX)
+    document["packages"][-1] |= {"licenseConcluded": "NOASSERTION", "licenseDeclared": value}
+    document["hasExtractedLicensingInfos"] = [{"licenseId": value.split(maxsplit=1)[0], **each} for each in descriptions]
+    assert result(document, licenses={"allow": ["MIT", "NOASSERTION"], "onUnrecognized": "Ignore"}) == expected
+
+
+@pytest.mark.parametrize(
+    ("name", "is_allowed"),
+    [
+        ("BSD (3-clause)", True),
+        ("Apache License (2.0)", True),
+        ("SPDX-License-Identifier: MIT", True),
+        ("SPDX-License-Identifier: GPL-3.0-only OR MIT", True),
+        ("BSD (4-clause)", False),
+        ("Apache License (1.1)", False),
+        ("GPL (>= 2)", False),
+        ("MIT (noncommercial)", False),
+        ("SPDX-License-Identifier: MIT AND BUSL-1.1", False),
+        ("SPDX-License-Identifier: NOASSERTION", False),
+    ],
+)
+def test_a_version_in_brackets_and_the_tag_of_source_files_are_read(name: str, *, is_allowed: bool) -> None:
+    licenses = {"allow": ["MIT", "BSD-3-Clause", "Apache-2.0", "GPL-2.0-only", "NOASSERTION"]}
+    assert (result(cyclonedx(component("pkg:pypi/a@1", name)), licenses=licenses) == "Allow") == is_allowed

@@ -46,7 +46,7 @@ def named_entries(sbom: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, A
 
 def component(name: str, entry: Mapping[str, Any]) -> Component:
     """Read a result of `named_entries`."""
-    return Component(name, _version(entry), _purls(entry), tuple(_licenses(entry)))
+    return Component(name, _version(entry), _purls(entry), tuple(_licenses(entry)), entry=entry)
 
 
 def description(name: str, entry: Mapping[str, Any]) -> str:

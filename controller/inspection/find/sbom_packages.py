@@ -1,5 +1,6 @@
 """Everything that `--package` needs of an SBOM, whatever its values are. The cache keeps it. No I/O."""
 
+import zlib
 from collections.abc import Iterator
 from typing import Any, Final, Self
 
@@ -17,6 +18,7 @@ from controller.policy.predicates.sbom import generators
 from controller.policy.predicates.sbom.check import SbomRule, components, read_sbom
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
+from controller.policy.predicates.sbom.package_origins import place_of
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
 _ANY_ENTRY: Final = DeniedPackage.parse("pkg:generic/no-such-package", "--package")
@@ -26,7 +28,8 @@ _ANY_ENTRY: Final = DeniedPackage.parse("pkg:generic/no-such-package", "--packag
 class SbomPackages(Struct, frozen=True):
     """The components of an SBOM without defects. The lists are columns, with an item for each component.
 
-    `purls` has the first package URL, or an empty text. `further_purls` and `images` name components by their positions.
+    `purls` has the first package URL, or an empty text. `further_purls`, `namesakes` and `images` name components by their
+    positions. `places` is a compressed column, because only a match needs it.
     """
 
     names: list[str]
@@ -35,7 +38,9 @@ class SbomPackages(Struct, frozen=True):
     references: list[str]
     sources: list[str]
     further_purls: dict[int, tuple[str, ...]]
+    namesakes: dict[int, str]
     images: frozenset[int]
+    places: bytes
     shown: PackageNames
     title: str
     knows_groups: bool
@@ -64,6 +69,8 @@ class SbomPackages(Struct, frozen=True):
             references=[row.reference for row in rows],
             sources=[row.source for row in rows],
             further_purls={position: row.purls[1:] for position, row in enumerate(rows) if len(row.purls) > 1},
+            namesakes={position: row.namesake for position, row in enumerate(rows) if row.namesake},
+            places=zlib.compress("\0".join(place_of(row).replace("\0", "") for row in rows).encode(errors="replace"), 1),
             images=frozenset(position for position, row in enumerate(rows) if row.is_described_image),
             shown=PackageNames.of(document),
             title=text(document.get("name")),
@@ -76,7 +83,9 @@ class SbomPackages(Struct, frozen=True):
         """Yield the components that may match, with the fields that `DeniedPackages.hits` reads."""
         positions = denied.candidates_by_name(self.names, self.purls)
         positions |= denied.candidates_by_source(self.purls, lambda: self.sources)
-        for position in sorted(positions.union(self.further_purls, self.images)):
+        positions = positions.union(self.further_purls)
+        places = zlib.decompress(self.places).decode().split("\0") if positions else []
+        for position in sorted(positions.union(self.images)):
             yield Component(
                 self.names[position],
                 self.versions[position],
@@ -84,4 +93,6 @@ class SbomPackages(Struct, frozen=True):
                 reference=self.references[position],
                 source=self.sources[position],
                 is_described_image=position in self.images,
+                place=places[position] if places else "",
+                namesake=self.namesakes.get(position, ""),
             )

@@ -187,11 +187,13 @@ class PackageQuery(SbomQuery):
             entries = rule.denied
             if len(self._packages) > _FEW_VALUES:
                 entries = self._entries_for((component.name, component.purls, component.source))
-            if hit_text := next(DeniedPackages(entries, knows_groups=knows_groups).hits(component), ""):
+            if hits := DeniedPackages(entries, knows_groups=knows_groups).hits(component):
                 matching = (
-                    entry for entry in entries if any(DeniedPackages([entry], knows_groups=knows_groups).hits(component))
+                    entry
+                    for entry in entries
+                    if hits[0] in DeniedPackages([entry], knows_groups=knows_groups).hits(component)
                 )
-                yield Hit(hit_text, deny_entry=next(matching).text)
+                yield Hit(str(hits[0]), deny_entry=next(matching).text)
 
     def _similar(self, document: Mapping[str, Any]) -> tuple[str, ...]:
         return self._similar_among(PackageNames.of(document))

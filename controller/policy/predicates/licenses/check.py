@@ -43,6 +43,8 @@ NO_LICENSE: Final = "no license"
 _IDENTIFIER: Final = re.compile(r"[A-Za-z0-9.-]+\+?(:[A-Za-z0-9.-]+)?", re.ASCII)
 _IDENTIFIER_ENTRY: Final = re.compile(r"[a-z0-9.*+:-]+")
 """An entry of a list (in lower case) that can only mean identifiers."""
+_SPDX_TAG: Final = re.compile(r"SPDX-License-Identifier:[ -]*(.+)", re.IGNORECASE)
+"""The comment with which source files state their license. Trivy writes a hyphen in place of the space."""
 _SEPARATOR: Final = re.compile(r"[/,;|]")
 _WITH: Final = re.compile(r"\s+with\s+", re.IGNORECASE)
 _MAX_CACHED_LENGTH: Final = 200
@@ -136,6 +138,8 @@ class LicenseLists(Struct, frozen=True):
     def _name_problem(self, name: str, references: Mapping[str, StatedLicense]) -> str:
         """Return the problem of an expression or a name in words. `references` describes its `LicenseRef-…`."""
         text = " ".join(name.split())
+        if (tagged := _SPDX_TAG.fullmatch(text)) and is_exact(tagged[1]):
+            text = tagged[1]
         if text.lower() in NO_LICENSE_VALUES:
             return NO_LICENSE if self.allow else ""
         try:

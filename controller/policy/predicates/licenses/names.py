@@ -23,6 +23,8 @@ _IGNORED_WORDS: Final = frozenset(
 )
 _VERSION: Final = re.compile(r"v?([0-9]+(?:\.[0-9]+)*)(\+?)")
 _BRACKETS: Final = re.compile(r"\(([^()]*)\)")
+_VERSION_IN_BRACKETS: Final = re.compile(r"([^()0-9]+)\(((?:v|version )?[0-9][0-9.]*(?:[- ]clause)?)\)", re.IGNORECASE)
+"""A name without a number, and then its version: `BSD (3-clause)`, `Apache License (2.0)`."""
 # A GNU license's normalized name, such as `gnu lesser general public 2.1 or later` or `lgpl 2.1+`. The groups are the
 # variant in words (`lesser`), the variant as a letter (`l`), the version (`2.1`), and the ending (` or later`, `+`).
 _GNU: Final = re.compile(
@@ -148,6 +150,8 @@ def _license_with_exception(text: str) -> str:
 
 def _by_name_with_remarks(text: str) -> str:
     """Return the identifier for a name that may have remarks in brackets; empty if it is unknown."""
+    if (versioned := _VERSION_IN_BRACKETS.fullmatch(text)) and (identifier := _by_name(" ".join(versioned.groups()))):
+        return identifier
     identifier = _by_name(_BRACKETS.sub(" ", text))
     if not identifier:
         return ""

@@ -7,7 +7,7 @@ The readers of SBOMs create a `License` for each license of a component, and `ch
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from controller.policy.predicates.licenses.expression import NoExpressionError, licenses_in_expression
 from controller.policy.predicates.licenses.identifiers import is_known
@@ -17,6 +17,8 @@ from controller.policy.predicates.licenses.texts import LicenseGroup, licenses_i
 NO_LICENSE_VALUES: Final = frozenset({"", "none", "noassertion", "unknown"})
 """Values (in lower case) that documents write if they state no license."""
 _MAX_NAME_LENGTH: Final = 200
+_UNREADABLE: Final = "unreadable entry: "
+_FIELDS_WITHOUT_LICENSE: Final = frozenset({"acknowledgement", "bom-ref", "contentType", "encoding"})
 _DIGIT: Final = re.compile(r"\d")
 _REFERS_TO_TEXT: Final = (
     r"unknown - see url|licen[cs]e text|"
@@ -96,6 +98,28 @@ def name_of(license: License) -> str:
 def is_stated(licenses: Iterable[License]) -> bool:
     """Whether there is a real license, and not only `NOASSERTION` or a similar value."""
     return any(name_of(license).lower() not in NO_LICENSE_VALUES for license in licenses)
+
+
+def unreadable(value: Any) -> tuple[str, ...]:
+    """Return a name for a JSON value that is not a license in the document's format; nothing if the value has no content.
+
+    The name is not recognized, and it has the words of the value, so that `deny` finds a license among them.
+    """
+    words, pending = [], [value]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, dict):
+            pending += [inner for name, inner in item.items() if name not in _FIELDS_WITHOUT_LICENSE]
+        elif isinstance(item, list):
+            pending += item
+        elif item is not None and str(item).strip().lower() not in NO_LICENSE_VALUES:
+            words.append(str(item))
+    return (_UNREADABLE + "; ".join(reversed(words)),) if words else ()
+
+
+def has_readable(licenses: Iterable[License]) -> bool:
+    """Whether `is_stated` is true without the results of `unreadable`, which must not displace a real license."""
+    return is_stated(license for license in licenses if not name_of(license).startswith(_UNREADABLE))
 
 
 def is_exact(name: str) -> bool:

@@ -18,7 +18,7 @@ from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.remedy import Remedy
 from controller.base.structs import replace
-from controller.base.wording import first_few
+from controller.base.wording import Item, first_few
 from controller.policy.api.field_types import OnFinding
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.fields import read_document, unwrapped
@@ -30,13 +30,15 @@ from controller.policy.predicates.sbom import cyclonedx, generators, package_url
 from controller.policy.predicates.sbom.component_table import ComponentFilter, PackageRows
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.image_lists import lists_only_images
-from controller.policy.predicates.sbom.license_coverage import NO_LICENSES, LicenseCoverage
-from controller.policy.predicates.sbom.license_exemptions import can_be_exempted, is_exempt
+from controller.policy.predicates.sbom.license_coverage import LicenseCoverage
+from controller.policy.predicates.sbom.license_exemptions import can_be_exempted, exemption_url, is_exempt
 from controller.policy.predicates.sbom.package_lists import LISTED_KINDS, PackageList
-from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
+from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages, PackageHit
 
 _LABEL: Final = "the SBOM"
 _MAX_NAME_LENGTH: Final = 160
+_MAX_URL_LENGTH: Final = 300
+_UNKNOWN_TO_SYFT: Final = "UNKNOWN"
 _LISTS_ONLY_IMAGES: Final = Reason(
     Code.WRONG_PREDICATE_TYPE,
     "it lists images, and not their software",
@@ -123,8 +125,8 @@ class SbomRule(Fingerprinted, frozen=True):
         digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)
         listed = PackageList.of_rows(rows, sbom).data if rows else b""
         warnings = tuple(each if problem else self._with_packages(each, sbom) for each in evaluation.warnings)
-        if not problem and evaluation.coverage.has_only_unlicensed and self.licenses.unrecognized is not OnFinding.IGNORE:
-            warnings = (NO_LICENSES, *warnings)
+        if not problem and self.licenses.unrecognized is not OnFinding.IGNORE and (warning := evaluation.coverage.warning):
+            warnings = (warning, *warnings)
         if rows and not problem and not is_empty and not (listed and self._has_comparable_package(sbom)):
             warnings = (_NOTHING_COMPARED, *warnings)
         return ReadResult(
@@ -258,16 +260,14 @@ class SbomRule(Fingerprinted, frozen=True):
         if not self.denied:
             return None
         denied_packages = DeniedPackages(self.denied, knows_groups=generators.knows_groups(sbom))
-        hits: dict[str, str] = {}  # with their names for people
-        for component in candidates:
-            if own_hits := list(denied_packages.hits(component)):
-                names = _plain_names(component)
-                hits |= {hit: names.get(hit, hit) for hit in own_hits}
+        hits = [hit for component in candidates for hit in denied_packages.hits(component)]
         if not hits:
             return None
+        hits.sort(key=lambda hit: hit.match.is_uncertain)
         expected = "none of " + first_few([denied.text for denied in self.denied])
-        reason = Reason(Code.PACKAGE_DENIED, "a denied package is in the image", expected, first_few(list(hits)))
-        return reason.listing(hits.values())
+        reason = Reason(Code.PACKAGE_DENIED, "a denied package is in the image", expected, first_few(hits))
+        reason = reason.listing(hit.plain_text for hit in hits)
+        return _as_uncertain(reason, hits, sbom) if hits[0].match.is_uncertain else reason
 
     def _unreadable_purl_problem(self, candidates: Iterable[Component]) -> Reason | None:
         """Find invalid package URLs, if the policy denies packages: such a URL could hide a denied package."""
@@ -302,19 +302,19 @@ class SbomRule(Fingerprinted, frozen=True):
             return None
         found = first_few([f"{NO_LICENSE} ({package})" for package in unlicensed])
         reason = Reason(Code.LICENSE_DENIED, f"{_LABEL} states no license for a package", str(self.licenses), found)
-        reason = reason.listing(map(_name_and_version, unlicensed)).noting(Clue.MISSING_LICENSE)
+        reason = reason.listing(map(_license_item, unlicensed)).noting(Clue.MISSING_LICENSE)
         return reason if all(map(can_be_exempted, unlicensed)) else reason.noting(Remedy.ALLOW_NOASSERTION)
 
     def _license_problem(self, candidates: Iterable[Component], evaluation: LicenseEvaluation) -> Reason | None:
         """Find components with a license that `evaluation` does not accept."""
         descriptions: list[str] = []
-        items: list[str] = []
+        items: list[Item] = []
         refused: list[Component] = []
         for component in candidates:
             for license in component.licenses or _WITHOUT_LICENSE:
                 if problem := evaluation.problem(license):
                     descriptions.append(f"{problem} ({component})")
-                    items.append(f"{_name_and_version(component)} ({problem})")
+                    items.append(_license_item(component, problem))
                     refused.append(component)
                     break
         if not descriptions:
@@ -392,10 +392,17 @@ def _name_and_version(component: Component) -> str:
     return f"{component.name} {component.version}".strip()[:_MAX_NAME_LENGTH] or str(component)
 
 
-def _plain_names(component: Component) -> dict[str, str]:
-    """Return names such as `event-stream 3.3.6 (npm)`, by package URL."""
-    packages = filter(None, map(package_urls.parse_purl, component.purls))
-    return {str(each): f"{f'{each.name} {each.version}'.strip()} ({each.kind})"[:_MAX_NAME_LENGTH] for each in packages}
+def _license_item(component: Component, problem: str = "") -> Item:
+    """Describe a component with a refused license, and add the package URL that an exemption needs."""
+    name = _name_and_version(component)
+    return Item(f"{name} ({problem})" if problem else name, exemption_url(component)[:_MAX_URL_LENGTH])
+
+
+def _as_uncertain(reason: Reason, hits: Sequence[PackageHit], sbom: Mapping[str, Any]) -> Reason:
+    """Mark a reason whose hits are all uncertain. Syft can leave out the packages for which it finds no version."""
+    reason = replace(reason, message="a denied package may be in the image").noting(Clue.UNCERTAIN_PACKAGE)
+    are_unversioned = all(hit.component.version == _UNKNOWN_TO_SYFT for hit in hits)
+    return reason.noting(Remedy.DROP_UNVERSIONED) if are_unversioned and generators.is_by_syft(sbom) else reason
 
 
 @cache

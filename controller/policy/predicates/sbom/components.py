@@ -27,6 +27,9 @@ class Component(NamedTuple):
         is_container: Whether its type in the document is a container image. It need not be the described image.
         is_source_code: Whether its type in the document is source code.
         entry: Its JSON object in the document.
+        place: Where it is, such as `in nginx 1.29.1-r0`, if `entry` does not say so. `package_origins.place_of` reads both.
+        namesake: For a record of `source_records.py`, the package URL of the installed package whose version it has.
+        owners: For such a record, the packages whose own source or directory it is.
     """
 
     name: str
@@ -43,6 +46,14 @@ class Component(NamedTuple):
     is_container: bool = False
     is_source_code: bool = False
     entry: Mapping[str, Any] | None = None
+    place: str = ""
+    namesake: str = ""
+    owners: "tuple[Component, ...]" = ()
+
+    @property
+    def as_place(self) -> str:
+        """The `place` of the components inside this one."""
+        return f"in {self.name} {self.version}".strip()[:_MAX_DESCRIPTION_LENGTH]
 
     def __str__(self) -> str:
         description = self.purls[0] if self.purls else f"{self.name} {self.version}".strip()

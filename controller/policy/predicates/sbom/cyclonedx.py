@@ -10,7 +10,7 @@ from typing import Any, Final
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.digests import sha256_in_hash, sha256_in_purl, sha256_in_text
 from controller.policy.predicates.fields import as_list, as_object, member, text
-from controller.policy.predicates.licenses.stated import License, is_stated
+from controller.policy.predicates.licenses.stated import License, has_readable, is_stated
 from controller.policy.predicates.sbom.component_table import ChooseComponents, Columns, ComponentRows, choose_all
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.cyclonedx_licenses import read_licenses
@@ -54,22 +54,24 @@ def components(document: Mapping[str, Any], label: str, choose: ChooseComponents
         Refused: `Malformed`, `Ambiguous`.
     """
     root = member(document, "metadata").get("component")
-    # Components may contain components. The stack has the lists that remain to be read, each with its depth.
-    stack = [(as_list(document.get("components"), f"{label}: components"), 0)]
+    # Components may contain components. The stack has the lists that remain to be read, each with its depth and place.
+    stack = [(as_list(document.get("components"), f"{label}: components"), 0, "")]
     if root is not None:
         entry = as_object(root, f"{label}: metadata.component")
         yield _read_component(entry, is_root=True)
-        stack.append((as_list(entry.get("components"), f"{label}: components"), 0))
+        stack.append((as_list(entry.get("components"), f"{label}: components"), 0, ""))
     while stack:
-        entries, depth = stack.pop()
+        entries, depth, place = stack.pop()
         if depth > _MAX_DEPTH:
             expected = f"at most {_MAX_DEPTH} levels"
             raise Refused(Code.MALFORMED, f"{label}: components are nested too deeply", expected=expected)
         for chosen_entry in choose(entries, _build_columns):
             entry = as_object(chosen_entry, f"{label}: a component")
-            yield _read_component(entry)
+            component = _read_component(entry)
+            yield component._replace(place=place) if place else component
             if entry.get("components") is not None:
-                stack.append((as_list(entry["components"], f"{label}: components"), depth + 1))
+                inside = component.as_place
+                stack.append((as_list(entry["components"], f"{label}: components"), depth + 1, inside))
 
 
 def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Component:
@@ -119,9 +121,10 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
 def _component_licenses(entry: Mapping[str, Any]) -> tuple[License, ...]:
     """Return the licenses that a component states, or else the licenses that the generator found in its files."""
     licenses = read_licenses(entry.get("licenses"))
-    if is_stated(licenses):
+    if "evidence" not in entry or has_readable(licenses):
         return licenses
-    return read_licenses(member(entry, "evidence").get("licenses")) or licenses
+    found = read_licenses(member(entry, "evidence").get("licenses"))
+    return (*licenses, *found) if is_stated(licenses) else found or licenses
 
 
 def _build_columns(table: ComponentRows) -> Columns:

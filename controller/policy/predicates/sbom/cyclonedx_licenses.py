@@ -21,11 +21,13 @@ from controller.policy.predicates.licenses.stated import (
     License,
     StatedLicense,
     create_stated_license,
+    has_readable,
     is_exact,
     is_referring,
     is_stated,
     licenses_by_reference,
     name_of,
+    unreadable,
 )
 
 _OPERATORS: Final = frozenset({"and", "or", "with"})
@@ -47,9 +49,11 @@ def read_licenses(value: Any) -> tuple[License, ...]:
             entries.append(entry)
         elif isinstance(entry, str):  # a string in place of an object is invalid, but it still states a license
             entries.append({"expression": entry})
-    if len(entries) == 1 and entries[0].keys() <= {"expression"}:  # most components have only an expression
-        expression = text(entries[0].get("expression"))
-        return (expression,) if expression else ()
+        else:
+            entries.append({"": entry})
+    # Most components have only an expression.
+    if len(entries) == 1 and len(entries[0]) == 1 and (expression := text(entries[0].get("expression"))):
+        return (expression,)
     licenses = [license for entry in _prefer_concluded(entries) for license in _entry_licenses(entry)]
     if 1 < len(licenses) <= _MAX_COMPARED_LICENSES:
         licenses = _join_split_expression(licenses)
@@ -68,12 +72,18 @@ def _prefer_concluded(entries: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[
         if "concluded" in acknowledgements:
             concluded_entries.append(entry)
     for entry in concluded_entries:
-        if is_stated(_entry_licenses(entry)):
+        if has_readable(_entry_licenses(entry)):
             return concluded_entries
     return entries
 
 
-def _entry_licenses(entry: Mapping[str, Any]) -> Iterator[License]:
+def _entry_licenses(entry: Mapping[str, Any]) -> Sequence[License]:
+    """Return the licenses of an entry. An entry in an unknown form is an unrecognized license, and not an absent one."""
+    licenses = list(_readable_licenses(entry))
+    return licenses if is_stated(licenses) else unreadable(entry) or licenses
+
+
+def _readable_licenses(entry: Mapping[str, Any]) -> Iterator[License]:
     """Yield the licenses of an entry: its `expression`, and the `id` and `name` of its `license`."""
     if expression := text(entry.get("expression")):
         yield _expression_with_details(expression, entry.get("expressionDetails"))

@@ -42,6 +42,11 @@ def knows_groups(sbom: Mapping[str, Any]) -> bool:
     return bool(generators) and generators <= _GENERATORS_KNOWING_GROUPS
 
 
+def is_by_syft(sbom: Mapping[str, Any]) -> bool:
+    """Whether Syft is the only generator, so that the pipeline runs it directly, and can set its options."""
+    return generator_names(sbom) == {"syft"}
+
+
 def is_by_ko(sbom: Mapping[str, Any]) -> bool:
     """Whether ko is the only generator. It writes `Tool: ko v0.18.0`, and lists only the Go modules of the program."""
     return {name.partition(" ")[0] for name in generator_names(sbom)} == {"ko"}

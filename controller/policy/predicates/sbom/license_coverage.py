@@ -1,7 +1,6 @@
 """Count the packages of an SBOM that state no license, because no license rule can say anything about them."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import Final
 
 from controller.base.errors import Clue, Code, Reason, Trait
 from controller.base.wording import counted
@@ -10,11 +9,6 @@ from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.license_exemptions import is_exempt
 from controller.policy.predicates.sbom.package_urls import REGISTERED_PREFIXES
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
-
-NO_LICENSES: Final = Reason(
-    Code.SBOM_INCOMPLETE, "the SBOM states no license for any package", trait=Trait.REPLACEABLE
-).noting(Clue.NO_LICENSES)
-"""The warning for an SBOM in which the license rules had nothing to check."""
 
 
 class LicenseCoverage:
@@ -25,20 +19,22 @@ class LicenseCoverage:
         has_licensed: Whether any package states one.
     """
 
-    __slots__ = ("_exemptions", "has_licensed", "unlicensed")
+    __slots__ = ("_exemptions", "_has_exempt_licensed", "has_licensed", "unlicensed")
 
     def __init__(self, exemptions: Sequence[DeniedPackage] = ()) -> None:
         self._exemptions = exemptions
+        self._has_exempt_licensed = False
         self.unlicensed = 0
         self.has_licensed = False
 
     def add_packages(self, packages: Iterable[Component]) -> None:
         """Count packages that were read individually."""
-        for package in packages:
+        for component in packages:
+            package = component._replace(owners=()) if component.owners else component  # as `add_skipped` would see it
             if not is_stated(package.licenses):
                 self.unlicensed += not is_exempt(package, self._exemptions)
             elif not self.has_licensed:
-                self.has_licensed = not is_exempt(package, self._exemptions)
+                self._add_licensed(package)
 
     def add_skipped(
         self,
@@ -51,14 +47,23 @@ class LicenseCoverage:
     ) -> None:
         """Count the packages at these positions of a table's columns. For speed, few of them are looked at."""
 
-        def is_exempt_at(position: int) -> bool:
-            return is_exempt(Component(names[position], versions[position], (purls[position],)), self._exemptions)
+        def package_at(position: int) -> Component:
+            return Component(names[position], versions[position], (purls[position],))
 
-        # Not `map`, which would hide a StopIteration and skip packages.
-        self.has_licensed = self.has_licensed or not all(is_exempt_at(position) for position in licensed)
+        for position in () if self.has_licensed else licensed:
+            self._add_licensed(package_at(position))
+            if self.has_licensed:
+                break
         self.unlicensed += len(unlicensed)
         if self._exemptions:
-            self.unlicensed -= sum(is_exempt_at(at) for at in self._exemption_candidates(names, purls, unlicensed))
+            candidates = self._exemption_candidates(names, purls, unlicensed)
+            self.unlicensed -= sum(is_exempt(package_at(at), self._exemptions) for at in candidates)
+
+    def _add_licensed(self, package: Component) -> None:
+        if is_exempt(package, self._exemptions):
+            self._has_exempt_licensed = True
+        else:
+            self.has_licensed = True
 
     def _exemption_candidates(self, names: Sequence[str], purls: Sequence[str], positions: Iterable[int]) -> set[int]:
         """Return the positions that an exemption may match: those that it would deny, and Go modules in a subpath."""
@@ -70,9 +75,17 @@ class LicenseCoverage:
         return {kept[index] for index in similar} | {at for at in kept if "#" in purls[at]}
 
     @property
-    def has_only_unlicensed(self) -> bool:
-        """Whether the license rules apply to some packages, and none of them states a license."""
-        return self.unlicensed > 0 and not self.has_licensed
+    def warning(self) -> Reason | None:
+        """The warning if the license rules apply to some packages, and none of them states a license."""
+        if self.has_licensed or not self.unlicensed:
+            return None
+        if not self._has_exempt_licensed:
+            message = "the SBOM states no license for any package"
+            return Reason(Code.SBOM_INCOMPLETE, message, trait=Trait.REPLACEABLE).noting(Clue.NO_LICENSES)
+        rest = "the only other package" if self.unlicensed == 1 else f"the other {self.unlicensed:,} packages"
+        message = f"the SBOM states licenses only for exempt packages, and none for {rest}"
+        reason = Reason(Code.SBOM_INCOMPLETE, message, trait=Trait.REPLACEABLE)
+        return reason.noting(Clue.NO_LICENSES).noting(Clue.ONLY_EXEMPT_LICENSES, rest)
 
     @property
     def note(self) -> str:

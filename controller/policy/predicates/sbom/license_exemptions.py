@@ -26,9 +26,14 @@ def parse_exemption(text: str, field: str) -> DeniedPackage:
 
 
 def is_exempt(component: Component, entries: Sequence[DeniedPackage]) -> bool:
-    """Whether the component has a package URL that certainly matches an entry. If it has several, all of them must match."""
+    """Whether the component has a package URL that certainly matches an entry. If it has several, all of them must match.
+
+    The source or directory of installed packages is also exempt if all these packages are.
+    """
     if not entries:
         return False
+    if component.owners and all(is_exempt(owner, entries) for owner in component.owners):
+        return True
     packages = [parse_purl(purl) for purl in component.purls]
     return bool(packages) and all(
         package is not None and any(entry.certainly_matches(package, component.version) for entry in entries)
@@ -38,7 +43,14 @@ def is_exempt(component: Component, entries: Sequence[DeniedPackage]) -> bool:
 
 def can_be_exempted(component: Component) -> bool:
     """Whether any entry could match the component. That needs a valid package URL."""
-    return bool(component.purls) and all(map(parse_purl, component.purls))
+    return all(each.purls and all(map(parse_purl, each.purls)) for each in component.owners or (component,))
+
+
+def exemption_url(component: Component) -> str:
+    """Return the package URL that an entry would have to match, without qualifiers; empty if there is none."""
+    if not can_be_exempted(component):
+        return ""
+    return (component.purls or component.owners[0].purls)[0].partition("?")[0]
 
 
 def covers_ecosystem(entry: DeniedPackage) -> bool:

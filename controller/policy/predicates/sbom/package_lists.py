@@ -16,6 +16,7 @@ from msgspec import Struct
 from controller.policy.predicates.sbom import package_origins
 from controller.policy.predicates.sbom.component_table import PackageRows
 from controller.policy.predicates.sbom.components import Component
+from controller.policy.predicates.sbom.generators import generator_names
 from controller.policy.predicates.sbom.package_urls import GO_STANDARD_LIBRARY, parse_purl, with_slashes
 
 LISTED_KINDS: Final = frozenset(
@@ -70,7 +71,8 @@ class PackageList(Struct, frozen=True, gc=False):
         lines = _lines(rows.purls, rows.names, rows.versions)
         if not any(lines):
             return cls()
-        origins = package_origins.pack(sbom, list(compress(rows.entries, lines)), list(compress(rows.names, lines)))
+        entries, names = list(compress(rows.entries, lines)), list(compress(rows.names, lines))
+        origins = package_origins.pack(sbom, entries, names, generator_names(sbom))
         return cls(_compressed(lines) + origins)
 
     @classmethod

@@ -13,7 +13,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
-from controller.policy.predicates.sbom.generators import generator_names
+from controller.policy.predicates.sbom.components import Component
 
 _KEEPING_CASE: Final = ({"syft"}, {"syft", "buildkit"})
 """The generators of documents whose names have the letter case of the package. Trivy writes npm's names in lower case."""
@@ -54,9 +54,32 @@ class Origin(Struct, frozen=True, gc=False):
 UNKNOWN_ORIGIN: Final = Origin()
 
 
-def pack(sbom: Mapping[str, Any], entries: Sequence[Mapping[str, Any]], names: Sequence[str]) -> bytes:
+def place_of(component: Component) -> str:
+    """Return `at PATH` or `in PACKAGE`; empty if the component does not say where it is."""
+    entry = component.entry or {}
+    source = entry.get("sourceInfo")
+    if isinstance(source, str) and source.startswith(_SYFT_SOURCE):
+        paths = source.partition(": ")[2].split(", ")
+    else:
+        try:
+            paths = list(_paths(_cyclonedx_notes([entry])))
+            paths += [each["location"].strip() for each in entry.get("evidence", {}).get("occurrences", ())]
+        except (AttributeError, LookupError, TypeError):
+            paths = []
+    if not paths or not paths[0]:
+        return component.place
+    return f"at {_shortened(paths[0])}" + (f" and {len(paths) - 1} more" if paths[1:] else "")
+
+
+def _shortened(path: str) -> str:
+    return path if len(path) <= _MAX_PATH_LENGTH else f"…{path[-_MAX_PATH_LENGTH:]}"
+
+
+def pack(
+    sbom: Mapping[str, Any], entries: Sequence[Mapping[str, Any]], names: Sequence[str], generators: frozenset[str]
+) -> bytes:
     """Return the origins of components, which are given by their JSON objects and names, in CycloneDX or SPDX 2."""
-    keeps_case = generator_names(sbom) in _KEEPING_CASE
+    keeps_case = generators in _KEEPING_CASE
     notes = [(position, _NAME, name) for position, name in enumerate(names) if not name.islower()] if keeps_case else []
     try:
         notes += _cyclonedx_notes(entries) if "bomFormat" in sbom else _spdx_notes(sbom, entries)
@@ -131,7 +154,7 @@ def _origin(notes: Sequence[_Note], npm_name: str, all_paths: Container[str], *,
     other_paths = [path for path in paths if not _is_embedded(path, npm_name, all_paths)] if may_be_embedded else paths
     path = (other_paths or paths or [""])[0]
     return Origin(
-        path=path if len(path) <= _MAX_PATH_LENGTH else f"…{path[-_MAX_PATH_LENGTH:]}",
+        path=_shortened(path),
         true_name=stated_name if stated_name.isascii() and stated_name.lower() == npm_name else "",
         is_embedded=bool(paths) and not other_paths,
     )

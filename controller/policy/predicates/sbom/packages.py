@@ -20,6 +20,7 @@ from controller.base.structs import replace
 from controller.policy.predicates.patterns import matches_wildcard
 from controller.policy.predicates.sbom import go_versions, java_groups, source_packages
 from controller.policy.predicates.sbom.components import Component
+from controller.policy.predicates.sbom.package_origins import place_of
 from controller.policy.predicates.sbom.package_urls import (
     GO_STANDARD_LIBRARY,
     REGISTERED_PREFIXES,
@@ -40,6 +41,11 @@ _FILE_PATH: Final = re.compile(r"(^|/)\.{0,2}/")
 """Finds the same prefixes, also after the component's group: `acme/./core`."""
 _TYPES_WITH_VENDOR: Final = frozenset({"alpm", "apk", "conan", "deb", "rpm"})
 """Types whose namespace is a vendor. Generators leave out a vendor that they do not know."""
+_MAX_NAME_LENGTH: Final = 160
+_REPOSITORY_TYPES: Final = frozenset({"bitbucket", "github", "gitlab"})
+_RELEASE: Final = re.compile(r"\d+(?:\.\d+)+")
+_PACKAGED_RELEASE: Final = re.compile(r"(?:\d+:)?(\d+(?:\.\d+)*)(?:-[^-]+)?")
+"""A distribution's version that is a release with only an epoch and a revision: `2.43-r6`."""
 _UNKNOWN_VERSION: Final = re.compile(
     r"[^1-9]*|v?0(\.0)*[-+.](unknown|untagged|dev|development|placeholder|local|snapshot|master|main)(?![a-z]).*", re.DOTALL
 )
@@ -60,11 +66,42 @@ class DenialMatch(Struct, frozen=True):
 
     doubt: str = ""
 
+    @property
+    def is_uncertain(self) -> bool:
+        """Whether the SBOM leaves open if this is a denied version."""
+        return bool(self.doubt) and self != _RANGE_NOT_READABLE
+
 
 _CERTAIN_MATCH: Final = DenialMatch()
 _VERSION_NOT_STATED: Final = DenialMatch(doubt="its version is not stated")
 _VERSION_NOT_COMPARABLE: Final = DenialMatch(doubt="its version cannot be compared")
 _RANGE_NOT_READABLE: Final = DenialMatch(doubt="the versions in the entry cannot be read, so every version matches")
+
+
+class PackageHit(Struct, frozen=True):
+    """A match of a component, by one of its package URLs or else by its plain name. `remark` explains an unusual one."""
+
+    component: Component
+    package: PackageUrl | None
+    match: DenialMatch
+    remark: str = ""
+
+    def __str__(self) -> str:
+        return self._described(str(self.package or self.component), self.remark)
+
+    @property
+    def plain_text(self) -> str:
+        """The description with a name such as `event-stream 3.3.6`, in place of the package URL."""
+        if self.package is None or self.remark:
+            return str(self)
+        return self._described(f"{self.package.name} {self.package.version}".strip()[:_MAX_NAME_LENGTH], self.package.kind)
+
+    def _described(self, name: str, remark: str) -> str:
+        doubt = self.match.doubt
+        if self.match.is_uncertain:
+            name, doubt = f"{name} {place_of(self.component)}".strip(), f"uncertain: {doubt}"
+        remarks = "; ".join(filter(None, (remark, doubt)))
+        return f"{name} ({remarks})" if remarks else name
 
 
 class DeniedPackage(Struct, frozen=True):
@@ -277,41 +314,47 @@ class DeniedPackages:
             for name in names:
                 self._entries_by_name.setdefault(_without_separators(name), []).append(entry)
 
-    def hits(self, component: Component) -> Iterator[str]:
-        """Yield descriptions of the denied packages that a component matches."""
+    def hits(self, component: Component) -> list[PackageHit]:
+        """Return the matches of a component: the certain ones, or else the others."""
+        hits = list(self._all_hits(component))
+        return [hit for hit in hits if not hit.match.is_uncertain] or hits
+
+    def _all_hits(self, component: Component) -> Iterator[PackageHit]:
         packages = _packages_of(component)
         for package in packages:
             # The source package is compared only if the package itself is not denied.
-            yield from self._purl_hits(package, component) or self._source_hits(package, component.source)
+            yield from self._purl_hits(package, component) or self._source_hits(package, component)
         if component.is_described_image:  # the image `nginx:latest` is not a package `nginx` of an unknown version
             return
         # Check the plain name, too, unless it repeats the name in a package URL, or is only an alias for that package.
         for package in packages:
             if package.has_name(component.name) or _is_npm_alias(package, component.reference):
                 return
-        if self._denies_plain_name(component, packages):
-            yield f"{component} (named {component.name[:80]})"
+        for entry in self._entries_for_plain_name(component, packages):
+            if match := _match_plain_version(entry, component):
+                yield PackageHit(component, None, match, f"named {component.name[:80]}")
 
-    def _purl_hits(self, package: PackageUrl, component: Component) -> list[str]:
-        """Describe the matches of a package URL of the component."""
+    def _purl_hits(self, package: PackageUrl, component: Component) -> list[PackageHit]:
+        """Return the matches of a package URL of the component."""
         # The group is certain only if the generator never guesses, and the component's name agrees with the package URL.
         is_group_certain = self._knows_groups and package.name == canonical_name(package.kind, with_slashes(component.name))
-        descriptions = []
+        hits = []
         for entry in self._entries_for(package):
             match = entry.match(package, component.version, is_group_certain=is_group_certain)
+            if match and match.is_uncertain and (release := _release_of_source(package, component)):
+                match = entry.match_version(release)
             if match:
-                descriptions.append(f"{package} ({match.doubt})" if match.doubt else str(package))
-        return descriptions
+                hits.append(PackageHit(component, package, match))
+        return hits
 
-    def _source_hits(self, package: PackageUrl, component_source: str) -> Iterator[str]:
-        """Describe the matches of the source package from which a distribution builds this package."""
-        for source in source_packages.possible_sources(package, component_source):
+    def _source_hits(self, package: PackageUrl, component: Component) -> Iterator[PackageHit]:
+        """Yield the matches of the source package from which a distribution builds this package."""
+        for source in source_packages.possible_sources(package, component.source):
             source_without_vendor = replace(source, name=source.short_name)
             for entry in self._entries_for(source):
                 has_vendor = "/" in entry.name
                 if match := entry.match(source if has_vendor else source_without_vendor):
-                    doubt = f"; {match.doubt}" if match.doubt else ""
-                    yield f"{package} (built from {source}{doubt})"
+                    yield PackageHit(component, package, match, f"built from {source}")
 
     def _entries_for(self, package: PackageUrl) -> Iterator[DeniedPackage]:
         """Yield the entries that may match a package."""
@@ -324,8 +367,8 @@ class DeniedPackages:
         """Return the entries that name another major version of a Go module, and also deny versions of this one."""
         return [entry for entry in self._go_entries.get(_go_key(name), ()) if entry.reaches_go_module(name)]
 
-    def _denies_plain_name(self, component: Component, packages: Sequence[PackageUrl]) -> bool:
-        """Whether an entry matches the component's name. Its package URL may be missing, or name a different package."""
+    def _entries_for_plain_name(self, component: Component, packages: Sequence[PackageUrl]) -> list[DeniedPackage]:
+        """Return the entries for the component's name. Its package URL may be missing, or name a different package."""
         name = with_slashes(component.name.lower())
         entries = [*self._entries_by_name.get(_without_separators(name), ()), *self._entries_for_other_majors(name)]
         short_name = _without_separators(_short_name(name))
@@ -334,7 +377,7 @@ class DeniedPackages:
         )
         if not purl_has_same_name:  # otherwise `_purl_hits` has already compared the wildcard entries with this name
             entries += [entry for entry in self._wildcard_entries if entry.matches_component_name(name)]
-        return any(entry.match_version(component.version) for entry in entries)
+        return entries
 
     def candidates_by_source(self, purls: Sequence[str], read_sources: Callable[[], Sequence[str]]) -> set[int]:
         """Return the positions of the components that may be built from a denied source package."""
@@ -392,6 +435,33 @@ class DeniedPackages:
         if unregistered_prefixes:  # `hits` compares the plain name of such a component with all wildcard entries
             positions |= {position for position, key in enumerate(keys) if key.partition("/")[0] in unregistered_prefixes}
         return positions
+
+
+def _installed_release(installed: PackageUrl) -> str:
+    """Return the upstream version of a distribution's package, or its whole version if that has other parts."""
+    release = _PACKAGED_RELEASE.fullmatch(installed.version)
+    return release[1] if release else installed.version
+
+
+def _release_of_source(package: PackageUrl, component: Component) -> str:
+    """Return the version of source code listed by a tag such as `openssl-3.6.2`, or by a commit; empty if unknown."""
+    if component.version not in {"", package.version} and not component.namesake:
+        return ""
+    tagged = package.version.lower().removeprefix(f"{package.short_name}-")
+    if package.kind in _REPOSITORY_TYPES and _RELEASE.fullmatch(tagged):
+        return tagged
+    installed = parse_purl(component.namesake)
+    return _installed_release(installed) if installed and installed.short_name == package.short_name else ""
+
+
+def _match_plain_version(entry: DeniedPackage, component: Component) -> DenialMatch | None:
+    """Compare the version of a component that matches by its plain name. A record has that of its installed package."""
+    installed = parse_purl(component.namesake)
+    if installed is None or entry.versions.names_exactly(component.version):
+        return entry.match_version(component.version)
+    if entry.kind == installed.kind:
+        return entry.match_version(installed.version, with_epoch=installed.version_with_epoch)
+    return entry.match_version(_installed_release(installed))
 
 
 def _packages_of(component: Component) -> list[PackageUrl]:

@@ -16,11 +16,13 @@ from typing import Any, Final, NamedTuple
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.digests import sha256_in_hash, sha256_in_purl, sha256_in_text
 from controller.policy.predicates.fields import as_list, as_object, text
+from controller.policy.predicates.licenses.stated import unreadable
 from controller.policy.predicates.sbom.component_table import ChooseComponents, Columns, ComponentRows, choose_all
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import is_web_address, parse_purl
 from controller.policy.predicates.sbom.source_packages import source_in_source_info
-from controller.policy.predicates.sbom.spdx_licenses import LicensesByReference, read_extracted_licenses, read_licenses
+from controller.policy.predicates.sbom.source_records import SourceRecords, may_be_record
+from controller.policy.predicates.sbom.spdx_licenses import ExtractedLicenses, read_extracted_licenses, read_licenses
 
 _VERSIONS: Final = frozenset({"SPDX-2.2", "SPDX-2.3"})
 _REQUIRED_MEMBERS: Final = ("SPDXID", "name", "documentNamespace", "creationInfo")
@@ -82,11 +84,18 @@ def components(document: Mapping[str, Any], label: str, choose: ChooseComponents
     extracted_licenses = read_extracted_licenses(document, label)
     entries = as_list(document.get("packages"), f"{label}: packages")
     build_columns = partial(_build_columns, roots=roots, extracted_licenses=extracted_licenses)
+
+    def read(entry: Any) -> Component:
+        return _read_package(as_object(entry, f"{label}: a package"), roots, extracted_licenses)
+
+    records = SourceRecords(entries, document.get("relationships"), read)
     for entry in choose(entries, build_columns):
-        yield _read_package(as_object(entry, f"{label}: a package"), roots, extracted_licenses)
+        component, purpose = read(entry), _purpose(entry)
+        is_record = may_be_record(component, purpose) and component.reference not in roots
+        yield records.linked(component, purpose) if is_record else component
 
 
-def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_licenses: LicensesByReference) -> Component:
+def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_licenses: ExtractedLicenses) -> Component:
     identifier = text(package.get("SPDXID"))
     purpose = _purpose(package)
     purls = tuple(_purls(package))
@@ -125,7 +134,8 @@ def files(document: Mapping[str, Any], label: str) -> Iterator[Component]:
     file_name_by_license: dict[str, str] = {}
     for entry in as_list(document.get("files"), f"{label}: files"):
         if isinstance(entry, Mapping):
-            license = text(entry.get("licenseConcluded"))
+            value = entry.get("licenseConcluded")
+            license = text(value) if value is None or isinstance(value, str) else "".join(unreadable(value))
             if license.upper() not in EMPTY_VALUES:
                 file_name_by_license[license] = text(entry.get("fileName"))
     if not file_name_by_license:
@@ -150,7 +160,7 @@ def _is_layer(purl: str) -> bool:
     return any(detail.lower().startswith(_LAYER_QUALIFIER) for detail in package.details)
 
 
-def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licenses: LicensesByReference) -> Columns:
+def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licenses: ExtractedLicenses) -> Columns:
     """Return a list per field, such as all names, in the order of the packages. `table` has a row per package.
 
     `must_read` has the positions of the packages that a filter must not skip: roots, entries with the purpose FILE or

@@ -4,8 +4,9 @@ The package's expression refers to such a license as `LicenseRef-…`. `hasExtra
 addresses (SPDX 2.3, chapter 10). Syft writes the licenses of RPM packages in this way: `AGPLv3+`.
 """
 
+import re
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from controller.policy.predicates.fields import as_list, text, texts
 from controller.policy.predicates.licenses.names import identifier_of
@@ -16,27 +17,53 @@ from controller.policy.predicates.licenses.stated import (
     StatedLicense,
     create_stated_license,
     licenses_by_reference,
+    unreadable,
 )
 
 _REFERENCE_PREFIX: Final = "licenseref-"
-LicensesByReference = Mapping[str, StatedLicense]
-"""The licenses that a document describes, by their `LicenseRef-…` in lower case."""
+_UNKNOWN: Final = "unknown"
+_GENERATED_REFERENCE: Final = re.compile(r"licenseref-(?:unknown|[0-9a-f]{8,})")
+"""Syft derives a reference from the name of the license, and Trivy from a hash. Any other reference may be a name itself."""
+_WITHOUT_CONTENT: Final = NO_LICENSE_VALUES | {'this component is licensed under "unknown"'}
+"""Trivy writes this sentence in place of the text (github.com/aquasecurity/trivy, pkg/sbom/spdx/marshal.go)."""
 
 
-def read_extracted_licenses(document: Mapping[str, Any], label: str) -> LicensesByReference:
+class ExtractedLicenses(NamedTuple):
+    """The `LicenseRef-…` of a document, in lower case.
+
+    Attributes:
+        by_reference: The licenses that the document describes.
+        placeholders: The references that only wrap `UNKNOWN`, which older Python packages state in place of a license.
+    """
+
+    by_reference: Mapping[str, StatedLicense]
+    placeholders: frozenset[str]
+
+
+def read_extracted_licenses(document: Mapping[str, Any], label: str) -> ExtractedLicenses:
     """Return the licenses that the document describes. `label` is the name of the document in error messages.
 
     Raises:
         Refused: `Malformed`.
     """
     references_and_licenses = []
+    placeholders: dict[str, bool] = {}
     for entry in as_list(document.get("hasExtractedLicensingInfos"), f"{label}: hasExtractedLicensingInfos"):
         if not isinstance(entry, Mapping):
             continue
-        license = _read_extracted_license(entry)
-        if license:
-            references_and_licenses.append((text(entry.get("licenseId")), license))
-    return licenses_by_reference(references_and_licenses)
+        reference = text(entry.get("licenseId")).lower()
+        placeholders[reference] = placeholders.get(reference, True) and _is_placeholder(reference, entry)
+        if license := _read_extracted_license(entry):
+            references_and_licenses.append((reference, license))
+    by_reference = licenses_by_reference(references_and_licenses)
+    return ExtractedLicenses(by_reference, frozenset(filter(placeholders.get, placeholders)))
+
+
+def _is_placeholder(reference: str, entry: Mapping[str, Any]) -> bool:
+    if not _GENERATED_REFERENCE.fullmatch(reference) or entry.get("seeAlsos") or entry.get("crossRefs"):
+        return False
+    name, license_text = (str(entry.get(field) or "").strip().lower() for field in ("name", "extractedText"))
+    return name in NO_LICENSE_VALUES and license_text in _WITHOUT_CONTENT and _UNKNOWN in {name, license_text}
 
 
 def _read_extracted_license(entry: Mapping[str, Any]) -> StatedLicense | None:
@@ -59,19 +86,25 @@ def _best_address(addresses: Sequence[str]) -> str:
     return addresses[0] if addresses else ""
 
 
-def read_licenses(values: Sequence[Any], extracted_licenses: LicensesByReference) -> tuple[License, ...]:
+def read_licenses(values: Sequence[Any], extracted_licenses: ExtractedLicenses) -> tuple[License, ...]:
     """Return the first value that states a license, with the descriptions of its `LicenseRef-…`; empty if none does.
 
-    For a package, `values` are its `licenseConcluded` and then its `licenseDeclared`.
+    For a package, `values` are its `licenseConcluded` and then its `licenseDeclared`. A value that is not a string
+    is an unrecognized license, which applies in addition to the next one.
     """
+    unread: tuple[str, ...] = ()
     for value in values:
-        expression = text(value)
-        if expression.lower() not in NO_LICENSE_VALUES:
-            return (_attach_descriptions(expression, extracted_licenses),)
-    return ()
+        if isinstance(value, str):
+            expression = value.strip()
+            lowered = expression.lower()
+            if lowered not in NO_LICENSE_VALUES and lowered not in extracted_licenses.placeholders:
+                return (*unread, _attach_descriptions(expression, extracted_licenses.by_reference))
+        elif value is not None:
+            unread += unreadable(value)
+    return unread
 
 
-def _attach_descriptions(expression: str, extracted_licenses: LicensesByReference) -> License:
+def _attach_descriptions(expression: str, extracted_licenses: Mapping[str, StatedLicense]) -> License:
     if not extracted_licenses or _REFERENCE_PREFIX not in expression.lower():
         return expression
     words = expression.lower().replace("(", " ").replace(")", " ").split()

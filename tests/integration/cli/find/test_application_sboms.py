@@ -14,10 +14,13 @@ from controller.base.errors import Code
 from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import deciding_causes
 from controller.messages.sentences import sentence
+from controller.messages.steps import in_words, steps_for
+from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from tests.support.builders.evidence import IMAGE
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
 from tests.support.builders.scans import signed_document
 from tests.support.builders.tool_documents.applications import RECORDINGS, Recording, example_requirements
+from tests.support.builders.wolfi_sboms import WolfiSbom
 from tests.support.drivers.commandline import run
 from tests.support.scenes.find import SearchScene
 
@@ -27,6 +30,8 @@ WITH_DEBIAN: Final = {recording.image for recording in RECORDINGS} - {"go"}
 PRESENT: Final = {
     "pkg:deb/xz-utils@5.4.1": WITH_DEBIAN,  # the source package of liblzma5
     "pkg:pypi/flask@3.1.2": {"flask", "pymupdf"},
+    "pkg:pypi/pillow@11.3.0": {"flask", "pymupdf"},
+    "pkg:npm/npm@11.6.2": {"express", "next"},
     "pkg:npm/express@5.1.0": {"express"},
     "pkg:maven/org.springframework/spring-web@<6.3": {"java"},
     "pkg:golang/github.com/go-chi/chi/v5@5.2.3": {"go"},
@@ -49,6 +54,8 @@ def test_the_example_admits_applications_and_names_a_package_under_the_agpl(reco
         assert (UNDER_AGPL[recording.image] in causes[0], deciding_causes(report)[0].requirements[0]) == (True, "never"), (
             causes
         )
+    elif recording.image == "next":  # it bundles a library that needs a review
+        assert causes == ["it contains @vercel/og 0.7.2 (mpl-2.0), whose license is not allowed"]
     elif (recording.image, recording.tool) == ("go", "trivy"):  # unlike Syft, it states no license for the standard library
         assert (report.verdict, "states no license for any package" in causes[0]) == (Verdict.WARN, True)
     else:
@@ -61,6 +68,44 @@ def test_a_package_of_each_ecosystem_is_denied(recording: Recording) -> None:
     requirements = [{"name": f"no-{index}", "sbom": {"packages": {"deny": [entry]}}} for index, entry in enumerate(PRESENT)]
     codes = [result.reason and result.reason.code for result in evaluated(recording, requirements).policies[0].requirements]
     assert codes == [Code.PACKAGE_DENIED if recording.image in images else None for images in PRESENT.values()]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "license_name", ["GPL-3.0-only", "BUSL-1.1", "CC-BY-NC-4.0", "PolyForm-Noncommercial-1.0.0", "Custom"]
+)
+def test_the_example_refuses_a_library_that_is_not_permissive(license_name: str) -> None:
+    document = Recording("express", "syft", "cyclonedx").document(IMAGE)
+    library = {"type": "library", "name": "charts", "version": "1.0.0", "purl": "pkg:npm/charts@1.0.0"}
+    document["components"].append(library | {"licenses": [{"license": {"name": license_name}}]})
+    report = verdict(policy_document(spec(require=example_requirements())), signed_document(CYCLONEDX, document))
+    assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.LICENSE_DENIED})
+
+
+BUNDLED: Final = "at /app/node_modules/next/dist/compiled/debug/package.json"
+
+
+@pytest.mark.parametrize("form", ["cyclonedx", "spdx"])
+def test_a_bundled_library_without_a_version_is_refused_as_uncertain(form: str) -> None:
+    requirements = [{"name": "hijacked", "sbom": {"packages": {"deny": ["pkg:npm/debug@4.4.2"]}}}]
+    report = evaluated(Recording("next", "syft", form), requirements)
+    assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.PACKAGE_DENIED})
+    assert f"may contain a denied version of debug {BUNDLED} (npm; uncertain" in sentence(deciding_causes(report)[0])
+    assert "SYFT_COMPLIANCE_MISSING_VERSION=drop, which hides" in in_words(steps_for(report))
+
+
+async def test_find_names_the_path_of_an_uncertain_match(scene: SearchScene) -> None:
+    image, recording = scene.image("web"), Recording("next", "syft", "cyclonedx")
+    scene.attest(image, recording.predicate_type, recording.document(image.digest))
+    for _ in ("from the registry", "from the cache"):
+        ran = await scene.find("--package", "pkg:npm/debug@4.4.2", "-o", "csv")
+        assert (ran.code, f"pkg:npm/debug {BUNDLED} (uncertain: its version is not stated)" in ran.out) == (1, True)
+
+
+async def test_find_takes_the_version_of_a_source_from_its_package(scene: SearchScene) -> None:
+    scene.attest(scene.image("web"), SPDX, WolfiSbom().document)
+    for value, status in (("glibc@<2.40", 0), ("openssl@<3.0.7", 0), ("glibc@<2.44", 1), ("gcc@15.2.0", 1)):
+        assert (await scene.find("--package", value)).code == status, value
 
 
 @pytest.mark.slow

@@ -114,6 +114,15 @@ def denied_package(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
+@TABLE.row(Code.PACKAGE_DENIED, "may contain a denied version of debug", "check its version")
+def denied_package_without_a_version(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"packages": {"deny": ["pkg:npm/debug@4.4.2"]}})
+    attest_sbom(scenario, DemoComponent("debug", "UNKNOWN"))
+    yield
+    scenario.rebuild()
+    attest_sbom(scenario, DemoComponent("debug", "4.4.3"))
+
+
 def publish_feed(scenario: Scenario, *, hours_old: float = 0) -> None:
     """Publish a feed that names version 0.9.0 of the package `a`."""
     record = osv_record("MAL-2026-1", "npm", "a", versions=["0.9.0"])

@@ -42,6 +42,16 @@ def sbom_without_any_license(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
+@TABLE.row(Code.SBOM_INCOMPLETE, "licenses only for exempt packages", "ask the platform team", warns=True)
+def licenses_only_for_exempt_packages(scenario: Scenario) -> Iterator[None]:
+    licenses: dict[str, Any] = {"allow": ["NOASSERTION"], "ignore": [{"package": "pkg:deb/*", "reason": "system"}]}
+    scenario.require(sbom={"licenses": licenses})
+    bash = DemoComponent("debian/bash", "5.2.15-2", "deb", "GPL-3.0-or-later")
+    attest_sbom(scenario, bash, DemoComponent("shop", "1.0.0", license="NOASSERTION"))
+    yield
+    licenses["onUnrecognized"] = "Ignore"
+
+
 @TABLE.row(Code.ADVISORY_UNCERTAIN, warns=True)
 def no_package_that_a_feed_covers(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"advisories": ["daily"]})

@@ -139,5 +139,5 @@ def test_a_missing_license_does_not_hide_a_denied_one() -> None:
         "pkg:npm/other", component("pkg:npm/a", name="a"), component("pkg:npm/b", "GPL-3.0-only", name="b")
     ).problem
     assert problem is not None
-    causes = [(each.has(Clue.MISSING_LICENSE), each.items) for each in (problem, *problem.also)]
+    causes = [(each.has(Clue.MISSING_LICENSE), tuple(map(str, each.items))) for each in (problem, *problem.also)]
     assert causes == [(False, ("b (GPL-3.0-only)",)), (True, ("a",))]

@@ -186,7 +186,9 @@ def test_a_leading_wildcard_stands_for_the_namespace() -> None:
 )
 def test_only_an_installed_package_embeds_another(folder: str, *, expected: bool) -> None:
     sbom = bill(CYCLONEDX, properties=[{"name": "syft:location:0:path", "value": f"{folder}/test/package.json"}])
-    origins = package_origins.unpack(package_origins.pack(sbom, sbom["components"], ["express"]), {0: "express"})
+    origins = package_origins.unpack(
+        package_origins.pack(sbom, sbom["components"], ["express"], frozenset()), {0: "express"}
+    )
     assert origins[0].is_embedded is expected
 
 
