@@ -10,6 +10,7 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.base.wording import joined, quoted
 from controller.gate.decision.report import DemandedSigner
+from controller.messages.builders import how_builder_signs
 from controller.messages.causes import Cause
 from controller.messages.commands import Command, describes_one_platform, evidence_command, is_private_root
 from controller.messages.kinds import Fix, Kind
@@ -72,7 +73,9 @@ def _step(causes: Sequence[Cause], signers: Signers, name: str, target: Target, 
     signer = min(signers.among, key=lambda each: (each.kind is SignerKind.OPENPGP, not is_private_root(each.trust_root)))
     commands = _commands(causes, signer, target)
     text, lead = _wording(causes, name, target, is_signed=is_signed)
-    if _uses_github_action(signer):
+    if how := _how_builder_signs(causes, signer):
+        text += f", {how}"
+    elif _uses_github_action(signer):
         text += ", made with actions/attest and push-to-registry: true"
     else:
         text = ". ".join((text, *dict.fromkeys(filter(None, map(_own_step, causes)))))
@@ -119,7 +122,7 @@ def _remarks(commands: Sequence[Command], signer: DemandedSigner, target: Target
     if "PREDICATE" in words:
         yield "PREDICATE is the file that the builder or the review writes, never one written by hand"
     if (platform := f"PLATFORM_OF_{target.value}") in words:
-        yield f"{platform} is each platform by its digest, from crane digest --platform"
+        yield f"{platform} is each entry of the index by its digest (crane manifest); a platform may have several"
 
 
 def _evidence(cause: Cause) -> str:
@@ -148,11 +151,18 @@ def _is_for_platforms(cause: Cause) -> bool:
     return bool(cause.platforms) or (describes_one_platform(cause.result.demand) and not cause.result.coverage.is_single)
 
 
+def _how_builder_signs(causes: Sequence[Cause], signer: DemandedSigner) -> str:
+    are_attestations = all(storage(cause) is StoredAs.ATTESTATION for cause in causes)
+    return how_builder_signs(causes, signer) if are_attestations else ""
+
+
 def _uses_github_action(signer: DemandedSigner) -> bool:
     return signer.kind is SignerKind.IDENTITY and signer.trust_root == "github"  # cosign cannot use that instance
 
 
 def _commands(causes: Sequence[Cause], signer: DemandedSigner, target: Target) -> tuple[Command, ...]:
+    if _how_builder_signs(causes, signer):
+        return ()
     commands = (
         evidence_command(cause, signer, target.value, for_platforms=_is_for_platforms(cause))
         for cause in causes

@@ -1,4 +1,5 @@
 # Images need provenance by a builder with SLSA build level 3, for a release tag of this repository.
+# slsa-github-generator is retired: README.md links the policy for a new pipeline.
 apiVersion: sigward.dev/v1alpha1
 kind: ClusterTrustPolicy
 metadata:

@@ -34,6 +34,7 @@ def codes(document: dict[str, Any], claims: dict[str, str], rule: dict[str, Any]
     "document",
     [
         workflow(),
+        provenances.watched(),
         workflow("https://slsa-framework.github.io/github-actions-buildtypes/workflow/v1"),
         v02(f"{GENERATOR}/container@v1", f"git+{SHOP}@{MAIN}"),
         v1(f"{GENERATOR}/delegator-generic@v0", {}, provenances.repository()),

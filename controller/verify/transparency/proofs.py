@@ -88,7 +88,7 @@ def check(
     inclusions, unknown_log_error = _check_log_entries(material, signature, root, limits)
     if log_required and not inclusions:
         raise unknown_log_error or Refused(
-            Code.LOG_REQUIRED, "there is no log entry for it", expected=f"one by a log of {root.title}"
+            Code.LOG_REQUIRED, "no log entry is stored with it", expected=f"one by a log of {root.title}"
         )
 
     timestamps, unknown_tsa_error = _check_timestamps(material, signature, root, limits)

@@ -82,7 +82,8 @@ def test_the_examples_of_the_reference_are_valid() -> None:
     signers = [authority_for("scanner"), authority_for("security"), authority_for("ci", role="engineering")]
     policies = [compile_policy(policy_document(spec(*signers, **yaml.safe_load(part))), LIMITS) for part in parts]
     assert [each.invalid_reason for each in policies if each.invalid_reason] == []
-    names = ["two-people", "reviewed", "bill-of-materials", "licenses", "built", "built-by-acme", "cves"]
+    names = ["two-people", "reviewed", "bill-of-materials", "licenses", "built", "built-in-our-project"]
+    names += ["built-by-acme", "built", "cves"]
     assert [item.name for each in policies for item in each.requirements] == names
 
 

@@ -74,6 +74,12 @@ def workflow(build_type: str = "https://actions.github.io/buildtypes/workflow/v1
     return v1(build_type, {"workflow": ran}, repository(), internal=hosted)
 
 
+def watched() -> dict[str, Any]:
+    """SLSA's attester. The caller has added a dependency."""
+    ran = {"workflow": ".github/workflows/release.yml", "repository": SHOP, "ref": MAIN, "event": "push"}
+    return v1("https://slsa.dev/buildtypes/watcher/v1", ran, repository(), repository(f"git+{OTHER}@refs/tags/v1"))
+
+
 def cloud_build(build_type: str = "https://cloud.google.com/build/gcb-buildtypes/google-worker/v1") -> dict[str, Any]:
     """Google Cloud Build, with the configuration in a repository for all teams."""
     config = {"repository": "git+https://git.example.com/acme/ci", "ref": MAIN, "path": "cloudbuild.yaml"}

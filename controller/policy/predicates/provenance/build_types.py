@@ -12,9 +12,10 @@ Answer this question before you add a reader: can a person make it return a repo
 build parameters or with another kind of document? The answer must be no.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from controller.base.remedy import Remedy
 from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance import buildkit, tekton
 from controller.policy.predicates.provenance.builds import (
@@ -43,6 +44,12 @@ def has_known_type(build: Build) -> bool:
     return any(build_type.pattern.matches(build.build_type) for build_type in BUILD_TYPES)
 
 
+def remedies_of(build: Build) -> "Remedies":
+    """Return what the user of this build type can do if the provenance names no source, or no ref."""
+    readers = (build_type.reader for build_type in BUILD_TYPES if build_type.pattern.matches(build.build_type))
+    return next((_REMEDIES.get(reader, Remedies()) for reader in readers), Remedies())
+
+
 def builds_own_repository(build: Build) -> bool:
     """Whether the source of this build type is the repository in which a workflow of GitHub or GitLab ran.
 
@@ -66,6 +73,14 @@ def _read_workflow(build: Build) -> BuildSource | str:
         if dependency.repository == repository and dependency.ref:
             return dependency
     return BuildSource(repository, text(workflow, "ref"))
+
+
+def _read_watched_run(build: Build) -> BuildSource | str:
+    """Read `externalParameters.repository` and `ref`. The dependencies are not read, because the caller can add some."""
+    repository = text(build.parameters, "repository")
+    if not repository:
+        return "no externalParameters.repository"
+    return BuildSource(normalize_repository(repository), text(build.parameters, "ref"))
 
 
 def _read_config_source(build: Build) -> BuildSource | str:
@@ -127,6 +142,23 @@ class BuildType(NamedTuple):
     documentation: str
 
 
+class Remedies(NamedTuple):
+    """The remedies for provenance without a source and without a ref; None if the usual step fits."""
+
+    no_source: Remedy | None = None
+    no_ref: Remedy | None = None
+
+
+_REMEDIES: Final[Mapping[Reader, Remedies]] = {
+    _read_gitlab: Remedies(no_ref=Remedy.BUILDER_NAMES_NO_REF),
+    _read_cloud_build: Remedies(Remedy.BUILD_BY_TRIGGER),
+    _reject_submitted_steps: Remedies(Remedy.BUILD_BY_TRIGGER),
+    _reject_witness: Remedies(Remedy.BUILDER_NAMES_NO_SOURCE),
+    tekton.source_v02: Remedies(Remedy.REPORT_SOURCE_AS_RESULT, Remedy.BUILDER_NAMES_NO_REF),
+    tekton.source_v1: Remedies(Remedy.REPORT_SOURCE_AS_RESULT, Remedy.BUILDER_NAMES_NO_REF),
+    buildkit.source: Remedies(Remedy.BUILD_FROM_GIT, Remedy.NAME_REF_IN_CONTEXT),
+}
+
 _GENERATOR: Final = "https://github.com/slsa-framework/slsa-github-generator"
 _CHAINS: Final = "https://tekton.dev/docs/chains/slsa-provenance/"
 _CLOUD_BUILD: Final = "https://cloud.google.com/build/gcb-buildtypes/google-worker/v1"
@@ -150,6 +182,12 @@ _TYPES_BUILDING_OWN_REPOSITORY: Final = tuple(
             "https://slsa-framework.github.io/github-actions-buildtypes/workflow/v1",
         ),
         ("https://github.com/Attestations/GitHubActionsWorkflow@v1", _read_config_source, f"{_SLSA_V02}#github-actions"),
+        # SLSA's attester
+        (
+            "https://slsa.dev/buildtypes/watcher/v1",
+            _read_watched_run,
+            "https://github.com/slsa-framework/attester/blob/main/docs/buildtypes/watcher/v1.md",
+        ),
         # slsa-github-generator: third-party builders (BYOB); containers, any file and Go; builds in a container
         (f"{_GENERATOR}/delegator-*@v0", _read_only_git_input, f"{_GENERATOR}/blob/main/BYOB.md"),
         (f"{_GENERATOR}/*@v1", _read_config_source, f"{_GENERATOR}/blob/main/PROVENANCE_FORMAT.md"),

@@ -12,17 +12,18 @@ from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.policy.predicates.patterns import UriPattern, any_matches, describe_patterns
 from controller.policy.predicates.provenance import buildkit, workflow_runs
-from controller.policy.predicates.provenance.build_types import has_known_type, source_of
-from controller.policy.predicates.provenance.builds import DOCUMENT_NAME, Build, member, normalize_repository
+from controller.policy.predicates.provenance.build_types import has_known_type, remedies_of, source_of
+from controller.policy.predicates.provenance.builds import DOCUMENT_NAME, Build, BuildSource, member, normalize_repository
 from controller.policy.predicates.reading import ReadContext, ReadResult
 
 TYPES: Final = ("https://slsa.dev/provenance/v1", "https://slsa.dev/provenance/v0.2")
 _WORKFLOW: Final = UriPattern("https://github.com/*/*/.github/workflows/*@**")
+_HOSTED_LEVEL: Final = 2
 LEVELS: Final = (
     (UriPattern("https://github.com/slsa-framework/slsa-github-generator/.github/workflows/*.yml@refs/tags/*"), 3),
     (UriPattern("https://cloudbuild.googleapis.com/GoogleHostedWorker*"), 3),
     (UriPattern("https://github.com/actions/runner/github-hosted"), 2),
-    (_WORKFLOW, 2),
+    (_WORKFLOW, _HOSTED_LEVEL),
     (UriPattern("https://tekton.dev/chains/v2"), 2),
 )
 """Build levels of builders whose own documentation states them. Any other builder has level 1: provenance exists.
@@ -92,7 +93,9 @@ class ProvenanceRule(Fingerprinted, frozen=True):
         if reached >= self.level:
             return None
         expected, found = f"a builder of SLSA build level {self.level}", f"level {reached}, by {build.builder[:160]}"
-        return Reason(Code.LEVEL_NOT_MET, "the builder does not reach the level", expected, found)
+        reason = Reason(Code.LEVEL_NOT_MET, "the builder does not reach the level", expected, found)
+        is_own_runner = build.build_type == _GITHUB_BUILD_TYPE and _runner_of(build) == "self-hosted"
+        return reason.noting(Remedy.USE_HOSTED_RUNNER) if is_own_runner and self.level <= _HOSTED_LEVEL else reason
 
     def _source_problem(self, build: Build) -> Reason | None:
         if not self.repository:
@@ -106,15 +109,29 @@ class ProvenanceRule(Fingerprinted, frozen=True):
                 source[:200],
                 trait=Trait.LACKS_DETAIL,
             )
-            return reason if has_known_type(build) else reason.noting(Clue.UNKNOWN_BUILD_TYPE)
+            if not has_known_type(build):
+                return replace(reason, message=f"the source in {DOCUMENT_NAME} cannot be read").noting(
+                    Clue.UNKNOWN_BUILD_TYPE
+                )
+            return _with_remedy(reason, remedies_of(build).no_source)
         if source.repository != normalize_repository(self.repository):
             reason = Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])
             return reason.noting(Clue.BUILT, "from")
-        if self.refs and not any_matches(self.refs, source.ref):
-            found = source.ref[:200] or (f"none: {source.why_no_ref}" if source.why_no_ref else "none")
-            reason = Reason(Code.WRONG_SOURCE, "built from another ref", describe_patterns(self.refs), found)
-            return reason.noting(Clue.BUILT, "from the ref") if source.ref else reason
-        return None
+        return self._ref_problem(build, source)
+
+    def _ref_problem(self, build: Build, source: BuildSource) -> Reason | None:
+        if not self.refs or any_matches(self.refs, source.ref):
+            return None
+        expected = describe_patterns(self.refs)
+        if not source.ref:
+            reason = Reason(Code.WRONG_SOURCE, f"{DOCUMENT_NAME} proves no ref", expected, source.why_no_ref)
+            return _with_remedy(reason, remedies_of(build).no_ref)
+        reason = Reason(Code.WRONG_SOURCE, "built from another ref", expected, source.ref[:200])
+        return reason.noting(Clue.BUILT, "from the ref")
+
+
+def _with_remedy(reason: Reason, remedy: Remedy | None) -> Reason:
+    return reason.noting(remedy) if remedy else reason
 
 
 def _level(build: Build) -> int:
@@ -136,7 +153,8 @@ def _level(build: Build) -> int:
 
 def _ran_on_github_runner(build: Build) -> bool:
     """Whether the provenance by GitHub's action says that the job ran on a machine of GitHub."""
-    return (
-        build.build_type == _GITHUB_BUILD_TYPE
-        and member(build.internal, "github").get("runner_environment") == "github-hosted"
-    )
+    return build.build_type == _GITHUB_BUILD_TYPE and _runner_of(build) == "github-hosted"
+
+
+def _runner_of(build: Build) -> object:
+    return member(build.internal, "github").get("runner_environment")

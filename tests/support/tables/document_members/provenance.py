@@ -21,6 +21,7 @@ from tests.support.tables.document_members.provenancerow import (
     NPM,
     SLSA_02,
     SLSA_1,
+    WATCHER,
     row,
 )
 from tests.support.tables.document_members.row import Row
@@ -167,6 +168,17 @@ LEVELS: Final = (
 
 _GIT_COMMIT: Final = f"{DEPENDENCIES}/0/uri"
 REFS: Final = (
+    row(
+        "source.refs",
+        "SLSA's attester",
+        f"{EXTERNAL}/ref",
+        "the ref that the run built, or else its commit",
+        WATCHER,
+        "the source has no ref: refused",
+        documents.watched(),
+        "refs/heads/other",
+        require=AT_MAIN,
+    ),
     row(
         "source.refs",
         "GitHub (attest-build-provenance), npm",

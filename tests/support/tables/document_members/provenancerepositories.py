@@ -20,6 +20,7 @@ from tests.support.tables.document_members.provenancerow import (
     SLSA_02,
     SLSA_1,
     TRIGGERED,
+    WATCHER,
     names_repository,
     row,
 )
@@ -38,6 +39,7 @@ REPOSITORIES: Final = (
         f"{SLSA_02}#github-actions",
         v02("https://github.com/Attestations/GitHubActionsWorkflow@v1", f"git+{SHOP}.git", repository()),
     ),
+    names_repository("SLSA's attester", f"{EXTERNAL}/repository", _RAN, WATCHER, documents.watched()),
     names_repository("slsa-github-generator (container)", CONFIG, _CALLER, FORMAT, GENERATED),
     names_repository(
         "slsa-github-generator (generic)", CONFIG, _CALLER, FORMAT, v02(f"{GENERATOR}/generic@v1", f"git+{SHOP}@{MAIN}")

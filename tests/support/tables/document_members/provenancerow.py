@@ -16,6 +16,7 @@ CONFIG: Final = "invocation/configSource/uri"
 
 GITHUB: Final = "https://actions.github.io/buildtypes/workflow/v1"
 COMMUNITY: Final = "https://slsa-framework.github.io/github-actions-buildtypes/workflow/v1"
+WATCHER: Final = "https://github.com/slsa-framework/attester/blob/main/docs/buildtypes/watcher/v1.md"
 FORMAT: Final = f"{GENERATOR}/blob/main/PROVENANCE_FORMAT.md"
 NPM: Final = "https://github.com/npm/cli/blob/latest/workspaces/libnpmpublish/lib/provenance.js"
 RUNNER: Final = "https://docs.gitlab.com/ci/runners/configure_runners/#provenance-metadata-format"
