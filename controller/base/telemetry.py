@@ -338,6 +338,12 @@ class Telemetry:
             ("state",),
             registry=registry,
         )
+        self.workloads_with_deadline = Gauge(
+            "sigward_workloads_with_deadline",
+            "Workloads that are admitted today and will be refused, by cause, and by whether that is within three days.",
+            ("cause", "urgent"),
+            registry=registry,
+        )
         self.workloads_unknown = Gauge(
             "sigward_workloads_unknown",
             "1 while sigward_workloads may be wrong, by reason (first_round, change, feed, watch, kind, left_out).",
@@ -399,6 +405,7 @@ class Telemetry:
             self.missing_replicas,
             self.outage_images,
             self.workloads,
+            self.workloads_with_deadline,
             self.workloads_unknown,
         ):
             gauge.clear()

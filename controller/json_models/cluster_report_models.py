@@ -4,7 +4,7 @@ from typing import Literal, TypedDict
 
 from msgspec import Struct
 
-from controller.json_models.output_models import LeftOut
+from controller.json_models.output_models import DeadlineGroup, LeftOut
 
 ReportState = Literal["Verified", "Warned", "Exempt", "NotCovered", "Undecided", "Refused"]
 
@@ -219,3 +219,5 @@ class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterRep
     notes: list[str]
     left_out: list[LeftOut]
     feeds: list[ReportedFeed]
+    # The workloads that are admitted today and will be refused, by cause. They change no state.
+    deadlines: list[DeadlineGroup] = []

@@ -128,6 +128,40 @@ class Object(Shape, frozen=True):
     name: str
 
 
+class Deadline(Shape, frozen=True):
+    """The time from which an image that is admitted today will be refused, unless somebody acts.
+
+    - `at`: the time (RFC 3339).
+    - `cause`: what runs out: `FailingScan`, `MaxAge`, `Grace`, `Ignore`, `FeedMaxAge`, `SignerExpiry`, `SignatureExpiry`
+      or `Exception`. Later versions may add causes.
+    - `policy`, `requirement`: what will refuse the image. `requirement` is empty for an exception.
+    - `why`, `next`: the cause in words, and the step that averts the refusal.
+    """
+
+    at: str
+    cause: str
+    policy: str
+    requirement: str
+    why: str
+    next: str
+
+
+class WorkloadDeadline(Shape, frozen=True):
+    """A workload (`Kind/name`), its team, and the time from which its image will be refused (RFC 3339)."""
+
+    namespace: str
+    workload: str
+    owner: str
+    image: str
+    at: str
+
+
+class DeadlineGroup(Deadline, frozen=True):
+    """The workloads whose deadlines have the same cause. The fields are those of `Deadline`, and `at` is the earliest."""
+
+    workloads: list[WorkloadDeadline]
+
+
 class Image(Shape, frozen=True):
     """The verdict on an image, with the results of all policies.
 
@@ -136,6 +170,7 @@ class Image(Shape, frozen=True):
     `stale` is true if the registry is unavailable and earlier evidence was used. `enforced` is the verdict if every mode
     were Enforce. `next` has the steps after a denial or a warning. `mirrorsAlone` is true if the verdict is based on
     mirrors alone, which may be missing a newer scan. `rejectingMirrors` are the mirrors that have rejected the credentials.
+    `deadline` is null unless the image is admitted, and will soon be refused.
     """
 
     image: str
@@ -153,6 +188,7 @@ class Image(Shape, frozen=True):
     policies: list[Policy]
     mirrors_alone: bool = False
     rejecting_mirrors: list[str] = []
+    deadline: Deadline | None = None
 
 
 class Summary(Shape, frozen=True):

@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Literal
 
 from controller.json_models.cluster_report_models import WorkloadsByState
-from controller.json_models.output_models import ExitCode, Gap, LeftOut, Shape, Version
+from controller.json_models.output_models import DeadlineGroup, ExitCode, Gap, LeftOut, Shape, Version
 
 WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undecided"]
 """The states of a failing workload, worst first. `WorkloadCounts` explains them."""
@@ -39,6 +39,7 @@ class Resource(Shape, frozen=True):
     - `warning`: the message of the condition Warning, for example that a policy matches no image. For a feed, why its
       last refresh failed.
     - `onlyRevokes`: whether it is a policy that has `revoked` and no requirement.
+    - `failingWorkloads`: the number of workloads that the policy refuses, or would refuse in mode Enforce; null if unknown.
     """
 
     kind: str
@@ -57,6 +58,7 @@ class Resource(Shape, frozen=True):
     mistakes: list[str]
     warning: str
     only_revokes: bool
+    failing_workloads: int | None = None
 
 
 class ListingAuthority(Shape, frozen=True):
@@ -236,6 +238,10 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     - `old`: whether entries come from before the operator's restart. `asOf` is then their time.
     - `unknown`: why `complete` is false; otherwise empty. `freshness` says the same for programs.
     - `account`: null if an operator up to version 0.4.0 wrote the list.
+    - `evidenceAsOf`: a change in a registry after this time may be missing from the list; null if the time is unknown.
+    - `deadlines`: the workloads that are admitted today and will be refused, by cause. They change no other field. Null if
+      they are unreadable, or if an operator up to version 0.8.0 wrote the list.
+    - `omittedDeadlines`: the number of deadlines that are left out because of a size limit.
     """
 
     version: Version
@@ -250,6 +256,9 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     unknown: str
     freshness: Freshness
     account: WorkloadAccount | None
+    evidence_as_of: str | None = None
+    deadlines: list[DeadlineGroup] | None = None
+    omitted_deadlines: int = 0
 
 
 class InstallationCheck(Shape, frozen=True):
@@ -342,6 +351,7 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     - `revokedKeys`: the keys that the policies in `resources` revoke.
     - `unenforced`: whether the API server is known to send no new Pod to the webhook, so that every image can start.
     - `uncheckedNamespaces`: those that the webhook excludes by name, except Sigward's, kube-system and the platform's.
+    - `deadlines`, `omittedDeadlines`: as in the output of `status --failing`.
     """
 
     version: Version
@@ -366,6 +376,8 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     revoked_keys: list[RevokedKey]
     unenforced: bool
     unchecked_namespaces: list[str]
+    deadlines: list[DeadlineGroup] | None = None
+    omitted_deadlines: int = 0
 
 
 class HistoryEntry(Shape, frozen=True):

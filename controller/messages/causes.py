@@ -25,9 +25,12 @@ from controller.messages.kinds import (
     kind_of_pass,
     kind_of_unknown,
 )
+from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId, TrustException
 from controller.policy.compile.effect import Effect
 
+UNLESS_EXEMPTED: Final = "a match condition reads the request, so the policy may not apply to new Pods"
+"""Why a denied image may be admitted although it fails. See `refuses_new_pods`."""
 _NO_REASON: Final = Reason(Code.INTERNAL, "denied without a reason")
 _UNDECIDED_CODES: Final = frozenset(
     {
@@ -152,6 +155,23 @@ def causes_without_exceptions(report: Report, selects: Callable[[_Part], object]
 def has_definite_refusal(report: Report) -> bool:
     """Return whether a denied image would be denied again, because at least one cause is definite."""
     return any(cause.is_definite for cause in refusal_causes(report))
+
+
+def refuses_new_pods(report: Report) -> bool:
+    """Return whether the image is certain to be denied in the Pods that a controller creates.
+
+    That is open if each denying policy has a match condition on the request: it may exempt the controller.
+    """
+    if report.verdict is not Verdict.DENY or not has_definite_refusal(report):
+        return False
+    denying = [policy for policy in report.policies if policy.effect is Effect.DENY]
+    return not denying or not all(policy.matches_by_request for policy in denying)
+
+
+def awaited_enforcement(report: Report, cause: Cause) -> str:
+    """Return what must be enforced for a warning to become a refusal. A requirement can have a mode of its own."""
+    are_enforced = all(policy.mode is Mode.ENFORCE for policy in report.policies if policy.policy in cause.policies)
+    return "this requirement" if cause.requirements and are_enforced else "the policy"
 
 
 def cause_without_policy(reason: Reason) -> Cause:

@@ -16,10 +16,11 @@ from controller.gate.admission.review import MAX_WARNING, MAX_WARNINGS
 from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import (
     Cause,
+    awaited_enforcement,
     causes_without_exceptions,
     complete_causes,
-    has_definite_refusal,
     refusal_causes,
+    refuses_new_pods,
     warning_causes,
 )
 from controller.messages.denial import helps
@@ -57,7 +58,7 @@ def restart_warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tupl
     """Return the warnings for the denied images of a changed Pod template, whose new Pods would be refused."""
     denied = [report for report in reports if report.verdict is Verdict.DENY]
     lines = (
-        _cause_line(report, cause, f"Its new Pods {'will' if has_definite_refusal(report) else 'may'} be refused.")
+        _cause_line(report, cause, f"Its new Pods {'will' if refuses_new_pods(report) else 'may'} be refused.")
         for report in denied
         for cause in complete_causes(report, refusal_causes(report))
     )
@@ -66,7 +67,7 @@ def restart_warnings(reports: Sequence[Report], general: Help = NO_HELP) -> tupl
 
 def _cause_lines(report: Report) -> Iterator[str]:
     for cause in complete_causes(report, warning_causes(report)):
-        yield _cause_line(report, cause, _consequence(cause))
+        yield _cause_line(report, cause, _consequence(report, cause))
     for cause in complete_causes(report, causes_without_exceptions(report, lambda part: part.exception)):
         yield _cause_line(report, cause, "The exception waives this refusal.")
 
@@ -78,11 +79,13 @@ def _step_lines(report: Report) -> Iterator[str]:
             yield _line(report, step.text, "next for ")
 
 
-def _consequence(cause: Cause) -> str:
+def _consequence(report: Report, cause: Cause) -> str:
     if cause.reason.has(Clue.WARNS_UNMATCHED):
         return "It will be refused once unmatchedImages is Deny."
     if cause.denies:
-        return f"It {'will' if cause.is_definite else 'may'} be refused once the policy is enforced."
+        return (
+            f"It {'will' if cause.is_definite else 'may'} be refused once {awaited_enforcement(report, cause)} is enforced."
+        )
     has_end = cause.kind is Kind.EXCEPTED or cause.kind is Kind.IN_GRACE
     return "Until then, this is only a warning." if has_end else "This is only a warning."
 

@@ -8,7 +8,7 @@ which wakes the status writer and *re-verification*: the running images that it 
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Final
@@ -16,6 +16,7 @@ from typing import Final
 from controller.base.concurrency.background import run_with_restarts
 from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.errors import Invalid, Reason
+from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.base.settings.operator import CertificateSource
 from controller.base.telemetry import Telemetry
@@ -30,12 +31,14 @@ from controller.kube.resources import VALIDATING_WEBHOOKS, ApiResource
 from controller.kube.shared_evidence import EvidenceSecrets
 from controller.kube.writer import Writer
 from controller.messages import denial, outage_coverage
+from controller.messages.deadlines import Announcement, with_place
 from controller.messages.notifications import Notifier
 from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
 from controller.operator.options import OperatorOptions
 from controller.operator.outages.evidence_writer import EvidenceWriter
+from controller.operator.reverification.deadlines import Announcers, Deadlines
 from controller.operator.reverification.failing_workloads import config_map_name
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.new_failures import Warnings
@@ -137,19 +140,17 @@ class Leader:
         self._replicas = ReplicaWatch(client, places.namespace, places.service, settings.limits, self._telemetry)
 
     def _set_up_warnings(self) -> None:
-        """Create the senders of Events and of notifications."""
+        """Create the senders of Events and of notifications. Deadlines have their own, so that they delay no failure."""
         settings, limits, telemetry = self._settings, self._settings.limits, self._telemetry
-        self._recorder = EventRecorder(
-            self._writer,
-            "sigward-operator",
-            host_name(),
-            limits,
-            telemetry,
-            backlog=limits.listed_images,
+        self._recorder, self._deadline_recorder = (
+            EventRecorder(self._writer, "sigward-operator", host_name(), limits, telemetry, backlog=limits.listed_images)
+            for _ in range(2)
         )
         self._notifier: Notifier | None = None
+        self._deadline_notifier: Notifier | None = None
         if settings.notifications:
             self._notifier = Notifier(settings.notifications, limits, telemetry, proxy=settings.proxy)
+            self._deadline_notifier = Notifier(settings.notifications, limits, telemetry, proxy=settings.proxy)
 
     def _set_up_shared_evidence(self) -> None:
         """Store the responses of registries in Secrets, so that all replicas can verify images during a registry outage.
@@ -169,6 +170,8 @@ class Leader:
         client, engine, settings, limits = self._client, self._engine, self._settings, self._settings.limits
         self._pull_secrets = PullSecretSources(client, engine.credentials, engine.source, engine.source_with, limits)
         self._history = HistoryWriter(client, self._writer, self._policies, settings, self._warn_of_change, self._clock)
+        announcers = Announcers(self._warn_of_deadline, self._notify_of_deadlines)
+        deadlines = Deadlines(announcers, self._wake_workload_publisher, self._telemetry, self._clock)
         self._reverification = Reverification(
             client,
             self._policies,
@@ -180,6 +183,7 @@ class Leader:
             results_changed=self._wake_publishers,
             account_changed=self._wake_workload_publisher,
             warnings=Warnings(self._warn_of_workload, self._warn_of_enforcement, self._warn_of_disagreement),
+            deadlines=deadlines,
             refresh_feeds=self._refresh_feeds,
             history=self._history if settings.reverification.history else None,
             evidence=self._evidence,
@@ -198,6 +202,8 @@ class Leader:
             config_map_name=config_map_name(election.name),
             policies=self._policies,
             get_results=lambda: self._reverification.running,
+            get_evidence_time=lambda: self._reverification.evidence_as_of,
+            deadlines=deadlines,
             settings=settings,
         )
 
@@ -227,6 +233,7 @@ class Leader:
                 group.create_task(run_with_restarts("certificates", self._issuer.run), name="certificates")
                 group.create_task(run_with_restarts("webhooks", self._webhooks.run), name="webhooks")
                 group.create_task(run_with_restarts("events", self._recorder.run), name="events")
+                group.create_task(run_with_restarts("events", self._deadline_recorder.run), name="deadline events")
                 if self._installation_check is not None:
                     check = partial(
                         self._installation_check.run,
@@ -238,8 +245,8 @@ class Leader:
                 if self._reachability is not None:
                     group.create_task(run_with_restarts("reachability", self._reachability.run), name="reachability")
                 group.create_task(run_with_restarts("replicas", self._replicas.run), name="replicas")
-                if self._notifier is not None:
-                    group.create_task(run_with_restarts("notifications", self._notifier.run), name="notifications")
+                for notifier in filter(None, (self._notifier, self._deadline_notifier)):
+                    group.create_task(run_with_restarts("notifications", notifier.run), name="notifications")
 
                 # The remaining tasks need policies. The observer watches them with kopf, so their CRDs must be installed.
                 while self._policies.current is None:  # noqa: ASYNC110 - this happens once, and a short delay does no harm
@@ -406,6 +413,35 @@ class Leader:
                 "message": text,
             }
             self._notifier.notify("WorkloadFailing", fields)
+
+    def _warn_of_deadline(self, workload: Regarding, deadline: Announcement) -> None:
+        """Report a workload that is admitted today, and will be refused unless somebody acts."""
+        text = (
+            f"{deadline.image} will be refused from {format_time(deadline.at)}, because {with_place(deadline)}. "
+            f"New Pods cannot start then. Next: {deadline.next}"
+        )
+        _LOG.warning("%s %s/%s: %s", workload.kind, workload.namespace, workload.name, text)
+        if self._settings.events:
+            event = NewEvent(workload, "RefusalAhead", text, "Reverification", origin=workload.namespace)
+            self._deadline_recorder.record(event)
+
+    def _notify_of_deadlines(self, deadlines: Sequence[Announcement]) -> None:
+        """Report a cause that is new in a namespace. More workloads may get it while the round continues."""
+        if self._deadline_notifier is None:
+            return
+        first = min(deadlines, key=lambda each: each.at)
+        fields = {
+            "namespace": first.namespace,
+            "at": format_time(first.at),
+            "cause": first.cause,
+            "object": first.workload,
+            "image": first.image,
+            "message": (
+                f"{first.workload} will be refused from {format_time(first.at)}, because {with_place(first)}. "
+                f"Next: {first.next}. Other workloads of the namespace with this cause get only the Event RefusalAhead"
+            ),
+        }
+        self._deadline_notifier.notify("RefusalAhead", fields)
 
     def _warn_of_change(self, workload: Regarding, change: Change) -> None:
         """Report a finding of the signer history, such as a new signer of a repository."""

@@ -11,7 +11,14 @@ from urllib.parse import quote
 
 from controller import __version__
 from controller.gate.decision.report import Report, Verdict
-from controller.messages.causes import Cause, causes_with_effect, complete_causes, refusal_causes, warning_causes
+from controller.messages.causes import (
+    Cause,
+    awaited_enforcement,
+    causes_with_effect,
+    complete_causes,
+    refusal_causes,
+    warning_causes,
+)
 from controller.messages.denial import help_texts
 from controller.messages.sanitize import clean
 from controller.messages.sentences import sentence
@@ -45,7 +52,8 @@ def of_report(report: Report, workload: str = "", file: str = "", line: int = 1)
     advice = steps_by_cause(report, [cause for _, cause in leveled], for_command=True)
     for (level, cause), steps in zip(leveled, advice, strict=True):
         # `denies` means that the cause denies in mode Enforce. In mode Warn or Audit, its level is only warning or note.
-        mode_remark = "will be refused once the policy is enforced" if cause.denies and level != "error" else ""
+        is_unenforced = cause.denies and level != "error"
+        mode_remark = f"will be refused once {awaited_enforcement(report, cause)} is enforced" if is_unenforced else ""
         why = "; ".join(map(sentence, complete_causes(report, [cause])))
         problem = ": ".join(text for text in (title, cause.policy_and_requirement, mode_remark, why) if text)
         sentences = [problem, *(f"Next: {step}" for step in steps)]

@@ -9,7 +9,7 @@ from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.messages import mirror_notes
+from controller.messages import deadlines, mirror_notes
 from controller.messages.causes import (
     Cause,
     cause_without_policy,
@@ -160,6 +160,7 @@ def _facts(title: str, report: Report) -> dict[str, str]:
         "at": container_image.pointer,
         "stale": "evaluated with earlier evidence, because the registry is unavailable" if report.stale else "",
         "mirror": "; ".join(mirror_notes.of_image(report.mirrors)),
+        "deadline": deadlines.of_image(report),
     }
     return {name: value for name, value in facts.items() if value}
 

@@ -17,7 +17,7 @@ from controller.gate.decision.report import Report, Verdict
 from controller.json_models import output_models
 from controller.kube.running_images import ONLY_NEW_PODS
 from controller.messages import mirror_notes
-from controller.messages.causes import cause_without_policy, has_definite_refusal
+from controller.messages.causes import UNLESS_EXEMPTED, cause_without_policy, has_definite_refusal, refuses_new_pods
 from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
 from controller.messages.remedies import FOR_REPORT
 from controller.messages.sanitize import short_digests
@@ -90,7 +90,14 @@ class EvaluatedWorkload(Struct, frozen=True):
     @property
     def is_denied(self) -> bool:
         """Whether the policies refuse it in the modes that they have."""
-        return any(report.verdict is Verdict.DENY and has_definite_refusal(report) for report in self.reports)
+        return any(map(refuses_new_pods, self.reports))
+
+    @property
+    def depends_on_request(self) -> bool:
+        """Whether only policies with a match condition on the request refuse it."""
+        return not self.is_denied and any(
+            each.verdict is Verdict.DENY and has_definite_refusal(each) for each in self.reports
+        )
 
     @property
     def is_enforced(self) -> bool:
@@ -272,6 +279,8 @@ class ClusterImpact(Struct, frozen=True):
             line = f"{denied} of {counts.total} workloads cannot restart"
         if 0 < denied < counts.refused:
             line += f"; {counts.refused - denied} more would be refused in mode Enforce"
+        if any(workload.depends_on_request for workload in self.workloads):
+            line += f" ({UNLESS_EXEMPTED})"
         if counts.undecided:
             line += f"; {counts.undecided} undecided"
         if self._failing_idle:

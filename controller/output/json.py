@@ -12,6 +12,7 @@ from controller.base import errors
 from controller.base.json_text import escape_controls
 from controller.gate.decision import report as gate_report
 from controller.json_models import output_models, output_schema
+from controller.messages import deadlines
 from controller.messages.causes import format_expiry, has_definite_refusal
 from controller.messages.steps import in_words, steps_for
 from controller.policy.compile.compiled import TrustException
@@ -110,6 +111,7 @@ def image(report: gate_report.Report, where: output_models.Object | None = None)
         policies=[_policy(policy) for policy in report.policies],
         mirrors_alone=bool(report.mirrors and report.mirrors.unheard),
         rejecting_mirrors=sorted(report.mirrors.rejecting) if report.mirrors else [],
+        deadline=deadlines.as_json(report.forecast.deadline) if report.forecast.deadline else None,
     )
 
 

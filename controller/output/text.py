@@ -15,7 +15,7 @@ from controller.base.errors import Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
-from controller.messages import mirror_notes
+from controller.messages import deadlines, mirror_notes
 from controller.messages.causes import (
     complete_causes,
     deciding_causes,
@@ -111,6 +111,8 @@ def _image_fields(report: Report) -> Iterator[Field]:
     # A sentence does not name its requirement, so several requirements can have the same one.
     sentences = dict.fromkeys(sentence(cause) for cause in causes if cause.reason is not report.reason)
     yield from (Field("cause", each) for each in sentences)
+    if deadline := deadlines.of_image(report):
+        yield Field("deadline", deadline)
 
 
 def _full_name(reference: Reference) -> str:

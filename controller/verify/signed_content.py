@@ -81,6 +81,8 @@ class SignedContent(Struct, frozen=True):
         depends_on: frozenset[str],
         signed_at: float | None = None,
         valid_until: float = math.inf,
+        signer_expires: float = math.inf,
+        signature_expires: float = math.inf,
         warnings: tuple[Reason, ...] = (),
         note: str = "",
     ) -> Verified:
@@ -115,6 +117,8 @@ class SignedContent(Struct, frozen=True):
             depends_on=depends_on,
             signed_at=signed_at,
             valid_until=valid_until,
+            signer_expires=signer_expires,
+            signature_expires=signature_expires,
             warnings=warnings,
             note=note,
         )

@@ -499,6 +499,19 @@ tests:
                 1 of them cannot start or restart today. kubectl sigward status --failing lists them. A key was revoked, a policy changed, or the image
                 started while the webhook was not active.
 
+  - name: a deadline is far away, then comes near, and outlasts a change of the leader
+    interval: 1m
+    input_series:
+      - {series: 'sigward_workloads_with_deadline{instance="o",cause="FailingScan",urgent="false"}', values: '3x29 1x30 stale'}
+      - {series: 'sigward_workloads_with_deadline{instance="o",cause="FailingScan",urgent="true"}', values: '0x29 2x30 stale'}
+      - {series: 'sigward_workloads_with_deadline{instance="p",cause="FailingScan",urgent="true"}', values: '_x63 2x10 0x20'}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: SigwardRefusalAhead}
+      - {eval_time: 85m, alertname: SigwardRefusalAhead}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardRefusalAhead", alertstate="firing", severity="warning"})', eval_time: 50m, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="SigwardRefusalAhead", alertstate="firing"})', eval_time: 65m, exp_samples: [{labels: '{}', value: 1}]}
+
   - name: a workload fails in mode Warn, then one tenant has wrong credentials, and then a second one
     interval: 1m
     input_series:

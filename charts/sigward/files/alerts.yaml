@@ -359,6 +359,17 @@ groups:
           description: >-
             {{ range query "max(sigward_blocked_workloads)" }}{{ .Value }} of them are already missing Pods. {{ end -}}
             kubectl sigward status --failing lists them with the reasons.
+      - alert: SigwardRefusalAhead
+        # The range bridges a change of the leader, so that the alert does not end and fire again.
+        expr: max(max_over_time((sum by (instance) (sigward_workloads_with_deadline{urgent="true"}))[5m:1m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/guides/operations/alerts.md#sigwardrefusalahead
+          summary: "{{ $value }} workloads will be refused within three days, unless somebody acts."
+          description: >-
+            Their running Pods stay, but new Pods cannot start from then on. kubectl sigward status --failing lists them with the dates,
+            the causes and the next steps.
       - alert: SigwardWorkloadsFailing
         expr: max(sigward_failing_workloads) > 0
         for: 15m

@@ -152,6 +152,9 @@ class Verified(Struct, frozen=True, gc=False):
         second_opinion: The opinion of sigstore-python, if the setting `secondOpinion` asks for it.
         is_unconfirmed: Whether sigstore-python has to agree (`secondOpinion: Require`) and does not. Then `problem` is set.
         false_validation: The first false validation that does not read `now`, even if `problem` is another one.
+        signer_expires: When its key or a certificate expires, if that will end the fact (POSIX seconds).
+        signature_expires: The same for an expiry that the signature states.
+        fresh: For a requirement with `maxAge`, the statement's time and when it becomes too old; None without a proven time.
         scan: Set for a vulnerability scan that could be read.
         is_exploited: Whether a scan has an exploited finding that no earlier scan may outvote. Only the decision sets it.
     """
@@ -186,6 +189,9 @@ class Verified(Struct, frozen=True, gc=False):
     listed: bytes = b""
     in_grace: tuple[Any, ...] = ()
     false_validation: Reason | None = None
+    signer_expires: float = math.inf
+    signature_expires: float = math.inf
+    fresh: tuple[float, float] | None = None
     scan: ScanRecord | None = None
     is_exploited: bool = False
 

@@ -280,7 +280,8 @@ class Settings(SettingsPart):
         default_factory=CertificateSettings, description="The webhook's serving certificate."
     )
     warn_before: Seconds = Field(
-        default=14 * 86400.0, description="Time before the expiry of a key or certificate at which warnings start."
+        default=14 * 86400.0,
+        description="How early the expiry of a key or certificate, and the deadline of a workload, are announced.",
     )
     reverification: ReverificationSettings = Field(
         default_factory=ReverificationSettings, description="The re-verification of running images by `sigward operate`."

@@ -106,5 +106,7 @@ class NotificationSettings(SettingsPart):
         default=None, description="PEM bundle with CAs for the receiver, in addition to those of the system."
     )
     refusals: bool = Field(default=True, description="Report denied requests.")
-    failing_workloads: bool = Field(default=True, description="Report running workloads that begin to fail.")
+    failing_workloads: bool = Field(
+        default=True, description="Report running workloads that begin to fail, or get a deadline."
+    )
     changes: bool = Field(default=True, description="Report changes of signers, older images and rises of refusals.")

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from controller.base.errors import Code, Invalid
+from controller.base.structs import replace
 from controller.cli.evaluation import ci_output
 from controller.cli.inputs import options
 from controller.cli.inputs.argument_parser import did_you_mean
@@ -18,6 +19,7 @@ from controller.output import exit_codes, junit
 from controller.output.annotations import Annotation, Level
 from controller.output.tree import Branch, Field, Mark, draw
 from controller.policy import lint
+from controller.policy.compile.roots import UNKNOWN_ROOT
 from controller.policy.lint import EXPIRES_SOON, INVALID, RULES, LintFinding, LintSeverity
 
 _EXAMPLES: Final = """\
@@ -128,7 +130,14 @@ def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
         all_findings = lint.lint([*documents, *from_other_folders], limits, time.time(), arguments.within, remap)
         # A finding in a document of a different directory is reported when that directory is checked.
         findings += [finding for finding in all_findings if _file_of(finding.origin) in files_of_folder]
-    return [finding for finding in findings if finding.rule not in arguments.ignore]
+    return [_for_files(finding) for finding in findings if finding.rule not in arguments.ignore]
+
+
+def _for_files(finding: LintFinding) -> LintFinding:
+    """Say that a TrustRoot which is unknown here may well exist in the cluster."""
+    if finding.rule != INVALID or not finding.field.endswith(".trustRoot") or not finding.found.startswith(UNKNOWN_ROOT):
+        return finding
+    return replace(finding, found=finding.found.replace(UNKNOWN_ROOT, "this TrustRoot is not among the given files", 1))
 
 
 def _file_of(origin: str) -> str:

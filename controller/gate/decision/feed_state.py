@@ -11,6 +11,7 @@ The effect is at least a warning. It is not stricter than `onFailure`, because n
 """
 
 import math
+from collections.abc import Container
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
@@ -44,14 +45,20 @@ class _Doubt(Struct, frozen=True):
     reason: Reason
 
 
-def apply_feed_states(result: PolicyResult, policy: CompiledPolicy, now: float) -> PolicyResult:
-    """Return the result of a policy under the state of its feeds at the time `now`."""
+def apply_feed_states(
+    result: PolicyResult, policy: CompiledPolicy, now: float, renewed: Container[str] = ()
+) -> PolicyResult:
+    """Return the result of a policy under the state of its feeds at the time `now`.
+
+    For a forecast, `renewed` names the feeds that are expected to have a new file by then.
+    """
     requirements = list(result.requirements)
     for requirement in policy.requirements:
         rule = requirement.rule
         if not isinstance(rule, CompiledAttestation):
             continue
-        doubts = [doubt for feed in rule.feeds if (doubt := _doubt(policy, requirement, feed, now))]
+        feeds = [feed for feed in rule.feeds if feed.name not in renewed]
+        doubts = [doubt for feed in feeds if (doubt := _doubt(policy, requirement, feed, now))]
         if not doubts:
             continue
         doubt = max(doubts, key=lambda each: (each.effects.enforced, each.outcome is Outcome.UNDECIDED))

@@ -96,6 +96,7 @@ class Findings(Struct, frozen=True):
         config_error: Why the configuration could not be read.
         unused_documents: The documents without a signature of their own that were listed but not read. Refusals mention
             them.
+        is_projected: Whether `now` is in the future. Nobody reads the warnings of such an evaluation.
     """
 
     digest: Digest
@@ -118,6 +119,24 @@ class Findings(Struct, frozen=True):
     config_results: Mapping[str, ConfigResult | Refused | Undecided] = field(default_factory=dict)
     config_error: Refused | Undecided | None = None
     unused_documents: tuple[UnusedDocument, ...] = ()
+    is_projected: bool = False
+
+    def projected(self, time: float, change: Callable[[str, VerificationResult], VerificationResult]) -> "Findings":
+        """Return the findings of a later time. `change` gets each result with the fingerprint of its verifier."""
+
+        def changed(pieces: Iterable[VerifiedPiece]) -> tuple[VerifiedPiece, ...]:
+            return tuple(
+                VerifiedPiece(piece.evidence, {name: change(name, result) for name, result in piece.results.items()})
+                for piece in pieces
+            )
+
+        platforms = tuple(
+            replace(each, findings=each.findings.projected(time, change)) if isinstance(each.findings, Findings) else each
+            for each in self.platforms
+        )
+        evidence = {location: replace(each, pieces=changed(each.pieces)) for location, each in self.evidence.items()}
+        pieces = changed(self.pieces)
+        return replace(self, now=time, pieces=pieces, evidence=evidence, platforms=platforms, is_projected=True)
 
     def for_requirement(self, policy: CompiledPolicy, requirement_name: str) -> "Findings":
         """Return the findings as a requirement sees them: the pieces of its policy's sources, and the gaps of its own.

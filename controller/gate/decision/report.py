@@ -7,6 +7,7 @@ A `Report` has a `PolicyResult` per matching policy. A `PolicyResult` has a `Req
 A *statement* is a signed in-toto attestation. Its *document* is its predicate, such as an SBOM or a scan.
 """
 
+import math
 from collections.abc import Mapping
 from enum import IntEnum, StrEnum
 from typing import Final
@@ -278,6 +279,8 @@ class PolicyResult(Struct, frozen=True, gc=False):
         help: The policy's own text for refusals.
         reads_object: Whether its CEL expressions read the Kubernetes object or the request. If so, checking only the image,
             as on the command line, may give another result.
+        matches_by_request: Whether a match condition reads the request, such as its user. The policy may then not apply to
+            the Pods that a controller creates.
         is_invalid: Whether the policy could not be compiled.
         revision: The version of the policy.
         feeds: The feeds that it names, as they were in use.
@@ -296,6 +299,7 @@ class PolicyResult(Struct, frozen=True, gc=False):
     revokes: bool = False
     help: Help = NO_HELP
     reads_object: bool = False
+    matches_by_request: bool = False
     is_invalid: bool = False
     revision: Revision | None = None
     feeds: tuple[FeedBuild, ...] = ()
@@ -393,6 +397,60 @@ class Basis(Struct, frozen=True, gc=False):
     packages: tuple[bytes, ...]
 
 
+class DeadlineCause(StrEnum):
+    """What runs out at a deadline. The values are published in JSON and as a label of a metric."""
+
+    FAILING_SCAN = "FailingScan"
+    MAX_AGE = "MaxAge"
+    GRACE = "Grace"
+    IGNORE = "Ignore"
+    FEED_MAX_AGE = "FeedMaxAge"
+    SIGNER_EXPIRY = "SignerExpiry"
+    SIGNATURE_EXPIRY = "SignatureExpiry"
+    EXCEPTION = "Exception"
+
+
+class Deadline(Struct, frozen=True, gc=False):
+    """The time from which an admitted image will be refused, unless somebody acts.
+
+    Attributes:
+        at: POSIX seconds.
+        cause: What runs out.
+        policy: The policy that will refuse the image.
+        requirement: The name of its requirement; empty for an exception.
+        kind: The field of that requirement, such as `sbom`.
+        name: The name of the exception, feed or authority that runs out, if there is one.
+        reason: The reason of the refusal.
+        granted: For how many seconds an exception was granted.
+    """
+
+    at: float
+    cause: DeadlineCause
+    policy: PolicyId
+    requirement: str = ""
+    kind: str = ""
+    name: str = ""
+    reason: Reason | None = None
+    granted: float = math.inf
+
+
+class Forecast(Struct, frozen=True, gc=False):
+    """What time alone will do to an admission. `gate/forecast/` calculates it, and no verdict reads it.
+
+    Attributes:
+        deadline: The first refusal, if it is near enough to be announced.
+        changes_at: When a deadline may come near enough (POSIX seconds).
+        is_known: False if evidence could not be read, so that a deadline may be missing.
+    """
+
+    deadline: Deadline | None = None
+    changes_at: float = math.inf
+    is_known: bool = True
+
+
+NO_FORECAST: Final = Forecast()
+
+
 class Report(Struct, frozen=True, gc=False):
     """The verdict on an image with its explanation.
 
@@ -418,6 +476,7 @@ class Report(Struct, frozen=True, gc=False):
         earlier_problem: What has kept the earlier evidence from admitting, for people; empty if it was not stored.
         earlier_denials: The results with earlier evidence that deny. They explain a denial, and never decide it.
         basis: Set only by the operator, for re-verification.
+        forecast: Set only by the operator and the commands, for an image that is admitted.
     """
 
     container_image: ContainerImage
@@ -439,6 +498,7 @@ class Report(Struct, frozen=True, gc=False):
     earlier_problem: str = ""
     earlier_denials: tuple[PolicyResult, ...] = ()
     basis: Basis | None = None
+    forecast: Forecast = NO_FORECAST
 
     @property
     def enforced(self) -> Verdict:

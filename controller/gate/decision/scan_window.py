@@ -7,7 +7,7 @@ outcome and no effect depends on this module.
 
 import math
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import cache
 from typing import TYPE_CHECKING, Final
 
@@ -15,7 +15,7 @@ from controller.base.errors import Clue, Code, Reason
 from controller.base.model.validity import format_time
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
-from controller.gate.decision.findings import Findings, VerifiedPiece
+from controller.gate.decision.findings import Findings, VerificationResult
 from controller.gate.decision.platform_task import Task
 from controller.gate.decision.platforms import evaluate_platforms
 from controller.gate.decision.report import Outcome, RequirementResult
@@ -32,7 +32,12 @@ _TOO_MANY: Final = Reason(Code.VULNERABLE, "it has too many vulnerabilities")
 def name_end_of_window(task: Task, findings: Findings, results: list[RequirementResult]) -> list[RequirementResult]:
     """Add the time from which the image is refused to the warnings about its vulnerabilities, if there is such a time."""
     rule = task.requirement.rule
-    if not isinstance(rule, CompiledVulnerabilities) or not rule.has_window or rule.scan_rule is None:
+    if (
+        not isinstance(rule, CompiledVulnerabilities)
+        or not rule.has_window
+        or rule.scan_rule is None
+        or findings.is_projected
+    ):
         return results
     if task.requirement.on_failure is not Effect.DENY or any(result.outcome is not Outcome.PASS for result in results):
         return results
@@ -103,33 +108,23 @@ class _Scans:
 
     def at(self, findings: Findings, time: float) -> Findings:
         """Return the findings with the scans as a verification at a later time would return them."""
-        platforms = tuple(
-            replace(each, findings=self.at(each.findings, time)) if isinstance(each.findings, Findings) else each
-            for each in findings.platforms
-        )
-        stored_documents = {
-            location: replace(evidence, pieces=self._pieces_at(evidence.pieces, time))
-            for location, evidence in findings.evidence.items()
-            if location.place in self._rule.places
-        }
-        pieces = self._pieces_at(findings.pieces, time)
-        return replace(findings, now=time, pieces=pieces, platforms=platforms, evidence=stored_documents)
 
-    def _pieces_at(self, pieces: Sequence[VerifiedPiece], time: float) -> tuple[VerifiedPiece, ...]:
-        later_pieces = []
-        for piece in pieces:
-            results = dict(piece.results)
-            for fingerprint in self._fingerprints:
-                if isinstance(facts := results.get(fingerprint), tuple):
-                    results[fingerprint] = tuple(self._scan_at(fact, time) for fact in facts)
-            later_pieces.append(VerifiedPiece(piece.evidence, results))
-        return tuple(later_pieces)
+        def later_result(fingerprint: str, result: VerificationResult) -> VerificationResult:
+            if fingerprint not in self._fingerprints or not isinstance(result, tuple):
+                return result
+            return tuple(self._scan_at(fact, time) for fact in result)
+
+        return findings.projected(time, later_result)
 
     def _scan_at(self, fact: Verified, time: float) -> Verified:
-        if fact.scan is None or fact.problem:
-            return fact
-        if time > fact.scan.too_old_after:
+        if fact.scan and not fact.problem and time > fact.scan.too_old_after:
             return replace(fact, problem=_TOO_OLD)
-        content = (*fact.content, *(each for each in fact.scan.ignored if self._scan_rule.ignored_until(each) <= time))
-        is_over_limit = len(content) > self._scan_rule.max_blocking_findings
-        return replace(fact, content=content, problem=_TOO_MANY if is_over_limit else None)
+        return without_expired_ignores(self._scan_rule, fact, time)
+
+
+def without_expired_ignores(rule: "ScanRule", fact: Verified, time: float) -> Verified:
+    """Return a scan with the findings whose `ignore` entries have expired at a later time."""
+    if fact.scan is None or fact.problem or not fact.scan.ignored:
+        return fact
+    content = (*fact.content, *(each for each in fact.scan.ignored if rule.ignored_until(each) <= time))
+    return replace(fact, content=content, problem=_TOO_MANY if len(content) > rule.max_blocking_findings else None)

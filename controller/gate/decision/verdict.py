@@ -9,7 +9,7 @@ mode, and despite TrustExceptions.
 A policy *fails without evaluation* (`policies.failed`) if it is invalid, or if the workload's namespace could not be read.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import Clue, Code, Reason, Refused, Undecided
@@ -26,7 +26,7 @@ from controller.gate.decision.requirements import ALLOW_UNSIGNED
 from controller.gate.decision.revoked_digests import check_revoked, is_treated_as_revoked
 from controller.gate.decision.revoked_signers import revoked_by
 from controller.policy.api.field_types import Mode
-from controller.policy.compile.compiled import CompiledPolicy
+from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.effect import Effect
 
 _UNMATCHED_EFFECTS: Final[Mapping[Unmatched, Effect]] = {
@@ -54,6 +54,7 @@ class Decision:
         self._reference = reference
         self._policies = policies
         self._unmatched = unmatched
+        self._renewed_feeds: Container[str] = ()
         self._failures = {policy.id: reason for policy, reason in policies.failed}
         # A signer that a cluster policy revokes is revoked for all policies, even if that policy only warns or is invalid.
         # A namespaced policy revokes signers for other policies only if it is valid and enforces. Otherwise a policy in mode
@@ -64,6 +65,23 @@ class Decision:
             for policy in policies.all
             if not policy.is_cluster and policy.mode is Mode.ENFORCE and not policy.invalid_reason
         )
+
+    @property
+    def exceptions(self) -> Sequence[TrustException]:
+        """The exceptions in force for the image's repository and namespace."""
+        return self._policies.exceptions
+
+    def at(self, time: float, renewed_feeds: Container[str]) -> "Decision":
+        """Return the decision of a later time (POSIX seconds), for a forecast. The named feeds do not become stale."""
+        policies = replace(
+            self._policies,
+            now=time,
+            exceptions=tuple(each for each in self.exceptions if time < each.until),
+            expired_exceptions=tuple(each for each in self.exceptions if each.until <= time),
+        )
+        later = Decision(self._image, self._reference, policies, self._unmatched)
+        later._renewed_feeds = renewed_feeds
+        return later
 
     def of_policy(self, policy: CompiledPolicy, findings: Findings, platform_aliases: Sequence[Digest] = ()) -> PolicyResult:
         """Return the result of a policy with its evidence. `platform_aliases` are additional digests that it may revoke."""
@@ -101,7 +119,8 @@ class Decision:
         manifest_error: Refused | Undecided | None,
     ) -> PolicyResult:
         if policy.feeds:
-            result = apply_feed_states(result, policy, findings.now if findings else self._policies.now)
+            now = findings.now if findings else self._policies.now
+            result = apply_feed_states(result, policy, now, self._renewed_feeds)
         result = _add_policy_details(result, policy, self._policies)
         if not self._policies.exceptions and not self._policies.expired_exceptions:
             return result
@@ -157,11 +176,6 @@ def unresolved(
     return Decision(image, reference, policies, unmatched).unresolved(error)
 
 
-def without_evidence(image: ContainerImage, reference: Reference, policies: MatchedPolicies, unmatched: Unmatched) -> Report:
-    """Return the verdict on an image that no policy matches, or only policies that fail without evaluation."""
-    return Decision(image, reference, policies, unmatched).unresolved(None)
-
-
 def invalid(image: ContainerImage, reason: Reason) -> Report:
     """Deny a string that is not an image reference: no node could run it, and no policy could match it."""
     return Report(image, Verdict.DENY, reason=reason)
@@ -187,7 +201,12 @@ def _add_policy_details(result: PolicyResult, policy: CompiledPolicy, policies: 
         feeds=policy.feed_builds,
         is_invalid=policy.invalid_reason is not None,
         reads_object=any(variable.startswith(("object", "request.")) for variable in policy.cel_variables),
+        matches_by_request=bool(policy.scope.conditions) and _has_condition_on_request(policy),
     )
+
+
+def _has_condition_on_request(policy: CompiledPolicy) -> bool:
+    return any(name.startswith("request.") for each in policy.scope.conditions for name in each.expression.variables)
 
 
 def _why_match_is_uncertain(policy: CompiledPolicy, policies: MatchedPolicies) -> Reason | None:

@@ -18,11 +18,12 @@ import asyncio
 import copy
 import time
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
-from typing import Self, TypeVar
+from typing import TYPE_CHECKING, Self, TypeVar
 
 from cachetools import LRUCache
 from msgspec import Struct
 
+from controller.base import on_demand
 from controller.base.concurrency.cache import gather
 from controller.base.concurrency.load import Load
 from controller.base.errors import Invalid, Refused, Undecided
@@ -35,7 +36,7 @@ from controller.gate.admission.subject import Subject
 from controller.gate.decision import verdict
 from controller.gate.decision.copies import explain_copy
 from controller.gate.decision.matching import Candidates, MatchedPolicies, PolicyIndex, PolicySelector
-from controller.gate.decision.report import ContainerImage, Report
+from controller.gate.decision.report import ContainerImage, Report, Verdict
 from controller.gate.pipeline.caller import Caller, CountCacheLookup, ObserveStep, SharedCache
 from controller.gate.pipeline.checks.config_checks import ConfigChecks
 from controller.gate.pipeline.checks.verification import Verification
@@ -52,6 +53,11 @@ from controller.gate.pipeline.start_queue import StartQueue
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.certificate_status import StatusSource
 from controller.registry.ping import RegistryPings
+
+if TYPE_CHECKING:
+    from controller.gate.forecast import search
+else:
+    search = on_demand.module("controller.gate.forecast.search")
 
 T = TypeVar("T")
 
@@ -93,6 +99,7 @@ class Gate:
         pins: bool = False,
         shared: SharedCache | None = None,
         explains: bool = False,
+        forecasts: bool = False,
         uses_hints: bool = False,
         uses_worker: bool = False,
         pings: RegistryPings | None = None,
@@ -109,6 +116,7 @@ class Gate:
             pins: Whether `/mutate` will pin the Pods that are made from templates.
             shared: Shares lookups with other replicas.
             explains: Whether to read manifests that change no verdict, so that the reports name the platforms of an index.
+            forecasts: Whether the reports say when an admitted image will be refused. A replica does not spend that time.
             uses_hints: Whether to look for signatures first where the repository usually has them (`.sig` tag or referrers),
                 and to stop if the image passes. A report then omits the signatures in the second place.
             uses_worker: Whether to parse a burst of long statements in a second process (`gate/statement_worker/`).
@@ -130,7 +138,9 @@ class Gate:
         # answers that were fetched with different hints.
         hints = PlaceHints(settings.cache.entries) if uses_hints and shared is None else None
         config_checks = ConfigChecks(settings, clock)
-        self._evaluator = Evaluator(settings, clock, self._store, self._verification, config_checks, hints, explains)
+        self._evaluator = Evaluator(
+            settings, clock, self._store, self._verification, config_checks, hints, explains, forecasts=forecasts
+        )
         self._reports: LRUCache[Hashable, Evaluated] = LRUCache(settings.cache.entries)
         self._index = PolicyIndex()
         self._indexed_snapshot: tuple[int, str] = (0, "")  # the number and fingerprint of the snapshot in `_index`
@@ -176,8 +186,7 @@ class Gate:
             policies = selector.select(candidates, subject.image, reference)
             # If no policy has requirements to evaluate or revokes digests, the verdict needs no registry.
             if not policies.evaluated and not policies.revokes_digests:
-                unmatched = self._settings.unmatched_images
-                reports[position] = verdict.without_evidence(named_image, reference, policies, unmatched)
+                reports[position] = self._without_evidence(named_image, reference, policies, error=None)
                 continue
 
             # A cached report saves steps 3 to 6.
@@ -271,9 +280,8 @@ class Gate:
             else:
                 resolved = await self._digests.resolve(caller, reference, will_be_pinned=will_be_pinned)
         except (Refused, Undecided) as error:
-            unmatched = self._settings.unmatched_images
             return {
-                position: verdict.unresolved(image.container_image, reference, image.policies, error, unmatched)
+                position: self._without_evidence(image.container_image, reference, image.policies, error)
                 for position, image in images.items()
             }
         finally:
@@ -281,6 +289,17 @@ class Gate:
 
         # 4. to 6. Evidence, verification and verdict.
         return resolved.result if isinstance(resolved, EarlierDigest) else await evaluate_all(resolved)
+
+    def _without_evidence(
+        self, image: ContainerImage, reference: Reference, policies: MatchedPolicies, error: Refused | Undecided | None
+    ) -> Report:
+        """Return the report of an image whose name could not be resolved, or, without an error, needs no lookup."""
+        decision = verdict.Decision(image, reference, policies, self._settings.unmatched_images)
+        report = decision.unresolved(error)
+        if not self._evaluator.forecasts or report.verdict is Verdict.DENY:
+            return report
+        searcher = search.Search(decision, self._clock(), self._settings.warn_before)
+        return replace(report, forecast=searcher.without_evidence(policies.all, reference.digest, error))
 
     def expire(self, repository: Repository | None) -> None:
         """Make the next request ask the registries again: for all tags, and for the evidence of a repository (None: of all).

@@ -36,7 +36,8 @@ from controller.kube.paging import read_all
 from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
 from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
-from controller.operator.reverification import failing_workloads
+from controller.operator.reverification import deadlines, failing_workloads
+from controller.operator.reverification.deadlines import DeadlineList
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
 from controller.operator.webhooks.drift import (
     MINIMAL_WEBHOOKS,
@@ -162,6 +163,7 @@ class Overview:
         checked: Whether the installation check ran, which tests that the API server gets a response from the webhook.
         failure: Why that check failed.
         workloads: The operator's list of failing workloads; None if it is missing or unreadable.
+        deadlines: The deadlines beside that list; None if they are missing or unreadable.
         signing: The signing service; None if it is not installed.
         unreadable: Parts that could not be read, with their reasons.
     """
@@ -187,6 +189,7 @@ class Overview:
     checked: bool = False
     failure: Failure | None = None
     workloads: failing_workloads.WorkloadList | None = None
+    deadlines: DeadlineList | None = None
     signing: SigningService | None = None
     unreadable: list[tuple[str, Reason]] = field(default_factory=list)
 
@@ -279,7 +282,11 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         response = await client.get(
             resources.CONFIG_MAPS.path(installation.namespace, name), limit=limits.cluster_list_bytes
         )
-        overview.workloads = None if response.status == _NOT_FOUND else failing_workloads.decode(response.json())
+        if response.status != _NOT_FOUND:
+            config_map = response.json()
+            overview.workloads = failing_workloads.decode(config_map)
+            with suppress(SigwardError):  # deadlines change no exit status. The operator replaces them within a minute
+                overview.deadlines = deadlines.decode(config_map)
     await _read_certificate(client, installation, overview)
     await _read_drift(client, installation, overview)
     overview.signing = await signing_overview.read_signing(

@@ -66,7 +66,7 @@ async def open_session(settings: Settings, time_limit: float, named_registries: 
         named_registries: Registries that the user or a cluster policy names literally. Only they may have private
             addresses, so that an image name cannot make Sigward call an internal host (docs/explanation/rules.md, rule 11).
     """
-    gate = Gate(settings, explains=True)
+    gate = Gate(settings, explains=True, forecasts=True)
     async with RegistryTransport(settings, private_allowed=named_registries.__contains__) as transport:
         try:
             yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit)

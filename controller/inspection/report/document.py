@@ -19,6 +19,7 @@ from controller.json_models.cluster_report_models import (
     StateCounts,
 )
 from controller.json_models.output_models import LeftOut
+from controller.messages import deadlines
 from controller.messages.states import WORST_FIRST, by_state, with_missing_feeds, worst
 from controller.output import exit_codes, left_out
 from controller.output.impact import EvaluatedWorkload
@@ -95,6 +96,13 @@ def cluster_report(
         gaps=gaps,
         notes=[omission.message for omission in omissions if not omission.incomplete],
         left_out=list(omissions),
+        deadlines=deadlines.grouped(
+            announcement
+            for each in evaluated
+            for announcement in deadlines.announcements(
+                each.object.namespace, f"{each.object.kind}/{each.object.name}", each.owner, each.reports
+            )
+        ),
     )
 
 

@@ -1,7 +1,7 @@
 """Sends notifications as JSON to an HTTPS receiver.
 
 No request waits for a notification. If the queue is full, notifications are dropped and counted. A failing
-workload is reported only once, so its notification waits for the rate limit in a backlog.
+workload or a deadline is reported only once, so its notification waits for the rate limit in a backlog.
 
 Every notification has the header `Sigward-Signature: t=<POSIX seconds>,v1=<hex>` with the HMAC-SHA256 of `<t>.<body>`. A
 receiver should also reject an old `t`, to prevent replays. The host comes from the settings, which only administrators
@@ -99,13 +99,14 @@ class Notifier:
         enabled = {
             "Refused": self._settings.refusals,
             "WorkloadFailing": self._settings.failing_workloads,
+            "RefusalAhead": self._settings.failing_workloads,
             "Change": self._settings.changes,
         }
         # A kind without a switch in the settings is always sent.
         if not enabled.get(kind, True):
             return
         rate_limit = self._change_rate if kind == "Change" else self._common_rate
-        namespace, waits = str(document.get("namespace") or ""), kind == "WorkloadFailing"
+        namespace, waits = str(document.get("namespace") or ""), kind in {"WorkloadFailing", "RefusalAhead"}
         if not waits and (not rate_limit.take(namespace) or self._queue.full()):
             self._telemetry.count_notification("dropped")
             return

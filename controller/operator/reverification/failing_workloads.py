@@ -60,7 +60,8 @@ class Basis(msgspec.Struct, frozen=True):
 class WorkloadList(msgspec.Struct, frozen=True):
     """The stored list. Versions up to 0.3.0 neither write nor read the attributes after `outages`.
 
-    Version 0.4.0 neither writes nor reads those after `is_cut_off`, and versions up to 0.7.0 not `warned_unmatched`.
+    Version 0.4.0 neither writes nor reads those after `is_cut_off`, versions up to 0.7.0 not `warned_unmatched`, and
+    versions up to 0.8.0 not `evidence_as_of`.
 
     Attributes:
         complete: Whether all workloads were evaluated with the policies in force.
@@ -79,6 +80,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
         missing_inputs: The inputs that the operator is missing.
         excluded_namespaces: The setting `reverification.excludeNamespaces`.
         warned_unmatched: The number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse, by namespace.
+        evidence_as_of: A later change in a registry may be missing (POSIX seconds); None if the time is unknown.
     """
 
     complete: bool
@@ -97,6 +99,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
     missing_inputs: tuple[MissingInput, ...] = ()
     excluded_namespaces: tuple[str, ...] = ()
     warned_unmatched: dict[str, int] = {}
+    evidence_as_of: float | None = None
 
     @property
     def has_all_failures(self) -> bool:

@@ -187,7 +187,10 @@ class HistoryWriter:
         # A signer is confirmed if one of these policies lists it in `knownSigners`. It is then never reported as new.
         matched_ids = {result.policy for result in results}
         policies = [policy for policy in snapshot.policies if policy.known_signers and policy.id in matched_ids]
-        confirmed = set()
+        # A scanner joins all repositories at once, and cannot bring in an image that needs another signature, too.
+        of_image = {each.signer for part in requirements if part.kind != "vulnerabilities" for each in part.signed}
+        confirmed = {entry.key for entry in entry_by_signer.values()} if of_image else set()
+        confirmed -= {entry_by_signer[signer].key for signer in of_image}
         for signer, entry in entry_by_signer.items():
             if any(is_known(policy, signer, origin) for policy in policies):
                 confirmed.add(entry.key)

@@ -17,7 +17,7 @@ from controller.gate.decision.report import Outcome, PolicyResult, Report, Requi
 from controller.json_models.status_models import FailingImage, WorkloadState
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
-from controller.messages.causes import cause_without_policy, has_definite_refusal
+from controller.messages.causes import UNLESS_EXEMPTED, cause_without_policy, has_definite_refusal, refuses_new_pods
 from controller.messages.enforcement import describe_refusal, enforced_refusal
 from controller.messages.sanitize import clip
 from controller.messages.sentences import sentence
@@ -160,6 +160,8 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
             if report.verdict is Verdict.DENY and (has_definite_refusal(report) or pod.refusal or awaits_credentials):
                 state = "CannotStart" if pod.waiting else "CannotRestart"
             reason = describe_refusal(report, _LONGEST_TEXT)
+            if state == "CannotRestart" and has_definite_refusal(report) and not refuses_new_pods(report):
+                state, reason = "WouldBeRefused", f"{UNLESS_EXEMPTED}; {reason}"
             yield failure(report.container_image.image, state, finding.reason.code, reason)
         elif unknown := report.undecided_reason:
             yield failure(report.container_image.image, "Undecided", unknown.code, sentence(cause_without_policy(unknown)))

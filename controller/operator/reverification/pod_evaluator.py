@@ -28,8 +28,9 @@ class Evaluation(Struct, frozen=True):
 
     @property
     def expires(self) -> float:
-        """When a result may change by itself (POSIX seconds)."""
-        return min((report.basis.expires for report in self.all_reports if report.basis), default=math.inf)
+        """When a result or its deadline may change by itself (POSIX seconds)."""
+        times = [report.basis.expires for report in self.all_reports if report.basis]
+        return min([*times, *(report.forecast.changes_at for report in self.all_reports)], default=math.inf)
 
 
 class PodEvaluator:

@@ -24,6 +24,7 @@ from controller.json_models.status_models import FailingImage
 from controller.kube.events import Regarding
 from controller.kube.running_images import ONLY_NEW_PODS
 from controller.kube.running_pods import Pod
+from controller.messages.deadlines import Announcement, announcements
 from controller.operator.reverification.failing_workloads import severity
 from controller.operator.reverification.image_results import WorkloadImageResult, failing_images, summarize_report
 from controller.operator.reverification.policy_reports import ReportResult
@@ -62,6 +63,8 @@ class Tally:
         self._templates: list[_Entry] = []
         self._failing_images: list[tuple[bool, Regarding, FailingImage]] = []  # with `is_template` and the workload
         self._owners: dict[Regarding, set[Regarding]] = defaultdict(set)
+        self._reports: dict[Regarding, list[Report]] = defaultdict(list)  # without static Pods, which are never refused
+        self._teams: dict[Regarding, str] = {}
         self._opinions: set[tuple[str, Agreement]] = set()
         self.renamed = RenamedImages()
         self.disagreements: list[tuple[Regarding, ImageOpinion]] = []
@@ -71,6 +74,9 @@ class Tally:
     ) -> None:
         """Add the results of a Pod under its top-level `workload`. `team` is shown as the owner of its failures."""
         self._owners[workload].add(pod.owner)
+        if not pod.is_mirror:
+            self._reports[workload] += reports
+            self._teams[workload] = team
         self.renamed.add(pod, reports, f"{workload.kind} {pod.namespace}/{workload.name}")
         entries = self._templates if pod.is_template else self._pods
         entries += [
@@ -131,6 +137,22 @@ class Tally:
                 if worst[key].state != "Undecided":
                     worst[key] = replace(worst[key], reason=worst[key].reason + remark)
         return worst
+
+    def deadlines(self) -> list[tuple[Regarding, Announcement]]:
+        """Return the deadlines of the workloads that are admitted today."""
+        return [
+            (workload, each)
+            for workload, reports in self._reports.items()
+            for each in announcements(workload.namespace, f"{workload.kind}/{workload.name}", self._teams[workload], reports)
+        ]
+
+    def without_forecast(self) -> set[str]:
+        """Return the workloads that may have a deadline although none is known, as `Kind/name`."""
+        return {
+            f"{workload.kind}/{workload.name}"
+            for workload, reports in self._reports.items()
+            if any(report.stale or report.undecided or not report.forecast.is_known for report in reports)
+        }
 
     def lacks_registry_access(self) -> bool:
         """Whether a registry demands or rejects credentials for an image of a workload that has Pods."""

@@ -7,6 +7,7 @@
     pod_evaluator.py  evaluates a group, as an admission request would
     summaries.py      reads the changed namespaces of the table, for all that is published
     account.py        counts the workloads of these namespaces by state
+    deadlines.py      announces the workloads that are admitted today, and will be refused
     rounds.py         knows which evaluations are still owed, and when the next ones are due
 
 This file connects them. Whatever happens, it only puts groups into the queue. These words describe work that remains:
@@ -48,6 +49,7 @@ from controller.kube.running_pods import Pod
 from controller.messages.states import image_state, with_missing_feeds, worst
 from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification.changes import Change, Rules
+from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.image_results import condensed
 from controller.operator.reverification.listing import ALL, Listing
@@ -91,6 +93,7 @@ class Reverification:
         results_changed: Called after `outages`, or anything in `running` but the accounts, has changed.
         account_changed: Called after `running.accounts` has changed, as it does with every Job.
         warnings: Receive the workloads that begin to fail.
+        deadlines: Receives the workloads that will be refused later.
         refresh_feeds: Refreshes the advisory feeds, before a round that a user has requested.
         history: Records the signers of the running images in each namespace; None if that is turned off.
         evidence: Stores the evidence of running images for outages; None if that is turned off.
@@ -99,6 +102,7 @@ class Reverification:
     Attributes:
         running: The published results; None before the Pods are listed.
         outages: The unavailable registries by policy.
+        evidence_as_of: The results may be missing a later change in a registry (POSIX seconds); None before the first round.
     """
 
     def __init__(
@@ -114,6 +118,7 @@ class Reverification:
         results_changed: Callable[[], None],
         account_changed: Callable[[], None],
         warnings: Warnings,
+        deadlines: Deadlines,
         refresh_feeds: Callable[[], Awaitable[None]],
         history: HistoryWriter | None,
         evidence: EvidenceWriter | None,
@@ -143,7 +148,7 @@ class Reverification:
         )
         self._queue = WorkQueue(settings.limits.scanned_images, time.monotonic)
         self._evaluator = PodEvaluator(engine.gate, engine.source, sources, settings, clock)
-        self._summaries = Summaries(self._table, reports, warnings, settings, telemetry)
+        self._summaries = Summaries(self._table, reports, warnings, deadlines, settings, telemetry)
         self._probes = RegistryProbes(settings, sources, self._evaluate, self._queue_again)
         self._pace = Pace(engine.count_requests, settings.limits.scan_pause)
         self._expiries = Expiries()
@@ -163,6 +168,7 @@ class Reverification:
         self._is_publishing = False
         self.running: RunningCounts | None = None
         self.outages: Mapping[PolicyId, Sequence[str]] = {}
+        self.evidence_as_of: float | None = None
 
     async def run(self, last_list: Sequence[FailingImage] | None) -> None:
         """Verify Pods until canceled. `last_list` has the failing images of an earlier leader, if it knew them all."""
@@ -323,6 +329,8 @@ class Reverification:
             request.finish(is_complete=running.is_complete)
         if ended.cause is not Cause.CHANGE:
             self._evidence_from = ended.began_at
+            cached_age = 0.0 if ended.requests else self._settings.cache.evidence_ttl
+            self.evidence_as_of = max(self.evidence_as_of or 0.0, ended.began_at - cached_age)
         if self._reports is not None:
             self._reports.update(None)
 

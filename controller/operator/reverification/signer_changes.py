@@ -34,7 +34,8 @@ SignerKey = tuple[str, str]
 class Sighting(Struct, frozen=True):
     """A running image and its signers.
 
-    `confirmed` has the signers that a cluster policy lists in `knownSigners`. They are expected, and never reported as new.
+    `confirmed` has the signers that a cluster policy lists in `knownSigners`, and those that only attest scans of an image
+    with another signer. They are expected, and never reported as new.
     """
 
     namespace: str

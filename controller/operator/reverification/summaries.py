@@ -15,6 +15,7 @@ from controller.gate.decision.report import Verdict
 from controller.json_models.status_models import FailingImage
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.account import Account
+from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.new_failures import NewFailures, Warnings
 from controller.operator.reverification.policy_reports import ReportResult, Reports
 from controller.operator.reverification.renamed_images import RenamedImage, notices
@@ -46,13 +47,20 @@ class Summaries:
     """
 
     def __init__(
-        self, table: Table, reports: Reports | None, warnings: Warnings, settings: Settings, telemetry: Telemetry
+        self,
+        table: Table,
+        reports: Reports | None,
+        warnings: Warnings,
+        deadlines: Deadlines,
+        settings: Settings,
+        telemetry: Telemetry,
     ) -> None:
         self._table = table
         self._reports = reports
         self._settings = settings
         self._telemetry = telemetry
         self._new_failures = NewFailures(warnings)
+        self._deadlines = deadlines
         self._last_list: Sequence[FailingImage] = ()
         self._report_hashes: dict[str, int] = {}
         # These two have only the namespaces with such a problem.
@@ -67,7 +75,11 @@ class Summaries:
     def begin(self, last_list: Sequence[FailingImage] | None) -> None:
         """Begin the first round. `last_list` has the failing images of an earlier leader, if it knew them all."""
         self._last_list = last_list or ()
-        self.unfinished = {*self._table.namespaces, *(image.namespace for image in self._last_list)}
+        self.unfinished = {
+            *self._table.namespaces,
+            *(image.namespace for image in self._last_list),
+            *self._deadlines.namespaces,
+        }
         self._new_failures.inherit(last_list, self._table)
 
     def update(self, name: str, namespace: Namespace | None, owed: Owed, forbidden: Collection[str]) -> None:
@@ -92,6 +104,7 @@ class Summaries:
 
         awaited = [row for row in part.rows.values() if row.group in owed and not row.group.shape.is_template]
         self._new_failures.update(name, tally, {part.workload_of(row.owner) for row in awaited}, is_pending=bool(owed))
+        self._deadlines.update(name, tally, is_pending=bool(owed))
         if name in self.unfinished and not owed:
             self.unfinished.remove(name)
             self._problems = None

@@ -1,4 +1,4 @@
-"""Lists the failing workloads in a ConfigMap.
+"""Lists the failing workloads in a ConfigMap, and beside them the deadlines.
 
 The results come from re-verification. A new leader keeps the entries of the stored list, marked as old, until its first
 round has finished their namespace.
@@ -20,7 +20,8 @@ from controller.kube.client import ClusterClient
 from controller.kube.policies import SIGWARD_RESOURCES, PolicyWatch
 from controller.kube.responses import FORBIDDEN, NOT_FOUND
 from controller.kube.writer import Writer
-from controller.operator.reverification import failing_workloads
+from controller.operator.reverification import deadlines, failing_workloads
+from controller.operator.reverification.deadlines import DeadlineList, Deadlines
 from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.compiled import Namespace, Snapshot
@@ -51,6 +52,8 @@ class WorkloadPublisher:
         config_map_name: The name of the ConfigMap.
         policies: The policies in force.
         get_results: Returns the results; None until the Pods are listed.
+        get_evidence_time: Returns the time after which a change in a registry may be missing from them.
+        deadlines: The deadlines. They begin with those of the stored list.
         settings: `reverification` and limits.
 
     Attributes:
@@ -67,6 +70,8 @@ class WorkloadPublisher:
         config_map_name: str,
         policies: PolicyWatch,
         get_results: Callable[[], RunningCounts | None],
+        get_evidence_time: Callable[[], float | None],
+        deadlines: Deadlines,
         settings: Settings,
     ) -> None:
         self._client = client
@@ -75,6 +80,9 @@ class WorkloadPublisher:
         self._config_map_name = config_map_name
         self._policies = policies
         self._get_results = get_results
+        self._get_evidence_time = get_evidence_time
+        self._deadlines = deadlines
+        self._encoded_deadlines: tuple[DeadlineList | None, Mapping[str, str]] = None, {}
         self._limits = settings.limits
         self._reverification = settings.reverification
         self._reading = asyncio.Lock()
@@ -114,12 +122,16 @@ class WorkloadPublisher:
                 return
             path = resources.CONFIG_MAPS.path(self._namespace, self._config_map_name)
             response = await self._client.get(path, limit=self._limits.cluster_list_bytes)
+            old_deadlines = None
             if response.status == FORBIDDEN:
                 _LOG.warning("the last list of failing workloads is not kept: %s", response.message())
             elif response.status != NOT_FOUND:
                 config_map = response.json()
                 with contextlib.suppress(SigwardError):  # a damaged list is replaced
                     self._old = await asyncio.to_thread(failing_workloads.decode, config_map)
+                with contextlib.suppress(SigwardError):
+                    old_deadlines = await asyncio.to_thread(deadlines.decode, config_map)
+            self._deadlines.inherit(old_deadlines)
             self._has_read = True
 
     async def _write(self) -> None:
@@ -131,6 +143,8 @@ class WorkloadPublisher:
             running and (running.left_out, running.missing_inputs),
             current and (current.fingerprint, current.namespaces, self._policies.documents),
             self.outages,
+            self._deadlines.current(),
+            self._get_evidence_time(),
         )
         accounts = running and (running.accounts, running.warned_unmatched)
         if accounts != self._written_accounts:
@@ -142,12 +156,20 @@ class WorkloadPublisher:
         workloads = replace(workloads, excluded_namespaces=self._reverification.exclude_namespaces)
         pause = (time.thread_time() - started) * _PAUSE_FACTOR
         data = await asyncio.to_thread(failing_workloads.encode, workloads, self._limits.listed_images)
+        data |= await self._encode_deadlines()
         metadata = {"name": self._config_map_name, "namespace": self._namespace}
         config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data}
         await self._writer.apply(resources.CONFIG_MAPS, config_map, self._namespace)
         self._written, self._written_accounts, self._written_at = inputs, accounts, time.monotonic()
         self._write_due = self._written_at + REWRITE
         await asyncio.sleep(min(pause, _LONGEST_PAUSE))
+
+    async def _encode_deadlines(self) -> Mapping[str, str]:
+        """Return the deadlines as `binaryData`. They change less often than the list, which every Job changes."""
+        current = self._deadlines.current()
+        if current is not self._encoded_deadlines[0]:
+            self._encoded_deadlines = current, await asyncio.to_thread(deadlines.encode, current, self._limits.listed_images)
+        return self._encoded_deadlines[1]
 
     def _new_list(self, running: RunningCounts | None, current: Snapshot | None) -> WorkloadList:
         now = time.time()  # the clock of the Lease, with whose times the command compares it
@@ -167,6 +189,7 @@ class WorkloadPublisher:
             left_out=running.left_out,
             missing_inputs=running.missing_inputs,
             warned_unmatched=dict(running.warned_unmatched),
+            evidence_as_of=self._get_evidence_time(),
         )
 
     def _with_old_entries(self, new: WorkloadList, running: RunningCounts | None) -> WorkloadList:

@@ -34,6 +34,7 @@ from controller.policy.compile.references import ExternalInput, FeedInput, Input
 from controller.verify import roots as trusted_roots
 from controller.verify.roots import BUILT_IN, TrustedRoot
 
+UNKNOWN_ROOT: Final = "this TrustRoot does not exist"
 _MAX_NAMES_IN_MESSAGE: Final = 8
 
 ReadBuiltInRoot = Callable[[str], TrustedRoot | Reason]
@@ -166,7 +167,7 @@ class Roots:
         expected = ", ".join(existing_names[:_MAX_NAMES_IN_MESSAGE])
         if len(existing_names) > _MAX_NAMES_IN_MESSAGE:
             expected += ", …"
-        missing = Reason(Code.ROOT_UNAVAILABLE, "this TrustRoot does not exist", expected=expected, found=name)
+        missing = Reason(Code.ROOT_UNAVAILABLE, UNKNOWN_ROOT, expected=expected, found=name)
         return missing.noting(Remedy.CREATE_TRUST_ROOT, name)
 
 

@@ -188,7 +188,8 @@ class ContentAuthority:
 
         # A predicate can name its image by digests. One of `subject_hashes`, if there are any, must later match the image.
         # `platform_hashes` need not match: they only tell which platform of an index the predicate describes.
-        fact = replace(fact, platform_hashes=result.platform_digests)
+        fresh = None if self._max_age is None or created_at is None else (created_at, created_at + self._max_age)
+        fact = replace(fact, platform_hashes=result.platform_digests, fresh=fresh)
         if self._reader:
             fact = replace(
                 fact,

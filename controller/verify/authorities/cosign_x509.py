@@ -80,6 +80,8 @@ def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, 
 
     # A proven time never changes. Without one, the result holds only until a certificate expires.
     until = math.inf if verified_proofs.times else earliest_expiry(chain, now)
+    # Another chain may last longer, such as one with the renewal of a CA certificate.
+    signer_expires = max(earliest_expiry(each, -math.inf) for each in chains) if is_strict and until < math.inf else math.inf
 
     # 7. Content.
     return TrustResult(
@@ -93,6 +95,7 @@ def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, 
         depends_on=verified_proofs.depends_on,
         warnings=warnings,
         note=verified_proofs.note(until),
+        signer_expires=signer_expires,
     )
 
 

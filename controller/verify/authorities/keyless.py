@@ -218,6 +218,7 @@ class KeylessAuthority:
                 depends_on=trusted_chain.depends_on,
                 signed_at=validity.earliest(verified_proofs.times),
                 valid_until=valid_until,
+                signer_expires=valid_until,
                 warnings=warnings,
                 note=verified_proofs.note(valid_until),
             )

@@ -53,13 +53,15 @@ class VerifiedMessage(Struct, frozen=True):
     Attributes:
         content: The signed bytes.
         signer: The certificate that signed.
-        until: When the key or the signature expires (POSIX seconds).
+        signature_expires: When the signature expires (POSIX seconds).
+        key_expires: When the key expires.
         key: The SHA-256 (hex) of the SubjectPublicKeyInfo of the key that signed; empty for a post-quantum key.
     """
 
     content: bytes
     signer: OpenPgpCertificate
-    until: float
+    signature_expires: float
+    key_expires: float
     key: str
 
 
@@ -142,7 +144,7 @@ class KeyRing:
             except Refused as error:
                 refusal = merge_refusals(refusal, error)
             else:
-                return VerifiedMessage(content, signer, min(signature.expires, state.expires), state.key.spki_sha256)
+                return VerifiedMessage(content, signer, signature.expires, state.expires, state.key.spki_sha256)
         if refusal:
             raise refusal
         if signature.issuer:

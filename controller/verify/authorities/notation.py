@@ -102,6 +102,8 @@ def verify(envelope: NotationEnvelope, digest: Digest, now: float, trust: X509Tr
         proven_time = _check_time(parsed, chain, now, trust)
     if not proven_time.times:
         until = min(until, earliest_expiry(chain, now))
+    # With `AfterCertExpiry`, a timestamp is verified only after the expiry, and is expected to pass then.
+    outlasts_chain = proven_time.times or (parsed.timestamp and trust.stores.tsa) or not is_strict
 
     tsa_ids: frozenset[str] = frozenset()
     for tsa_chain in proven_time.tsa_chains:
@@ -118,6 +120,8 @@ def verify(envelope: NotationEnvelope, digest: Digest, now: float, trust: X509Tr
         depends_on=tsa_ids,
         warnings=warnings,
         signing_job=job,
+        signer_expires=math.inf if outlasts_chain else earliest_expiry(chain, now),
+        signature_expires=expiry if is_strict and expiry is not None else math.inf,
     )
 
 

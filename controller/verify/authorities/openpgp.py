@@ -132,7 +132,9 @@ class OpenPgpAuthority:
             evidence=evidence.id,
             origin=evidence.origin,
             format=evidence.format,
-            valid_until=verified.until,
+            valid_until=min(verified.signature_expires, verified.key_expires),
+            signer_expires=verified.key_expires,
+            signature_expires=verified.signature_expires,
             depends_on=frozenset(f"key:sha256:{key}" for key in (verified.key, primary) if key),
         )
 

@@ -223,6 +223,7 @@ class KeyedAuthority:
                     depends_on=signature_validity.depends_on,
                     signed_at=signature_validity.signed_at,
                     valid_until=min(signature_validity.until, next_check),
+                    signer_expires=signature_validity.until,
                     note=signature_validity.note,
                 )
             except Refused as error:

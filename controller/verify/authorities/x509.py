@@ -274,6 +274,8 @@ class X509Authority:
             depends_on=depends_on,
             signed_at=result.signed_at,
             valid_until=until,
+            signer_expires=result.signer_expires,
+            signature_expires=result.signature_expires,
             # A warning follows "it passed, although", and the message of a refusal may be any phrase.
             warnings=tuple(replace(each, message=f"a check failed: {each.message}") for each in warnings),
             note=result.note,

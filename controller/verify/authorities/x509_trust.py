@@ -126,6 +126,8 @@ class TrustResult(Struct):
         warnings: The failed checks that the level does not enforce.
         signing_job: The job of AWS Signer, if the authority names signing profiles.
         note: A remark about the proofs of the signature.
+        signer_expires: When the expiry of a certificate will refuse the signature (POSIX seconds).
+        signature_expires: When the expiry that the signature states will refuse it.
     """
 
     chain: Chain
@@ -139,6 +141,8 @@ class TrustResult(Struct):
     warnings: list[Refused] = field(default_factory=list)
     signing_job: SigningJob | None = None
     note: str = ""
+    signer_expires: float = math.inf
+    signature_expires: float = math.inf
 
 
 @contextmanager

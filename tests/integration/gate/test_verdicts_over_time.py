@@ -216,6 +216,27 @@ async def test_cached_verdicts_equal_those_of_a_new_process(
                 assert _seen(await warm.evaluate(image.reference, policies)) == expected, (turn, since)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+async def test_the_end_of_each_admission_is_announced(
+    case: Case, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
+) -> None:
+    image = images.image("shop/web", "1")
+    case.attach(signer, image)
+    turns = [case.start + turn for turn in case.turns]
+    begin, *ends = [case.start, *turns] if case.begins else turns
+    end = ends[0] if ends else None
+
+    async def report_at(time: float) -> Report:
+        async with RunningGate(local(registry.host), Clock(time), forecasts=True) as gate:
+            return await gate.evaluate(image.reference, snapshot(*case.policies))
+
+    deadline = (await report_at(begin + 2)).forecast.deadline
+    is_refused_later = end is not None and (await report_at(end + 2)).verdict is Verdict.DENY
+    is_nightly = "maxAge" in str(case.policies)  # one hour is shorter than a nightly renewal
+    assert (deadline and deadline.at) == (end if is_refused_later and not is_nightly else None)
+
+
 async def test_a_certificate_on_hold_is_revoked_until_it_is_released(
     registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:
@@ -252,7 +273,8 @@ async def test_an_openpgp_signature_is_valid_only_from_its_creation_to_the_expir
         own = RegistrySettings(insecure=True, private_address=True, lookaside=(lookaside.base,))
         settings, image = Settings(registries={registry.host: own}), images.image("shop/web", "1")
         lookaside.add(image, openpgp.signed_message(openpgp.claim(image.digest, str(image.reference)), key))
-        async with RunningGate(settings, Clock()) as warm:
+        async with RunningGate(settings, Clock(), forecasts=True) as warm:
             for at, expected in ((made - 3600, ["OutsideValidity"]), (made + 5, []), (made + 2 * DAY, ["OutsideValidity"])):
                 warm.clock.now = at
-                assert codes(await warm.evaluate(image.reference, snapshot(vendor))) == expected
+                report = await warm.evaluate(image.reference, snapshot(vendor))
+                assert (codes(report), report.forecast.deadline is None) == (expected, bool(expected))

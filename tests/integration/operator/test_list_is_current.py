@@ -19,6 +19,7 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
 from controller.kube.policies import PolicyWatch
 from controller.kube.writer import Writer
+from controller.operator.reverification.deadlines import Announcers, Deadlines
 from controller.operator.reverification.failing_workloads import WorkloadList, count_by_namespace, decode, encode
 from controller.operator.reverification.workload_publisher import WorkloadPublisher
 from controller.operator.status.calculate import RunningCounts
@@ -131,6 +132,7 @@ async def test_a_list_without_versions_is_compared_with_the_statuses(api: ApiSer
 async def publishing(api: ApiServer, folder: Path, **results: Any) -> AsyncIterator[WorkloadPublisher]:
     """Run the publisher of a new leader with these results, from its first write. Without any, no Pod is listed yet."""
     writes, telemetry = len(api.writes("configmaps")), Telemetry()
+    telemetry.add_operator_metrics()
     async with await ClusterClient.connect(QUICK, api.kubeconfig(folder)) as client:
         watch = PolicyWatch(
             client, QUICK, telemetry, lambda documents: compile_policies(documents, 1, QUICK), lambda _: None
@@ -146,6 +148,8 @@ async def publishing(api: ApiServer, folder: Path, **results: Any) -> AsyncItera
             config_map_name=LIST,
             policies=watch,
             get_results=lambda: replace(running, at=time.time()) if results else None,
+            get_evidence_time=lambda: None,
+            deadlines=Deadlines(Announcers(print, print), lambda: None, telemetry, time.time),
             settings=Settings(limits=QUICK),
         )
         started, task = time.time(), asyncio.create_task(publisher.run())

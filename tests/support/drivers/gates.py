@@ -64,9 +64,10 @@ class RunningGate:
     clock: Clock = field(default_factory=Clock)
     pins: bool = False
     uses_hints: bool = False
+    forecasts: bool = False
 
     async def __aenter__(self) -> Self:
-        self.gate = Gate(self.settings, self.clock, pins=self.pins, uses_hints=self.uses_hints)
+        self.gate = Gate(self.settings, self.clock, pins=self.pins, uses_hints=self.uses_hints, forecasts=self.forecasts)
         self.transport = RegistryTransport(self.settings)
         self.source = RegistryClient(self.transport)
         return self

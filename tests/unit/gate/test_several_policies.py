@@ -11,7 +11,7 @@ from controller.base.settings import Unmatched
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.matching import MatchedPolicies
 from controller.gate.decision.report import ContainerImage, Outcome, Report, RequirementResult, Verdict
-from controller.gate.decision.verdict import invalid, unresolved, without_evidence
+from controller.gate.decision.verdict import Decision, invalid, unresolved
 from tests.support.builders.evidence import IMAGE, OTHER, signature
 from tests.support.builders.policies import (
     IMAGE_NAME,
@@ -140,7 +140,7 @@ def test_only_cluster_policies_cover_an_image(unmatched: Unmatched, expected: Ve
     assert report.reason.code is Code.UNMATCHED
     both = verdict([own, policy_document(spec())], signature(signing_key()), unmatched=unmatched)
     assert (both.verdict, both.reason) == (Verdict.ALLOW, None)
-    bare = without_evidence(NAMED, REFERENCE, MatchedPolicies(), unmatched)
+    bare = Decision(NAMED, REFERENCE, MatchedPolicies(), unmatched).unresolved(None)
     assert (bare.verdict, bare.policies) == (expected, ())
 
 

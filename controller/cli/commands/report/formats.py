@@ -11,6 +11,7 @@ from controller.base.structs import replace
 from controller.cli.commands.report.topics import topics_of_workloads
 from controller.inspection.inputs.left_out import OTHER_SETTINGS, is_usual
 from controller.json_models.cluster_report_models import ClusterReport, ReportState
+from controller.messages import deadlines
 from controller.output import json, left_out, templating
 from controller.output.csv import csv_text
 
@@ -111,6 +112,8 @@ def _template_values(report: ClusterReport) -> dict[str, Any]:
         "ticks": _TICKS,
         "counted": _count_with_noun,
         "time_left": _time_left,
+        "with_place": deadlines.with_place,
+        "with_deadline": deadlines.count_workloads(report.deadlines),
     }
 
 

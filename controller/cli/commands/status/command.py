@@ -34,6 +34,7 @@ _EXAMPLES: Final = """\
 
 The first lines say whether anything is wrong, and what to do. Then the output has:
   - all workloads by state, and what was left out
+  - the workloads that are admitted today and will be refused, with the date and the cause
   - each policy with its mode, and how many running images pass and fail
   - trusted roots, exceptions, and advisory feeds with their build times
   - each revoked key, with the authorities that list it
@@ -64,7 +65,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         const="",
         metavar="NAMESPACE",
-        help="list the workloads that are refused, or would be in mode Enforce, in this namespace or in all",
+        help="list the workloads that are refused, would be in mode Enforce, or will be soon, in this namespace or in all",
     )
     options.add_output(parser)
 

@@ -73,6 +73,8 @@ def build_status(
         unchecked_namespaces=sorted(
             overview.unchecked_namespaces - {overview.namespace, "kube-system", *overview.platform_namespaces}
         ),
+        deadlines=workloads.deadlines if workloads else None,
+        omitted_deadlines=workloads.omitted_deadlines if workloads else 0,
     )
 
 
@@ -125,6 +127,7 @@ def _describe_resource(state: "ResourceState") -> status_models.Resource:
         mistakes=_lint_findings(state),
         warning=state.warning,
         only_revokes=state.only_revokes,
+        failing_workloads=state.status.get("failingWorkloads") if state.evaluated else None,
     )
 
 

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from controller.base.errors import Code
 from controller.base.wording import first_few
-from controller.cli.commands.status import caveats, workloads_text
+from controller.cli.commands.status import caveats, deadlines_text, workloads_text
 from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.cluster import signing_overview
 from controller.inspection.inputs import left_out
@@ -105,6 +105,10 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
         steps += _steps_for_unknown(document, workloads)
     is_denial_certain = workloads and workloads.complete and workloads.counts.failing > workloads.counts.would_be_refused
     findings += [*failing, *unknown] if is_denial_certain else [*unknown, *failing]
+    if upcoming := deadlines_text.summary(workloads):
+        today = "" if findings else f"{_without_problems(document, with_mistakes).text} today, but "
+        findings.append(Line(Mark.WARN, today + upcoming))
+        steps.append(_list_step(cluster_flags))
     findings = _with_gaps_of_enforcement(findings or [_without_problems(document, with_mistakes)], document)
     if pods := first_few(_other_unready_pods(document), _MAX_NAMES):
         findings.append(Line(Mark.WARN, f"Pods of Sigward that are not ready: {pods}"))

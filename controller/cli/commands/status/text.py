@@ -9,7 +9,7 @@ from typing import Final
 
 from controller.base.errors import Code
 from controller.base.structs import replace
-from controller.cli.commands.status import account_text, caveats, headline, revoked_keys_text
+from controller.cli.commands.status import account_text, caveats, deadlines_text, headline, revoked_keys_text
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
 from controller.json_models import status_models
@@ -49,6 +49,8 @@ def as_text(
     first_lines = "\n".join(terminal.sign(mark) + terminal.wrap(text) for mark, text in lines)
     details = "\n".join(draw(branch, terminal) for branch in _branches(document, workloads))
     account = [draw(account_text.branch(document, workloads), terminal)] if may_be_installed else []
+    if workloads and workloads.deadlines:
+        account.append(draw(deadlines_text.branch(workloads), terminal))
     # The first line is repeated, because a long output pushes it off the screen.
     return "\n\n".join([first_lines, *account, details, terminal.wrap(lines[0].text)])
 
@@ -148,7 +150,8 @@ def _resource_branch(resource: status_models.Resource, caveat: str, *, is_old: b
     if resource.only_revokes:  # it verifies nothing, so the images that it does not revoke have not passed anything
         fields.append(Field("images", _revocation_effect(resource, caveat)))
     elif resource.failing is not None:
-        counts = f"{resource.passing} pass, {resource.failing} fail, {resource.undecided or 0} unknown"
+        tolerated = " but are tolerated" if resource.failing and resource.failing_workloads == 0 else ""
+        counts = f"{resource.passing} pass, {resource.failing} fail{tolerated}, {resource.undecided or 0} unknown"
         fields.append(Field("images", counts + caveat))
     elif resource.passing is not None:
         fields.append(Field("images", f"admits {resource.passing}{caveat}"))

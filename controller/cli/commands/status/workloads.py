@@ -15,6 +15,7 @@ from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.inputs import left_out
 from controller.json_models.output_models import VERSION, ExitCode, LeftOut
 from controller.json_models.status_models import FailingWorkloads, Freshness, WorkloadCounts
+from controller.messages.deadlines import grouped
 from controller.operator.reverification.failing_workloads import WorkloadList, count
 from controller.output import exit_codes
 
@@ -65,6 +66,7 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     omitted = (counts.failing + counts.undecided) - (counts_in_list.failing + counts_in_list.undecided)
     as_of = None if written_at is None else format_time(written_at)
     totals = account.document(published, namespace, counts, excluded, is_complete=is_complete)
+    stored = overview.deadlines
     return FailingWorkloads(
         version=VERSION,
         exit_code=exit_code,
@@ -78,6 +80,9 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
         unknown=_why_unknown(state, overview, published, namespace),
         freshness=state,
         account=totals,
+        evidence_as_of=None if published.evidence_as_of is None else format_time(published.evidence_as_of),
+        deadlines=grouped(each for each in stored.entries if namespace in {"", each.namespace}) if stored else None,
+        omitted_deadlines=sum(number for name, number in stored.omitted.items() if namespace in {"", name}) if stored else 0,
     )
 
 

@@ -3,12 +3,18 @@
 from typing import Final
 
 from controller.base.wording import counted
+from controller.cli.commands.status import deadlines_text
 from controller.json_models.status_models import FailingWorkloads, WorkloadCounts
 from controller.output import left_out
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
 
 _HEADINGS: Final = ("Namespace", "Workload", "State", "Owner", "Image", "Reason")
+_END_BACKOFF: Final = (
+    "A row without an image is only an earlier denial in the workload's status: the images of its template are admitted. "
+    "If the cause is fixed, make its controller try again: "
+    '`kubectl annotate replicasets --all -n NAMESPACE --overwrite retried-at="$(date +%s)"`'
+)
 
 
 def as_text(workloads: FailingWorkloads, warned_unmatched: int, style: TerminalStyle) -> str:
@@ -20,14 +26,31 @@ def as_text(workloads: FailingWorkloads, warned_unmatched: int, style: TerminalS
     if warned_unmatched:
         remarks.append("Left out: images that no cluster policy covers: run `sigward verify --running`")
         summary += f"; {warned_unmatched} would be refused by unmatchedImages: Deny"
-    closing_text = "\n".join(map(style.wrap, [*remarks, f"As of {workloads.as_of or 'an unknown time'}", summary]))
+    if upcoming := deadlines_text.summary(workloads):
+        summary += f"; {upcoming}"
+    if workloads.omitted_deadlines:
+        remarks.append(
+            f"Left out: {counted(workloads.omitted_deadlines, 'deadline')} that did not fit: run `sigward report`"
+        )
+    if any(not entry.image for entry in workloads.images):
+        remarks.append(_END_BACKOFF)
+    closing_text = "\n".join(map(style.wrap, [*remarks, _age(workloads), summary]))
+    deadlines = deadlines_text.tables(workloads.deadlines or (), style)
     if not workloads.images:
-        return closing_text
+        return "\n\n".join([*deadlines, closing_text])
     rows = [
         (entry.namespace, entry.workload, entry.state, entry.owner, _shown_name(entry.image, style), entry.reason)
         for entry in workloads.images
     ]
-    return f"{Table('', _HEADINGS, rows, ends_with_cause=True).text(style)}\n\n{closing_text}"
+    return "\n\n".join([Table("", _HEADINGS, rows, ends_with_cause=True).text(style), *deadlines, closing_text])
+
+
+def _age(workloads: FailingWorkloads) -> str:
+    """Return the time of the list, and that of its oldest evidence: the webhook may already know a newer scan."""
+    text = f"As of {workloads.as_of or 'an unknown time'}"
+    if workloads.evidence_as_of is None:
+        return text
+    return f"{text}, with evidence as of {workloads.evidence_as_of}. `sigward verify --running` reads the current evidence"
 
 
 def totals(counts: WorkloadCounts) -> str:

@@ -11,9 +11,11 @@ import math
 import time
 from collections.abc import Callable, Hashable, Sequence
 from functools import partial
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
+from controller.base import on_demand
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
@@ -23,7 +25,16 @@ from controller.base.structs import replace
 from controller.gate.decision.basis import basis_of, next_change
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.report import ContainerImage, Depth, OutageNeeds, Outcome, PolicyResult, Report, Verdict
+from controller.gate.decision.report import (
+    ContainerImage,
+    Depth,
+    Forecast,
+    OutageNeeds,
+    Outcome,
+    PolicyResult,
+    Report,
+    Verdict,
+)
 from controller.gate.decision.verdict import Decision
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.checks.config_checks import ConfigChecks
@@ -42,6 +53,11 @@ from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import config_rules
 from controller.policy.predicates.image_config import ImageConfig
 from controller.registry.replay.shared_answers import ObservedSource
+
+if TYPE_CHECKING:
+    from controller.gate.forecast import search
+else:
+    search = on_demand.module("controller.gate.forecast.search")
 
 
 class PendingImage(Struct, frozen=True):
@@ -104,6 +120,7 @@ class Evaluator(Struct, frozen=True):
         hints: Where repositories usually have their signatures; None if every place is always asked.
         explains: Whether to read manifests only so that the reports can name the platforms of an index.
         adds_basis: Whether reports get their `basis`.
+        forecasts: Whether the reports of admitted images get their `forecast`.
     """
 
     settings: Settings
@@ -114,6 +131,7 @@ class Evaluator(Struct, frozen=True):
     hints: PlaceHints | None
     explains: bool
     adds_basis: bool = False
+    forecasts: bool = False
 
     async def evaluate(
         self,
@@ -177,6 +195,7 @@ class _Case:
         self.live = live
         self.earlier: Inquiry | None = None
         self.earlier_denial: PolicyResult | None = None
+        self.ahead: Inquiry | None = None  # what the forecast reads, if that is more than `live`
 
 
 class _Evaluation:
@@ -226,12 +245,11 @@ class _Evaluation:
                         break
                 await fetcher.fetch(needs)  # 4. Evidence.
             report = self._report()
-            if need := self._need_for_absence(report):
-                while need not in self._known.contents or need in self._known.overdue:
-                    await fetcher.fetch([need])
-                report = self._explain_absence(report, need)
-            if self._may_be_converted(report):
-                report = replace(report, registry_digest=await fetcher.digest_in_registry())
+            if report.verdict is Verdict.DENY:
+                report = await self._explain_denial(report, fetcher)
+            elif self._evaluator.forecasts:
+                forecast = search.combined([await self._forecast(case, fetcher) for case in self._cases])
+                report = replace(report, forecast=forecast)
         finally:
             fetcher.close()
         self._suppliers.observe("verification", self._verification_seconds)
@@ -250,7 +268,7 @@ class _Evaluation:
         self._known.now = self._evaluator.clock()
         needs: list[Need] = []
         for case in self._cases:
-            for inquiry in (case.live, case.earlier):
+            for inquiry in (case.live, case.earlier, case.ahead):
                 if inquiry and inquiry not in views:
                     view = views[inquiry] = View(inquiry, self._known)
                     needs += view.needs
@@ -413,6 +431,44 @@ class _Evaluation:
             report = replace(report, mirrors=MirrorFacts.joined(facts))
         return replace(report, stale=True) if resolved.stale or origins else report
 
+    async def _explain_denial(self, report: Report, fetcher: Fetcher) -> Report:
+        """Read what tells an unsigned image from one that is missing, or that a mirror has converted."""
+        if need := self._need_for_absence(report):
+            while need not in self._known.contents or need in self._known.overdue:
+                await fetcher.fetch([need])
+            report = self._explain_absence(report, need)
+        if self._may_be_converted(report):
+            report = replace(report, registry_digest=await fetcher.digest_in_registry())
+        return report
+
+    async def _forecast(self, case: _Case, fetcher: Fetcher) -> Forecast:
+        """Search for the deadline of a policy. Evidence that is read for it leaves today's result as it is."""
+        policy, view, findings = case.policy, case.view, case.findings
+        searcher = search.Search(self._decision, self._evaluator.clock(), self._evaluator.settings.warn_before)
+
+        def decide(decision: Decision, later: Findings | None) -> PolicyResult:
+            if later is None:
+                return decision.of_unread(policy, case.view.manifest.digest, case.view.unreadable)
+            return decision.of_policy(policy, later, self._platform_aliases(policy))
+
+        while True:
+            found = searcher.of_policy(policy, case.result, findings, decide)
+            if found.later_result is None or findings is None or view.failures or view.unreadable:
+                return found.forecast
+            inquiry = case.ahead or case.live
+            step = inquiries.step_for_forecast(policy, inquiry, view, found.later_result, self._known)
+            if step is None:
+                return found.forecast
+            if isinstance(step, Inquiry):
+                case.ahead = inquiry = step
+            else:
+                await fetcher.fetch([step])
+            while needs := self._select_views() or self._views[inquiry].overdue:
+                await fetcher.fetch(needs)
+            await self._verify()
+            view = self._views[inquiry]
+            findings = view.findings(self._evaluator.clock())
+
     def _need_for_absence(self, report: Report) -> ExplanationNeed | None:
         """Return the need for the manifest of a denied digest. Without it, a mistyped digest looks like an unsigned image.
 
@@ -420,7 +476,7 @@ class _Evaluation:
         policy has failed as a whole, such as for a revoked digest, that reason stays.
         """
         image = self._image
-        if report.verdict is not Verdict.DENY or report.undecided or report.stale or not image.reference.digest:
+        if report.undecided or report.stale or not image.reference.digest:
             return None
         was_asked = image.origin.repository == image.reference.repository and any(case.view.answers for case in self._cases)
         if not was_asked or any(policy.reason for policy in report.policies):
@@ -429,7 +485,7 @@ class _Evaluation:
 
     def _may_be_converted(self, report: Report) -> bool:
         """Whether a denied image has no evidence at all, and a mirror may have given its tag another digest."""
-        if report.verdict is not Verdict.DENY or report.undecided or report.stale:
+        if report.undecided or report.stale:
             return False
         reference = self._image.reference
         registry = self._evaluator.settings.registries.get(reference.repository.registry)
@@ -459,13 +515,13 @@ class _Evaluation:
         image, source, resolved = self._image, self._caller.source, self._known.resolved
         if resolved.is_complete and not resolved.stale and any(map(_may_use_manifest, self._cases)):
             self._suppliers.registry.digests.keep_manifest(source, image.reference.repository, resolved)
-        if report.stale or report.undecided:
+        if report.stale or report.undecided or not report.forecast.is_known:
             return Evaluated(report)
 
         tag_expires = self._suppliers.registry.digests.tag_expires(
             source, image.reference, resolved.digest, in_pod=image.needs_present_digest
         )
-        cached_until = min([tag_expires, *map(self._expires, self._cases)])
+        cached_until = min([tag_expires, report.forecast.changes_at, *map(self._expires, self._cases)])
         listings = {reading.listing for view in views for answer in view.answers.values() for reading in answer.readings}
         listings.update(reading.listing for view in views for reading in view.older_readings)
         changes = tuple([listing.changes for listing in listings])

@@ -80,6 +80,19 @@ def next_step(
     return None if passed else _with_renewed_answers(inquiry, view, known)
 
 
+def step_for_forecast(
+    policy: CompiledPolicy, inquiry: Inquiry, view: View, later: PolicyResult, known: Known
+) -> Inquiry | RoundNeed | None:
+    """Like `next_step`, for a refusal at a later time. Evidence that today's pass did not need may avert it."""
+    if wider := _with_payloads(policy, inquiry, view, known):
+        return wider
+    if view.skips_places:
+        return replace(inquiry, uses_hints=False)
+    if step := _with_unread_entries(policy, inquiry, view, later, known):
+        return step
+    return replace(inquiry, depth=depth) if (depth := needed_depth(later)) > view.depth else None
+
+
 def needed_depth(result: PolicyResult) -> Depth:
     """Return the depth without which a requirement of the policy is undecided."""
     return max([requirement.coverage.needed_depth for requirement in result.requirements], default=Depth.DIGEST)

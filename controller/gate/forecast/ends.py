@@ -1,0 +1,161 @@
+"""The *ends* of a policy's inputs: the times at which something runs out, such as the `maxAge` of a scan. No I/O.
+
+An end need not refuse the image, because other evidence may remain. Expressions that read `now` and the status of
+certificates have no end: nobody knows their next result.
+"""
+
+import math
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
+
+from controller.base.errors import Code, Reason, Refused
+from controller.base.model.verified import DistrustedSigner, Verified
+from controller.base.structs import replace
+from controller.gate.decision.findings import Findings, VerificationResult
+from controller.gate.decision.report import DeadlineCause
+from controller.gate.decision.scan_window import without_expired_ignores
+from controller.gate.decision.statements import is_document
+from controller.policy.compile.compiled import CompiledPolicy, TrustException
+from controller.policy.compile.requirements import (
+    CompiledAttestation,
+    CompiledSignature,
+    CompiledVulnerabilities,
+)
+
+if TYPE_CHECKING:
+    from controller.policy.predicates.scans.check import ScanRule
+
+_NIGHTLY_RENEWAL: Final = 30 * 3600.0
+"""Seconds. Evidence that is renewed every night never gets older, even if the job is some hours late."""
+_QUIET_SHARE: Final = 2 / 3
+"""The share of a `maxAge` in which nobody is reminded of a renewal."""
+_TOO_OLD: Final = Reason(Code.TOO_OLD, "it is too old")
+
+
+class End(Struct, frozen=True):
+    """Something that runs out.
+
+    Attributes:
+        at: When (POSIX seconds).
+        cause: What runs out.
+        requirement: The requirement that reads it; empty for an exception.
+        name: The name of the exception, feed or authority, if there is one.
+        overdue_from: For a `maxAge`, from when its renewal is overdue (POSIX seconds). Other ends are always announced.
+        document: For the `maxAge` of a document, the fingerprint of its verifier and the ID of its evidence.
+        is_newest: For a `maxAge`, whether nothing has replaced the document or feed yet.
+    """
+
+    at: float
+    cause: DeadlineCause
+    requirement: str = ""
+    name: str = ""
+    overdue_from: float = -math.inf
+    document: tuple[str, str] | None = None
+    is_newest: bool = False
+
+
+def list_ends(policy: CompiledPolicy, findings: Findings | None, exceptions: Iterable[TrustException]) -> Iterator[End]:
+    """Yield the ends for an image, also past ones. `findings` is None if its evidence could not be looked up."""
+    yield from (End(exception.until, DeadlineCause.EXCEPTION, name=exception.name) for exception in exceptions)
+    if findings is None:
+        return
+    images = [findings, *(each.findings for each in findings.platforms if isinstance(each.findings, Findings))]
+    for requirement in policy.requirements:
+        rule = requirement.rule
+        if isinstance(rule, CompiledSignature | CompiledAttestation):
+            for image in images:
+                yield from _ends_of_signatures(policy, requirement.name, rule, image)
+        if isinstance(rule, CompiledAttestation):
+            yield from _ends_of_feeds(requirement.name, rule)
+            for image in images:
+                yield from _ends_of_documents(requirement.name, rule, image)
+        if isinstance(rule, CompiledVulnerabilities) and rule.scan_rule:
+            yield from _ends_of_waivers(requirement.name, rule, rule.scan_rule, images)
+
+
+def _ends_of_signatures(
+    policy: CompiledPolicy, requirement: str, rule: CompiledSignature | CompiledAttestation, image: Findings
+) -> Iterator[End]:
+    authorities = rule.content_authorities if isinstance(rule, CompiledAttestation) else rule.wrapped_authorities
+    for authority in (*authorities, *(policy.authorities[index] for index in rule.of)):
+        for fact in image.verified_facts({authority.verifier.fingerprint}):
+            if fact.signer_expires < math.inf:
+                yield End(fact.signer_expires, DeadlineCause.SIGNER_EXPIRY, requirement, authority.verifier.name)
+            if fact.signature_expires < math.inf:
+                yield End(fact.signature_expires, DeadlineCause.SIGNATURE_EXPIRY, requirement, authority.verifier.name)
+
+
+def _ends_of_feeds(requirement: str, rule: CompiledAttestation) -> Iterator[End]:
+    for feed in rule.feeds:
+        yield from (End(until, DeadlineCause.IGNORE, requirement, feed.name) for until in set(feed.ignored.values()))
+        if feed.denies_if_stale and feed.loaded:
+            overdue_from = _overdue_from(feed.loaded.content.built_at, feed.stale_from)
+            yield End(feed.stale_from, DeadlineCause.FEED_MAX_AGE, requirement, feed.name, overdue_from, is_newest=True)
+
+
+def _ends_of_documents(requirement: str, rule: CompiledAttestation, image: Findings) -> Iterator[End]:
+    periods = {
+        (fingerprint, fact.evidence): fact.fresh
+        for fingerprint in {authority.verifier.fingerprint for authority in rule.wrapped_authorities}
+        for fact in image.verified_facts({fingerprint})
+        if fact.fresh and is_document(rule, fact)
+    }
+    newest = max(periods.values(), default=None)
+    for document, (created, too_old_at) in periods.items():
+        overdue_from, is_newest = _overdue_from(created, too_old_at), (created, too_old_at) == newest
+        yield End(too_old_at, DeadlineCause.MAX_AGE, requirement, "", overdue_from, document, is_newest)
+
+
+def _overdue_from(created: float, too_old_at: float) -> float:
+    return created + max((too_old_at - created) * _QUIET_SHARE, _NIGHTLY_RENEWAL)
+
+
+def _ends_of_waivers(
+    requirement: str, rule: CompiledVulnerabilities, scan_rule: "ScanRule", images: Sequence[Findings]
+) -> Iterator[End]:
+    yield from (End(until, DeadlineCause.IGNORE, requirement) for until in set(scan_rule.ignored.values()))
+    if scan_rule.grace is None:
+        return
+    fingerprints = {authority.verifier.fingerprint for authority in rule.wrapped_authorities}
+    facts = (fact for image in images for fact in image.verified_facts(fingerprints))
+    periods = {scan_rule.grace_period(each) for fact in facts if fact.scan for each in (*fact.content, *fact.scan.ignored)}
+    yield from (End(period[1], DeadlineCause.GRACE, requirement) for period in periods if period)
+
+
+def findings_at(policy: CompiledPolicy, findings: Findings, time: float, passed: Collection[End]) -> Findings:
+    """Return the findings as a verification of the same evidence would give them at a later time (POSIX seconds).
+
+    Only the documents whose end is in `passed` become too old.
+    """
+    scan_rules = {
+        authority.verifier.fingerprint: each.rule.scan_rule
+        for each in policy.requirements
+        if isinstance(each.rule, CompiledVulnerabilities) and each.rule.scan_rule
+        for authority in each.rule.wrapped_authorities
+    }
+    too_old = {end.document for end in passed}
+
+    def later_fact(fingerprint: str, fact: Verified) -> Verified:
+        if fingerprint in scan_rules:
+            fact = without_expired_ignores(scan_rules[fingerprint], fact, time)
+        return replace(fact, problem=_TOO_OLD) if (fingerprint, fact.evidence) in too_old and not fact.problem else fact
+
+    def later_result(fingerprint: str, result: VerificationResult) -> VerificationResult:
+        if isinstance(result, DistrustedSigner):
+            return DistrustedSigner(result, tuple(later_fact(fingerprint, fact) for fact in result.content))
+        if isinstance(result, tuple):
+            return _without_expired_signatures([later_fact(fingerprint, fact) for fact in result], time)
+        return result
+
+    return findings.projected(time, later_result)
+
+
+def _without_expired_signatures(facts: Sequence[Verified], time: float) -> VerificationResult:
+    """Return the facts that remain, or else the refusal. An expired signer's document can still fail an image (rule 15)."""
+    unexpired = tuple(fact for fact in facts if time < fact.signature_expires)
+    if not unexpired:
+        return Refused(Code.SIGNATURE_EXPIRED, "the signature has expired")
+    trusted = tuple(fact for fact in unexpired if time < fact.signer_expires)
+    return trusted or DistrustedSigner(Refused(Code.OUTSIDE_VALIDITY, "its key or certificate has expired"), unexpired)

@@ -1,0 +1,200 @@
+"""Deadlines in words: why an admitted image will be refused, what averts that, and which workloads share a cause."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Final, assert_never
+
+from msgspec import Struct
+
+from controller.base.errors import Code
+from controller.base.model.validity import format_time
+from controller.gate.decision.report import Deadline, DeadlineCause, Report, Verdict
+from controller.json_models import output_models
+from controller.json_models.output_models import DeadlineGroup, WorkloadDeadline
+from controller.messages.sanitize import clean
+
+URGENT: Final = 3 * 86400.0
+"""Seconds before a deadline from which the alert fires."""
+_LONGEST_NAME: Final = 512
+_LONGEST_FINDING: Final = 120
+_DOCUMENTS: Final = {"sbom": "SBOM", "vulnerabilities": "vulnerability scan", "provenance": "provenance"}
+_REPLACE_OR_WAIVE: Final = (
+    "deploy a build without this vulnerability. If it does not affect the image, attest an OpenVEX statement, "
+    "or ask the platform team for an `ignore` entry"
+)
+
+
+class Announcement(Struct, frozen=True, gc=False):
+    """The deadline of a workload. The operator stores these fields, so they are never renamed or removed.
+
+    Attributes:
+        namespace: The namespace of the workload.
+        workload: `Kind/name`.
+        owner: The value of the label that names its team; empty without such a label.
+        image: The image that will be refused.
+        at: From when (POSIX seconds).
+        cause: A value of `DeadlineCause`.
+        policy: The policy that will refuse it.
+        requirement: Its requirement; empty for an exception.
+        why: The cause in words.
+        next: The step that averts the refusal.
+        is_brief: Whether the cause is an exception that was granted for less than `URGENT`.
+    """
+
+    namespace: str
+    workload: str
+    owner: str
+    image: str
+    at: float
+    cause: str
+    policy: str
+    requirement: str
+    why: str
+    next: str
+    is_brief: bool = False
+
+    @property
+    def identity(self) -> tuple[str, ...]:
+        """Equal for the same cause of a workload, even with another date, digest, finding or name of the exception."""
+        return self.workload, self.cause, self.policy, self.requirement
+
+    @property
+    def group(self) -> tuple[str, str, str, str, str]:
+        """Equal for the workloads with the same cause."""
+        return self.cause, self.policy, self.requirement, self.why, self.next
+
+
+def announcements(namespace: str, workload: str, owner: str, reports: Sequence[Report]) -> list[Announcement]:
+    """Return the earliest deadline for each cause of a workload; none if it is denied today.
+
+    `reports` are about the images of its Pods and its template. New Pods get the template's image. So a running image is
+    left out if the template's tag has moved to another digest.
+    """
+    if not any(report.forecast.deadline for report in reports) or any(each.verdict is Verdict.DENY for each in reports):
+        return []
+    upcoming = {_name(each): each.digest for each in reports if not each.container_image.in_pod and each.digest}
+    found = [
+        Announcement(
+            namespace,
+            clean(workload, _LONGEST_NAME),
+            owner,
+            clean(_name_with_digest(report), _LONGEST_NAME),
+            deadline.at,
+            deadline.cause.value,
+            str(deadline.policy),
+            deadline.requirement,
+            why(deadline),
+            step(deadline),
+            is_brief=deadline.granted < URGENT,
+        )
+        for report in reports
+        if (deadline := report.forecast.deadline)
+        and (not report.container_image.in_pod or upcoming.get(_name(report), report.digest) == report.digest)
+    ]
+    earliest: dict[tuple[str, ...], Announcement] = {}
+    for each in sorted(found, key=lambda each: (each.at, each.image)):
+        earliest.setdefault(each.identity, each)
+    return list(earliest.values())
+
+
+def _name(report: Report) -> str:
+    return report.container_image.image.partition("@")[0]
+
+
+def _name_with_digest(report: Report) -> str:
+    return f"{_name(report)}@{report.digest}" if report.digest else report.container_image.image
+
+
+def grouped(entries: Iterable[Announcement]) -> list[DeadlineGroup]:
+    """Return the workloads by cause. The earliest date comes first."""
+    groups: dict[tuple[str, str, str, str, str], list[WorkloadDeadline]] = defaultdict(list)
+    for each in sorted(entries, key=lambda each: (each.at, each.namespace, each.workload)):
+        groups[each.group].append(
+            WorkloadDeadline(each.namespace, each.workload, each.owner, each.image, format_time(each.at))
+        )
+    return [DeadlineGroup(workloads[0].at, *group, workloads) for group, workloads in groups.items()]
+
+
+def count_workloads(groups: Iterable[DeadlineGroup]) -> int:
+    """Count the distinct workloads."""
+    return len({(each.namespace, each.workload) for group in groups for each in group.workloads})
+
+
+def as_json(deadline: Deadline) -> output_models.Deadline:
+    """Return the deadline of an image as the commands print it."""
+    return output_models.Deadline(
+        format_time(deadline.at),
+        deadline.cause.value,
+        str(deadline.policy),
+        deadline.requirement,
+        why(deadline),
+        step(deadline),
+    )
+
+
+def with_place(deadline: output_models.Deadline | Announcement) -> str:
+    """Return the cause with the policy and the requirement that will refuse the image."""
+    requirement = f', requirement "{deadline.requirement}"' if deadline.requirement else ""
+    return f"{deadline.why} (policy {deadline.policy}{requirement})"
+
+
+def of_image(report: Report) -> str:
+    """Return the date, the cause and the step for an image; empty without a deadline."""
+    if report.forecast.deadline is None:
+        return ""
+    deadline = as_json(report.forecast.deadline)
+    return f"it will be refused from {deadline.at}, because {with_place(deadline)}. To avoid that, {deadline.next}"
+
+
+def why(deadline: Deadline) -> str:  # noqa: PLR0911 - a sentence for each cause
+    """Return the cause as a clause. It has no date and no image, so that workloads can share it."""
+    name, finding = deadline.name, _finding(deadline)
+    match deadline.cause:
+        case DeadlineCause.FAILING_SCAN:
+            return f"a scan has found {finding}, and the last passing scan becomes too old"
+        case DeadlineCause.MAX_AGE:
+            return f"the newest passing {_DOCUMENTS.get(deadline.kind, 'attestation')} becomes older than maxAge"
+        case DeadlineCause.GRACE:
+            return f"the grace period for {finding} ends"
+        case DeadlineCause.IGNORE:
+            return f"the `ignore` entry {f'of the feed {name} ' if name else ''}for {finding} expires"
+        case DeadlineCause.FEED_MAX_AGE:
+            return f"the feed {name} becomes older than its maxAge"
+        case DeadlineCause.SIGNER_EXPIRY:
+            return f'a key or certificate of "{name}" expires, and its signature does not outlast it'
+        case DeadlineCause.SIGNATURE_EXPIRY:
+            return f'the signature by "{name}" expires'
+        case DeadlineCause.EXCEPTION:
+            return f"the exception {name} expires"
+        case _:
+            assert_never(deadline.cause)
+
+
+def step(deadline: Deadline) -> str:  # noqa: PLR0911 - a step for each cause
+    """Return what averts the refusal. It never advises signing a running image: only its pipeline can vouch for it."""
+    match deadline.cause:
+        case DeadlineCause.FAILING_SCAN | DeadlineCause.GRACE:
+            return _REPLACE_OR_WAIVE
+        case DeadlineCause.MAX_AGE:
+            document = _DOCUMENTS.get(deadline.kind, "attestation")
+            return f"check the job that renews the {document} of this image, or deploy a new build"
+        case DeadlineCause.IGNORE:
+            return "deploy a build without this finding, or ask the platform team to extend the entry"
+        case DeadlineCause.FEED_MAX_AGE:
+            return "ask the platform team to check the job that builds the feed"
+        case DeadlineCause.SIGNER_EXPIRY:
+            return "deploy a build that is signed with a key or certificate that stays valid"
+        case DeadlineCause.SIGNATURE_EXPIRY:
+            return "deploy a build with a signature that stays valid"
+        case DeadlineCause.EXCEPTION:
+            return "deploy an image that meets the policy, or ask the platform team for another exception"
+        case _:
+            assert_never(deadline.cause)
+
+
+def _finding(deadline: Deadline) -> str:
+    """Return the identifier of the worst vulnerability, or the first package with an advisory."""
+    reason = deadline.reason
+    if reason is None or reason.code not in {Code.VULNERABLE, Code.ADVISORY_MATCH} or not reason.items:
+        return "a finding"
+    return clean(str(getattr(reason.items[0], "id", reason.items[0])), _LONGEST_FINDING)

@@ -1,0 +1,309 @@
+"""An announced deadline is the time at which a new process begins to refuse the image, and no refusal comes unannounced."""
+
+import math
+import os
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import pytest
+
+from controller.base.errors import Code
+from controller.base.settings import Limits, Settings
+from controller.gate.admission.subject import Workload
+from controller.gate.decision.report import Deadline, DeadlineCause, Report, Verdict
+from controller.messages import deadlines
+from controller.policy.api.files import Document
+from controller.policy.api.predicate_types import CYCLONEDX, VULN
+from controller.policy.compile import compile_policies
+from controller.policy.compile.effect import Effect
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.registry import EmbeddedRegistry
+from controller.tools.demo.signer import Signer, Style
+from tests.support.advisories import osv_record
+from tests.support.builders import scans
+from tests.support.builders.evidence import bill, statement
+from tests.support.builders.feeds import loaded_feed
+from tests.support.drivers.gates import START, Clock, RunningGate, authority, local, policy
+from tests.support.signers.keyless import trust_root_of
+from tests.support.signers.keys import signing_key
+from tests.support.signers.logged import SigningParties, attach
+from tests.support.signers.sigstore import PrivateSigstore, written
+
+HOUR: Final = 3600.0
+DAY: Final = 24 * HOUR
+RELEASE, OTHER, SCANNER = signing_key("release"), signing_key("other"), signing_key("scanner")
+PRIVATE: Final = PrivateSigstore("private")
+WINDOW: Final = {"select": "Any", "maxAge": "14d", "failOn": "High"}
+WARN_BEFORE: Final = Settings().warn_before
+
+
+@dataclass
+class World:
+    """An image with its evidence and policies. `ends` has every time at which something of it runs out."""
+
+    registry: EmbeddedRegistry
+    image: Image
+    documents: list[Document] = field(default_factory=lambda: [Document(trust_root_of(PRIVATE))])
+    ends: set[float] = field(default_factory=set)
+    limits: Limits = field(default_factory=Limits)
+
+    def end(self, days: float) -> str:
+        self.ends.add(START + days * DAY)
+        return written(START + days * DAY)
+
+    def attest(self, kind: str, predicate: Any, days_ago: float, image: Image | None = None) -> None:
+        image, time = image or self.image, START - days_ago * DAY
+        parties = SigningParties(SCANNER, time, clock=PRIVATE.tsa)
+        attach(Signer(self.registry), image, parties, statement(kind, predicate, image.digest))
+        self.ends.update(time + days * DAY for days in (2, 6, 14))  # the values of maxAge
+
+    def scan(self, days_ago: float, *findings: str, image: Image | None = None) -> None:
+        """Attest a scan. Its findings were published a day before the start."""
+        time = written(START - days_ago * DAY)
+        found = [scans.trivy_vulnerability(name, PublishedDate=written(START - DAY)) for name in findings]
+        report = scans.predicate(scans.trivy(*found, CreatedAt=time), scanStartedOn=time, scanFinishedOn=time)
+        self.attest(VULN, report, days_ago, image)
+
+    def require(self, kind: str, rule: dict[str, Any], mode: str = "Enforce", **fields: Any) -> None:
+        scanner = authority("scanner", SCANNER, trustRoot="private", transparencyLog="Optional")
+        requirement = {"name": kind, "platforms": "IndexOrEach", "onMissing": "Deny", kind: rule, **fields}
+        self.documents.append(Document(policy(kind, mode=mode, authorities=[scanner], require=[requirement])))
+
+    def require_signature(self, *days_left: float | None) -> None:
+        """Sign with one or two keys, each of which expires after so many days."""
+        keys = []
+        for key, days in zip((RELEASE, OTHER), days_left, strict=False):
+            keys.append({"pem": key.public_pem, **({} if days is None else {"notAfter": self.end(days)})})
+            Signer(self.registry).sign(self.image, key, style=Style.BUNDLE if key is RELEASE else Style.TAG)
+        self.documents.append(Document(policy("signed", authorities=[{"name": "release", "keys": keys}])))
+
+    def except_until(self, days: float, policy_name: str = "*") -> None:
+        match = {"images": [str(self.image.repository)], "namespaces": ["shop"]}
+        spec = {"match": match, "policies": [policy_name], "requirements": ["*"], "reason": "rebuild pending"}
+        metadata = {"name": f"until-{days:g}", "creationTimestamp": written(START - HOUR)}
+        head = {"apiVersion": "sigward.dev/v1alpha1", "kind": "TrustException", "metadata": metadata}
+        self.documents.append(Document({**head, "spec": {**spec, "expiresAt": self.end(days)}}))
+
+    async def report(self, time: float = START, *, forecasts: bool = True) -> Report:
+        """Evaluate the image in a new process."""
+        settings = local(self.registry.host, limits=self.limits)
+        async with RunningGate(settings, Clock(time), forecasts=forecasts) as gate:
+            policies = compile_policies(self.documents, 1, settings.limits)
+            assert not [each.invalid_reason for each in policies.policies if each.invalid_reason]
+            return await gate.evaluate(self.image.reference, policies, workload=Workload("shop"))
+
+    async def deadline(self, time: float = START) -> tuple[DeadlineCause, float] | None:
+        """Return the cause of the deadline of the admitted image, and its distance from the start in days."""
+        report = await self.report(time)
+        assert report.verdict is not Verdict.DENY
+        assert report.forecast.is_known
+        deadline = report.forecast.deadline
+        return (deadline.cause, (deadline.at - START) / DAY) if deadline else None
+
+
+@pytest.fixture
+def world(registry: EmbeddedRegistry, images: ImageBuilder) -> World:
+    return World(registry, images.image("shop/web", "1"))
+
+
+def ignoring(world: World, days: float, name: str = "CVE-2026-1") -> dict[str, Any]:
+    return {"ignore": [{"id": name, "until": world.end(days), "reason": "not reachable"}]}
+
+
+async def test_a_failing_scan_ends_the_window_of_the_last_passing_one(world: World) -> None:
+    world.require("vulnerabilities", WINDOW)
+    world.scan(3)
+    world.scan(2)
+    assert await world.deadline() is None
+
+    world.scan(1, "CVE-2026-1")
+    assert await world.deadline() == (DeadlineCause.FAILING_SCAN, 12)
+    text = deadlines.of_image(await world.report())
+    assert f"refused from {written(START + 12 * DAY)}, because a scan has found CVE-2026-1" in text
+
+    world.scan(0.5)
+    assert await world.deadline() is None
+
+
+@pytest.mark.parametrize(("max_age", "quiet_hours"), [("14d", 14 * 16), ("48h", 32), ("36h", 30)])
+async def test_a_stopped_scan_job_is_announced_in_the_last_third_and_after_30_hours(
+    world: World, max_age: str, quiet_hours: int
+) -> None:
+    world.require("vulnerabilities", {**WINDOW, "maxAge": max_age})
+    world.scan(0)
+    overdue = START + quiet_hours * HOUR
+    quiet = (await world.report(overdue - 1)).forecast
+    assert (quiet.deadline, quiet.changes_at) == (None, overdue)
+    assert (await world.deadline(overdue + 1) or ())[:1] == (DeadlineCause.MAX_AGE,)
+
+
+async def test_the_next_nightly_scan_hides_no_later_deadline(world: World) -> None:
+    world.require("vulnerabilities", {"select": "Newest", "maxAge": "48h", **ignoring(world, 9)})
+    world.scan(0.5, "CVE-2026-1")
+    assert await world.deadline() == (DeadlineCause.IGNORE, 9)
+
+
+async def test_the_end_of_grace_is_a_deadline_unless_a_clean_scan_outlasts_it(world: World) -> None:
+    world.require("vulnerabilities", {**WINDOW, "grace": "4d"})
+    world.scan(0.5, "CVE-2026-1")
+    assert await world.deadline() == (DeadlineCause.GRACE, 3)
+    world.scan(8)
+    assert await world.deadline() == (DeadlineCause.FAILING_SCAN, 6)
+
+
+async def test_a_deadline_is_announced_within_warn_before(world: World) -> None:
+    world.require_signature(20)
+    quiet = (await world.report()).forecast
+    assert (quiet.deadline, quiet.changes_at) == (None, START + 20 * DAY - WARN_BEFORE)
+    assert await world.deadline(quiet.changes_at) == (DeadlineCause.SIGNER_EXPIRY, 20)
+
+
+@pytest.mark.parametrize("lenient", [{"mode": "Warn"}, {"onFailure": "Warn"}], ids=str)
+async def test_what_only_warns_has_no_deadline(world: World, lenient: dict[str, str]) -> None:
+    world.require("vulnerabilities", WINDOW, **lenient)
+    world.scan(2)
+    world.scan(1, "CVE-2026-1")
+    assert await world.deadline() is None
+
+
+async def test_a_second_signature_that_the_pass_did_not_need_averts_the_deadline(world: World) -> None:
+    world.limits = Limits(signatures_per_image=2)
+    signer = Signer(world.registry)
+    signer.sign(world.image, OTHER)
+    signer.sign(world.image, *(signing_key(f"stranger-{number}") for number in range(3)), RELEASE)
+    keys = [{"pem": RELEASE.public_pem, "notAfter": world.end(5)}, {"pem": OTHER.public_pem}]
+    world.documents.append(Document(policy(authorities=[{"name": "release", "keys": keys}])))
+
+    assert await world.deadline() is None
+    assert (await world.report()).policies == (await world.report(forecasts=False)).policies
+
+
+async def test_signed_platforms_avert_the_deadline_of_the_signature_on_their_index(
+    registry: EmbeddedRegistry, images: ImageBuilder
+) -> None:
+    world = World(registry, images.index("shop/web", "1"))
+    keys = [{"pem": RELEASE.public_pem, "notAfter": world.end(5)}, {"pem": OTHER.public_pem}]
+    require = [{"name": "signed", "platforms": "IndexOrEach", "signature": {}}]
+    world.documents.append(Document(policy(authorities=[{"name": "release", "keys": keys}], require=require)))
+    Signer(registry).sign(world.image, RELEASE)
+    for platform in world.image.platforms:
+        assert await world.deadline() == (DeadlineCause.SIGNER_EXPIRY, 5)
+        Signer(registry).sign(platform, OTHER)
+
+    assert await world.deadline() is None
+    assert (await world.report()).policies == (await world.report(forecasts=False)).policies
+
+
+async def test_only_an_exception_that_the_image_needs_has_a_deadline(world: World) -> None:
+    world.require_signature(None)
+    world.except_until(2)
+    assert await world.deadline() is None
+
+    world.require("vulnerabilities", WINDOW)
+    assert await world.deadline() == (DeadlineCause.EXCEPTION, 2)
+    world.except_until(5, "vulnerabilities")
+    assert await world.deadline() == (DeadlineCause.EXCEPTION, 5)
+
+
+async def test_an_exception_for_an_image_that_the_registry_does_not_have_has_a_deadline(
+    registry: EmbeddedRegistry, images: ImageBuilder
+) -> None:
+    pushed = images.image("shop/web", "1")
+    world = World(registry, Image(pushed.repository, pushed.digest, pushed.media_type, pushed.size, "deleted"))
+    world.require("vulnerabilities", WINDOW)
+    world.except_until(2)
+    assert await world.deadline() == (DeadlineCause.EXCEPTION, 2)
+
+
+@pytest.mark.parametrize(("on_stale", "expected"), [("Deny", (DeadlineCause.FEED_MAX_AGE, 0.5)), ("Warn", None)])
+async def test_an_overdue_feed_has_a_deadline_if_it_denies(world: World, on_stale: str, expected: object) -> None:
+    world.documents += loaded_feed(built_at=START - 2.5 * DAY, onStale=on_stale)
+    world.require("sbom", {"advisories": ["daily"]})
+    world.attest(CYCLONEDX, bill(CYCLONEDX), 3)
+    assert await world.deadline() == expected
+    assert await world.deadline(START - DAY) is None
+
+
+def generate(world: World, rng: random.Random) -> None:  # noqa: C901 - one choice after the other
+    """Add up to three policies and two exceptions. Whole days make ends coincide."""
+
+    def days() -> float:
+        return rng.choice((1, 2, 3.5, 5, 8, 12, 13.5, 20))
+
+    def mode() -> str:
+        return rng.choice(("Enforce",) * 5 + ("Warn",))
+
+    subjects = rng.choice(([world.image], world.image.platforms or [world.image]))
+    if rng.random() < 0.5:
+        world.require_signature(*rng.choice(([days()], [days(), days()], [days(), None])))
+    if rng.random() < 0.4:
+        built = rng.choice((0.5, 2.5))
+        world.ends.add(START + (3 - built) * DAY)
+        record, feed = osv_record("MAL-2026-1", "npm", "left-pad"), {"onStale": rng.choice(("Deny", "Warn"))}
+        world.documents += loaded_feed(record, built_at=START - built * DAY, **feed, **ignoring(world, days(), "MAL-2026-1"))
+        world.require("sbom", {"advisories": ["daily"], **rng.choice(({}, {"maxAge": "6d"}))}, mode())
+        for subject in subjects:
+            name = rng.choice(("left-pad", "express"))
+            document = bill(CYCLONEDX, name=name, version="1.3.0", purl=f"pkg:npm/{name}@1.3.0")
+            world.attest(CYCLONEDX, document, rng.choice((1, 5)), subject)
+    rule = rng.choice((WINDOW, WINDOW, WINDOW, {"select": "Newest", "maxAge": "6d"}, {"select": "All"}))
+    if rng.random() < 0.4:
+        rule = {**rule, **ignoring(world, days())}
+    if rng.random() < 0.3:
+        grace = rng.choice((3, 6, 10))
+        rule = {**rule, "grace": f"{grace}d"}
+        world.end(grace - 1)
+    world.require("vulnerabilities", rule, mode())
+    for subject in subjects:
+        fails_from = rng.choice((0, 1, 3, 6))
+        for age in sorted(rng.sample((0.5, 1.5, 2, 5, 10, 13), rng.randint(1, 3)), reverse=True):
+            world.scan(age, *(["CVE-2026-1"] if age <= fails_from else []), image=subject)
+    for until in {days() for _ in range(rng.choice((0, 0, 1, 2)))} - {20}:
+        world.except_until(until, rng.choice(("*", "vulnerabilities", "signed")))
+
+
+def is_refused_for_age(report: Report) -> bool:
+    """Whether a renewal of documents and feeds, without any change of their content, would admit the image."""
+    denying = [each for result in report.policies for each in result.requirements if each.effect is Effect.DENY]
+    return all(each.reason and each.reason.code in {Code.TOO_OLD, Code.FEED_STALE} for each in denying)
+
+
+async def first_refusal(world: World, times: Sequence[float]) -> tuple[float, Report | None]:
+    for time in times:
+        if (report := await world.report(time + 1, forecasts=False)).verdict is Verdict.DENY:
+            return time, report
+    return math.inf, None
+
+
+@pytest.mark.slow
+async def test_generated_images_are_admitted_just_before_their_deadline_and_refused_just_after_it(
+    registry: EmbeddedRegistry, images: ImageBuilder
+) -> None:
+    exact: list[Deadline] = []
+    for seed in range(600 if os.environ.get("SIGWARD_LONG") else 50):
+        rng = random.Random(seed)
+        world = World(registry, rng.choice((images.image, images.index))("shop/web", f"{seed}"))
+        generate(world, rng)
+        today = await world.report()
+        assert today.policies == (await world.report(forecasts=False)).policies, seed
+        deadline = today.forecast.deadline
+        if today.verdict is Verdict.DENY:
+            assert deadline is None, seed
+            continue
+        assert today.forecast.is_known, seed
+        refused_at, refusal = await first_refusal(world, sorted(t for t in world.ends if START <= t <= START + WARN_BEFORE))
+        if deadline:
+            assert (await world.report(deadline.at + 1, forecasts=False)).verdict is Verdict.DENY, seed
+        if deadline and deadline.at == refused_at:
+            assert (await world.report(deadline.at - 1, forecasts=False)).verdict is not Verdict.DENY, seed
+            exact.append(deadline)
+        elif refusal:
+            # Only a renewal that is not overdue yet may be missing. If it does not come, it is announced in time.
+            assert is_refused_for_age(refusal), seed
+            later = (await world.report(max(START, refused_at - 12 * HOUR))).forecast.deadline
+            assert (later and later.at) == refused_at, seed
+        else:
+            assert deadline is None, seed
+    assert len({each.cause for each in exact}) >= 6, "the generator must reach most causes"

@@ -1,0 +1,227 @@
+"""The operator announces a deadline once, and keeps it apart from the failing workloads."""
+
+import asyncio
+import time
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+
+from controller.base.model.validity import format_time
+from controller.base.settings.operator import ReverificationSettings
+from controller.operator.process import OperatorProcess
+from controller.policy.api.predicate_types import VULN
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.signer import Signer
+from tests.support.builders import scans
+from tests.support.builders.evidence import statement
+from tests.support.builders.policies import at, exception
+from tests.support.drivers.cluster import QUICK, operating, put_installation, running_pod
+from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import authority, local, policy
+from tests.support.drivers.webhook_in_cluster import PATIENCE, named, put, until
+from tests.support.scenes.failing_workloads import ENFORCE, TRUSTED, listed, put_workload, status_of
+from tests.support.scenes.notifications import Receiver
+from tests.support.servers import faults
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.keyless import trust_root_of
+from tests.support.signers.keys import signing_key
+from tests.support.signers.logged import SigningParties, attach
+from tests.support.signers.sigstore import PrivateSigstore
+
+pytestmark = pytest.mark.slow
+
+DAY: Final = 86400
+SCANNER: Final = signing_key("scanner")
+PRIVATE: Final = PrivateSigstore("private")
+
+
+class Shop:
+    """A cluster with the namespace `shop`, its registry, and a receiver of notifications."""
+
+    def __init__(self, api: ApiServer, registry: FaultyRegistry, folder: Path, receiver: Receiver) -> None:
+        self.api, self.registry, self.folder, self.receiver = api, registry, folder, receiver
+        self.now = int(time.time())
+
+    def run(self, name: str) -> Image:
+        image = ImageBuilder(self.registry).image(f"shop/{name}", "1")
+        self.api.put("pods", running_pod(name, str(image.pinned), owner=name))
+        return image
+
+    def require_scans(self) -> None:
+        scanner = authority("scanner", SCANNER, trustRoot="private", transparencyLog="Optional")
+        require = [{"name": "scan", "onMissing": "Deny", "vulnerabilities": {"select": "Any", "maxAge": "14d"}}]
+        match = {"images": [f"{self.registry.host}/shop/**"]}
+        put(self.api, trust_root_of(PRIVATE), policy(match=match, authorities=[scanner], require=require))
+
+    def scan(self, image: Image, days_ago: float, *findings: str) -> None:
+        signed = self.now - days_ago * DAY
+        report = scans.trivy(*map(scans.trivy_vulnerability, findings), CreatedAt=format_time(signed))
+        content = statement(VULN, scans.predicate(report, scanFinishedOn=format_time(signed)), image.digest)
+        attach(Signer(self.registry), image, SigningParties(SCANNER, signed, clock=PRIVATE.tsa), content)
+
+    def grant(self, seconds: float, name: str = "rebuild") -> None:
+        match = {"images": [f"{self.registry.host}/shop/**"], "namespaces": ["shop"]}
+        put(self.api, dict(exception(name, ends=seconds, match=match).value))
+
+    def operator(self, **limits: Any) -> AbstractAsyncContextManager[OperatorProcess]:
+        settings = local(
+            self.registry.host,
+            limits=QUICK.model_copy(update={"retries": 0, **limits}),
+            reverification=ReverificationSettings(delay=0.01, follow=0.01),
+            notifications=self.receiver.settings,
+        )
+        return operating(self.api, self.folder, settings)
+
+    def events(self, reason: str = "RefusalAhead") -> list[str]:
+        return sorted(event["regarding"]["name"] for event in self.api.all("events") if event["reason"] == reason)
+
+    def notifications(self, kind: str = "RefusalAhead") -> list[dict[str, Any]]:
+        return [each for each in self.receiver.documents if each["kind"] == kind]
+
+
+@pytest.fixture
+async def shop(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+    monkeypatch.setenv("KUBECONFIG", str(api.kubeconfig(tmp_path / "user")))
+    put_installation(api)
+    put(api, named("shop"), named("other"))
+    async with Receiver(tmp_path / "receiver") as receiver:
+        yield Shop(api, faulty_registry, tmp_path, receiver)
+
+
+async def announced(*dates: str, **counts: int) -> Any:
+    """Wait until `status --failing` has a workload for each of these dates, and return its JSON."""
+    async with asyncio.timeout(PATIENCE):
+        while True:
+            found = await listed(**counts)
+            if sorted(each["at"] for group in found["deadlines"] or () for each in group["workloads"]) == sorted(dates):
+                return found
+            await asyncio.sleep(0.1)
+
+
+def metric(operator: OperatorProcess) -> dict[tuple[str, str], float]:
+    (family,) = operator.telemetry.workloads_with_deadline.collect()
+    return {(each.labels["cause"], each.labels["urgent"]): each.value for each in family.samples if each.value}
+
+
+async def test_a_failing_rescan_is_announced_everywhere_and_fails_nothing(shop: Shop) -> None:
+    web, cart, healthy = shop.run("web"), shop.run("cart"), shop.run("healthy")
+    shop.require_scans()
+    for image, days_ago in ((web, 12), (cart, 2), (healthy, 2)):
+        shop.scan(image, days_ago)
+    shop.scan(web, 1, "CVE-2026-1")
+    shop.scan(cart, 1, "CVE-2026-1")
+    soon, later = format_time(shop.now + 2 * DAY), format_time(shop.now + 12 * DAY)
+    local_registry = ("--insecure-registry", shop.registry.host)
+
+    async with shop.operator() as operator:
+        found = await announced(soon, later)
+        (group,) = found["deadlines"]
+        assert (found["exitCode"], found["images"], group["cause"], group["at"]) == (0, [], "FailingScan", soon)
+        assert [each["workload"] for each in group["workloads"]] == ["ReplicaSet/web", "ReplicaSet/cart"]
+        assert metric(operator) == {("FailingScan", "true"): 1, ("FailingScan", "false"): 1}
+        await until(lambda: shop.events() == ["cart", "web"] and shop.notifications())
+        await until(lambda: status_of(shop.api).get("failingWorkloads") == 0)
+
+        report = await sigward("report", "-n", "shop", *local_registry, "-o", "json")
+        assert report.document["deadlines"] == found["deadlines"]
+        assert (await sigward("status", "-o", "json")).document["deadlines"] == found["deadlines"]
+        assert not (await sigward("status", "--failing", "other", "-o", "json")).document["deadlines"]
+        for command in (
+            ("status",),
+            ("status", "--failing", "shop"),
+            ("report", "-n", "shop", *local_registry, "-o", "markdown"),
+            ("report", "-n", "shop", *local_registry, "-o", "html"),
+            ("explain", web.pinned, "-n", "shop", *local_registry),
+        ):
+            done = await sigward(*command)
+            text = " ".join(done.out.replace("│", " ").replace("\\", "").split())
+            assert done.code == 0, command
+            assert all(part in text for part in (soon, "has found CVE-2026-1", "deploy a build without")), text
+    assert len(shop.notifications()) == 1
+
+
+async def test_neither_a_postponed_date_nor_an_outage_nor_a_new_leader_repeats_an_announcement(shop: Shop) -> None:
+    Signer(shop.registry).sign(shop.run("web"), signing_key("release"))
+    first, postponed = at(5 * DAY), at(6 * DAY)
+
+    def expire_key(time: str) -> None:
+        (release,) = TRUSTED
+        put(shop.api, policy(authorities=[{**release, "keys": [{**release["keys"][0], "notAfter": time}]}]))
+
+    expire_key(first)
+    async with shop.operator():
+        await announced(first)
+        await until(lambda: shop.events() and shop.notifications())
+        expire_key(postponed)
+        await announced(postponed)
+    async with shop.operator():
+        await announced(postponed)
+        shop.registry.inject(faults.status(503))
+        await sigward("recheck")
+        assert (await sigward("status", "--failing", "-o", "json")).document["deadlines"]
+        shop.registry.heal()
+        await sigward("recheck")
+        await announced(postponed)
+        Signer(shop.registry).sign(shop.run("cart"), signing_key("release"))
+        await until(lambda: "cart" in shop.events())
+        put(shop.api, ENFORCE)
+        await announced()
+    assert (shop.events(), len(shop.notifications())) == (["cart", "web"], 1)
+
+
+async def test_a_brief_exception_is_listed_without_an_alert_and_its_date_is_kept(shop: Shop) -> None:
+    shop.run("web")
+    put(shop.api, ENFORCE)
+    shop.grant(3600)
+    async with shop.operator() as operator:
+        await until(shop.events)
+        assert metric(operator) == {("Exception", "false"): 1}
+        shop.grant(3)
+        await announced(cannotRestart=1)
+        assert metric(operator) == {}
+
+
+async def test_deadlines_neither_displace_nor_delay_a_failing_workload(shop: Shop) -> None:
+    shop.require_scans()
+    for number in range(4):
+        shop.scan(shop.run(f"web-{number}"), 12)
+    limits = {"listed_images": 2, "events_per_namespace": 1, "notifications_per_namespace": 1}
+    async with shop.operator(**limits):
+        await until(lambda: shop.events() and shop.notifications())
+        shop.run("unscanned")
+        await until(lambda: shop.events("ImageFailsPolicy") and shop.notifications("WorkloadFailing"))
+        found = await announced(*[format_time(shop.now + 2 * DAY)] * 2, cannotRestart=1)
+        assert (len(found["images"]), found["omitted"], found["omittedDeadlines"]) == (1, 0, 2)
+    before = shop.events()
+    async with shop.operator(**limits):
+        await announced(*[format_time(shop.now + 2 * DAY)] * 2, cannotRestart=1)
+    assert shop.events() == before
+
+
+async def test_a_running_image_has_no_deadline_once_new_pods_would_get_another(shop: Shop) -> None:
+    shop.require_scans()
+    old = ImageBuilder(shop.registry).image("shop/web", "1")
+    shop.scan(old, 12)
+    put_workload(shop.api, "ReplicaSet", "web-1", old, replicas=1)
+    shop.api.put("pods", running_pod("web", f"{old.reference}@{old.digest}"))
+    async with shop.operator():
+        await announced(format_time(shop.now + 2 * DAY))
+        shop.scan(ImageBuilder(shop.registry).image("shop/web", "1", content=b"rebuilt"), 0.1)
+        await sigward("recheck")
+        found = await announced()
+    assert found["evidenceAsOf"] <= found["asOf"]
+
+
+async def test_no_restart_is_ruled_out_by_a_policy_that_may_exempt_the_controller(shop: Shop) -> None:
+    shop.run("web")
+    exempting = {"name": "people", "expression": "!request.userInfo.username.startsWith('system:serviceaccount:')"}
+    match = {"images": [f"{shop.registry.host}/**"], "matchConditions": [exempting]}
+    put(shop.api, policy(match=match, authorities=TRUSTED))
+    async with shop.operator():
+        (row,) = (await listed(wouldBeRefused=1))["images"]
+    running = await sigward("verify", "--running", "-n", "shop", "--insecure-registry", shop.registry.host)
+    assert (running.code, "cannot restart" in running.out) == (1, False)
+    assert all("may not apply to new Pods" in " ".join(text.split()) for text in (row["reason"], running.out))
