@@ -124,6 +124,7 @@ class Testbed:
         documents_mode: str = "Enforce",
         valkey: CacheServer | None = None,
         additional: Sequence[dict[str, Any]] = (),
+        scan_rule: dict[str, Any] | None = None,
     ) -> AsyncIterator["Installation"]:
         """Run a new API server with the cluster's objects and `additional`. Its files go into a directory in `folder`."""
         folder = Path(tempfile.mkdtemp(dir=folder))
@@ -135,7 +136,7 @@ class Testbed:
             settings["sharedCache"] = {**valkey.defaults(), "outages": True, **self.options.shared_cache}
         (folder / "settings.yaml").write_text(yaml.safe_dump(settings), encoding="utf-8")
         own = [chart.one(kind, values=values) for kind in ("ConfigMap", "Deployment")]
-        objects = [named(chart.NAMESPACE), *own, *self.cluster.objects(documents_mode), *additional]
+        objects = [named(chart.NAMESPACE), *own, *self.cluster.objects(documents_mode, scan_rule), *additional]
         async with (real_api if self.options.real_api else simulated_api)(folder, objects) as api:
             yield Installation(self, api, folder)
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from bench.cluster import metric
 from bench.processes import Server
+from bench.scale import rescans
 from bench.scale.changes import CHANGES, Changes
 from bench.scale.expired_key import measure_expired_key
 from bench.scale.installation import TRUSTED_ROOT, Admissions, Cost, Installation, Testbed
@@ -26,6 +27,7 @@ ROWS: Final = {
     "replica": "a replica after cache.evidenceTtl",
     "expired": "peak memory with SBOMs by an expired key, against a trusted key",
     "commands": "status, find, report and suggest",
+    "rescans": "a round after one failing scan of each image, under select: Any with maxAge",
     **CHANGES,
     "listing": "find --image, which reads only the cluster",
     "find": "find --package: requests, memory, first progress, a second search",
@@ -60,6 +62,8 @@ async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncI
         yield row
     async for row in _command_rows(bed, folder, chosen):
         yield row
+    async for row in _rescan_rows(bed, folder, chosen):
+        yield row
     if CHANGES.keys() & chosen:  # these come last, because the new feed stays in its registry
         async with bed.installed(folder) as sigward, sigward.operator() as (operator, first):
             yield await _round("before the changes: first round", operator, first)
@@ -78,6 +82,20 @@ async def _with_valkey(bed: Testbed, folder: Path) -> AsyncIterator[Row]:
         used, resident = memory["used_memory_peak"] / 2**20, memory["used_memory_rss"] / 2**20
         value = f"{used:.0f} MiB used, {resident:.0f} MiB resident, {valkey.call('DBSIZE'):,} entries"
         yield Row(f"Valkey: memory of {server.name}", value, "", None)
+
+
+async def _rescan_rows(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncIterator[Row]:
+    if "rescans" not in chosen:
+        return
+    async with bed.installed(folder, scan_rule=rescans.WINDOW) as sigward, sigward.operator() as (operator, first):
+        yield await _round("before the failing scans: first round", operator, first)
+        async for row in rescans.announcements(bed, sigward, has_failed=False):
+            yield row
+        yield Row("before the failing scans: second round", _shown(await sigward.next_round(operator)), "", None)
+        yield Row("round after the failing scans", _shown(await rescans.failing_night(bed, sigward, operator)), "", None)
+        async for row in rescans.announcements(bed, sigward, has_failed=True):
+            yield row
+    await asyncio.to_thread(bed.cluster.scan_all, int(time.time()) + 1)  # later rows need a newest scan that passes
 
 
 async def _replica_rows(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncIterator[Row]:

@@ -38,6 +38,11 @@ async def test_the_ordinary_cluster_downloads_documents_once_and_predicts_an_out
     assert 0 < started < 6, "the model must overflow the Secrets, as the whole cluster does"
 
 
+async def test_a_night_of_failing_scans_is_announced_for_their_workloads_alone(tmp_path: Path) -> None:
+    values = await measured(LARGE.with_images(20), 200_000, tmp_path, "rescans")
+    assert not values["after the failing scans: workloads announced / others / refused"].startswith("0 ")
+
+
 async def test_a_key_that_has_expired_costs_no_memory(tmp_path: Path) -> None:
     assert len(await measured(ORDINARY.with_images(2), 200_000, tmp_path, "expired")) == 2
 

@@ -129,32 +129,32 @@ class GeneratedCluster:
         """Return each image once for each namespace in which it runs."""
         return list(dict.fromkeys((name, image) for name, main in self.deployments for image in (main, self.sidecar)))
 
-    def scan_all(self, at: int) -> set[Digest]:
+    def scan_all(self, at: int, *, fails: bool = False) -> set[Digest]:
         """Add a scan to each image with documents at this POSIX time, and return the digests of the new blobs."""
         added = {
-            self._attest(image, VULN, long_documents.scan(image.path, _SCAN_BYTES, str(image.pinned), at), at)
+            self._attest(image, VULN, long_documents.scan(image.path, _SCAN_BYTES, str(image.pinned), at, fails=fails), at)
             for image in self.documented
         }
         self.documents |= added
         return added
 
-    def documents_policy(self, mode: str) -> Document:
+    def documents_policy(self, mode: str, scan_rule: Document | None = None) -> Document:
         """Return the policy for SBOMs and scans."""
         denying = {"onMissing": "Deny", "onFailure": "Deny"}
         require = [
             {"name": "sbom", "platforms": "Each", "sbom": {"advisories": ["daily"]}, **denying},
-            {"name": "scan", "vulnerabilities": {"select": "Newest", "failOn": "High"}, **denying},
+            {"name": "scan", "vulnerabilities": scan_rule or {"select": "Newest", "failOn": "High"}, **denying},
         ]
         match = {"images": [f"{self._registry.host}/documented/**"]}
         return policy("documents", mode=mode, match=match, authorities=[trusting()], require=require)
 
-    def objects(self, documents_mode: str = "Enforce") -> Iterator[Document]:
+    def objects(self, documents_mode: str = "Enforce", scan_rule: Document | None = None) -> Iterator[Document]:
         """Yield all objects, each after its namespace and owner. They share parts, so copy an object to change it."""
         yield trust_root_of(self.sigstore)
         yield advisory_feed(self._feed_registry)
         match, require = {"images": [f"{self._registry.host}/**"]}, [{"name": "signed", "signature": {}}]
         yield policy("signatures", mode="Enforce", match=match, authorities=[trusting()], require=require)
-        yield self.documents_policy(documents_mode)
+        yield self.documents_policy(documents_mode, scan_rule)
         model = realistic_pod(["main", "sidecar"], PULL_SECRET)
         for login in self._logins:
             yield named(login.name)

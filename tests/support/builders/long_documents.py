@@ -24,9 +24,13 @@ def sbom(seed: str, size: int) -> dict[str, Any]:
     return {"bomFormat": "CycloneDX", "specVersion": "1.6", "version": 1, "components": components}
 
 
-def scan(seed: str, size: int, image: str, time: float) -> dict[str, Any]:
-    """Return cosign's predicate for a scan by Trivy without severe findings, of about `size` bytes and at most 500 KB."""
+def scan(seed: str, size: int, image: str, time: float, *, fails: bool = False) -> dict[str, Any]:
+    """Return cosign's predicate for a scan by Trivy, of about `size` bytes and at most 500 KB.
+
+    Only one that `fails` has a severe finding.
+    """
     findings, written = _sample(random.Random(seed), _findings(), size), format_time(time)
+    findings += [scans.trivy_vulnerability()] if fails else []
     report = scans.trivy(*findings, CreatedAt=written, ArtifactName=image)
     return scans.predicate(report, scanStartedOn=written, scanFinishedOn=written)
 
