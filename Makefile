@@ -226,7 +226,8 @@ docs: dev ## Generate the tables in docs/ from the code
 	$(BIN)/python -m controller docs --write docs/reference
 	$(BIN)/python -c 'import json; from controller.json_models.output_schema import schema; print(json.dumps(schema(), indent=2))' \
 	  > docs/reference/output.schema.json
-	SIGWARD_SNAPSHOTS=write $(PYTEST) -q -k the_page_has_the_table tests/unit/policy/predicates/test_meanings.py tests/integration/registry/test_registry_zoo.py
+	SIGWARD_SNAPSHOTS=write $(PYTEST) -q -k the_page_has_the_table tests/unit/policy/predicates/test_meanings.py tests/integration/registry/test_registry_zoo.py \
+	  tests/integration/cli/test_pinning_note.py
 
 screenshot: dev ## Renew the picture of the report in the README (needs chromium)
 	$(BIN)/python -m scripts.screenshot docs/images/report.png

@@ -224,6 +224,7 @@ LeftOutKind = Literal[
     "Settings",
     "Installation",
     "Documents",
+    "Pinning",
 ]
 
 

@@ -13,13 +13,14 @@ _ENFORCE: Final = f"sed 's/^  mode: .*/  mode: Enforce/' FILE | {_CREATE} -"
 _NEVER_REPLACE: Final = "or commit them as a new file. Applying them, or overwriting a file, may replace an installed policy"
 CREATE: Final = f"next: install the policies with `{_CREATE} FILE`, {_NEVER_REPLACE}"
 """The step for policies that admit no additional image under any setting."""
+_WHY: Final = "because in Audit or Warn mode they would admit unsigned images"
+UNDER_DENY: Final = f"next: under unmatchedImages: Deny, run `{_ENFORCE}` instead, {_WHY}"
 
 
 def for_unenforced_policies(unmatched: Unmatched | None) -> list[str]:
     """Return the steps for policies in mode Audit or Warn. `unmatched` is the setting `unmatchedImages`, if it is known."""
-    why = "because in Audit or Warn mode they would admit unsigned images"
     if unmatched is Unmatched.DENY:
-        return [f"next: install the policies in Enforce mode, {why}. Run `{_ENFORCE}`, {_NEVER_REPLACE}"]
+        return [f"next: install the policies in Enforce mode, {_WHY}. Run `{_ENFORCE}`, {_NEVER_REPLACE}"]
     if unmatched is None:
-        return [CREATE, f"next: under unmatchedImages: Deny, run `{_ENFORCE}` instead, {why}"]
+        return [CREATE, UNDER_DENY]
     return [CREATE]

@@ -34,8 +34,8 @@ def without_exceptions(omissions: Iterable[LeftOut]) -> list[LeftOut]:
 
 def label(omission: LeftOut) -> str:
     """Return the word before an entry's message."""
-    if omission.what == "Enforcement":
-        return "Enforcement"
+    if omission.what in {"Enforcement", "Pinning"}:
+        return omission.what
     return "Incomplete" if omission.incomplete else "Left out"
 
 

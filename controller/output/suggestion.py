@@ -59,7 +59,8 @@ def _steps_for_unsigned(document: Suggestion) -> list[str]:
 def _summary(document: Suggestion) -> str:
     total = document.total
     policy_count = len(document.policies)
-    covered = {name for policy in (*document.policies, *document.installed) for name in policy.repositories}
+    covered = {name for policy in document.policies for name in policy.repositories}
+    covered.update(name for policy in document.installed for name in policy.repositories)
     unmatched = sum(1 for image in document.images if _repository(image.image) not in covered)
     parts = [
         f"{total.signed} of {total.images} images have a verified signature",

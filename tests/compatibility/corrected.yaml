@@ -426,3 +426,11 @@
   test: tests/attacks/test_earlier_scan_hides_later_finding.py::test_a_failing_scan_by_another_scanner_warns_until_max_age
 - reason: An image with old passing scans and recent failing ones was refused as TooOld instead of Vulnerable.
   test: tests/integration/gate/test_scan_window.py::test_the_warning_names_the_finding_and_the_date_and_then_the_finding_refuses
+- reason: Suggestions for different repositories had the same name, so that one replaced the other, and a later run reset the mode.
+  test: tests/integration/cli/test_installing_output.py::test_no_output_weakens_the_cluster
+- reason: verify --print-policy gave the same name to policies for different images, and to different TrustRoots.
+  test: tests/integration/cli/test_suggest_installed.py::test_printed_policies_for_different_images_have_different_names
+- reason: verify --print-exception waived more for a user without a registry login, or without access to the settings or exceptions.
+  test: tests/integration/cli/test_exceptions_with_less_access.py::test_without_access_to_a_registry
+- reason: A suggested policy admitted a publisher's malicious releases under another image name.
+  test: tests/integration/cli/test_suggest_next_release.py::test_the_pattern_does_not_admit_a_release_that_the_publisher_has_revoked

@@ -171,6 +171,7 @@ def test_from_no_policy_to_deny(company: Company) -> None:
     only_releases_of_the_vendors_are_admitted(company)
     a_second_team_with_the_same_key(company)
     a_team_cannot_admit_its_own_image(company)
+    an_operator_keeps_its_tag(company)
     the_stricter_ways_for_unsigned_vendors(company)
 
 
@@ -304,6 +305,18 @@ def a_team_cannot_admit_its_own_image(company: Company) -> None:
     page = (REPOSITORY / "docs/guides/policies/writing-policies.md").read_text(encoding="utf-8")
     (trial,) = re.findall(r"^kubectl run .*", page, re.MULTILINE)
     company.day.check(trial.replace("IMAGE", named(image)), "… Next: ask the platform team for a ClusterTrustPolicy …")
+
+
+def an_operator_keeps_its_tag(company: Company) -> None:
+    day, shop = company.day, company.day.shop
+    day.follow(section("Keep the tag for an operator"))
+    day.must("sigward lint unsigned-operator.yaml --strict --ignore allows-unsigned --ignore keeps-tag")
+    day.must("kubectl create -f unsigned-operator.yaml")
+    manager = shop.unsigned("vendor/manager")
+    shop.settles(manager, admitted=True)
+    for name, image, is_pinned in (("kept", manager, False), ("pinned", company.vendors["traefik"], True)):
+        shop.admit(name, image)
+        assert ("@" in shop.image_of(name)) is is_pinned
 
 
 def the_stricter_ways_for_unsigned_vendors(company: Company) -> None:

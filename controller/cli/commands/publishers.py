@@ -18,6 +18,7 @@ from controller.output.tables import Table
 from controller.output.tree import write
 from controller.output.yaml import as_comment, as_yaml
 from controller.policy.api.field_types import Mode
+from controller.tools.pinning.operators import pinning_note
 from controller.tools.publishers.entries import Publisher, publisher_of, read_publishers
 from controller.tools.publishers.policy import policy_of
 
@@ -70,11 +71,15 @@ def run(arguments: argparse.Namespace) -> int:
     policies = [
         as_comment(_comment_lines(publisher, known)) + as_yaml(policy_of(publisher, mode)) for publisher in publishers
     ]
-    heading = as_comment([_NOT_VERIFIED, "Try them with `sigward verify --running --policy FILE`.", warning])
+    pinning = pinning_note(image for publisher in publishers for image in publisher.images)
+    pinning = pinning and f"Pinning: {pinning}"
+    heading = as_comment([_NOT_VERIFIED, "Try them with `sigward verify --running --policy FILE`.", warning, pinning])
     write(f"{heading}\n" + "---\n".join(policies).rstrip("\n"))
     if warning and unmatched_setting is Unmatched.DENY:
         # Repeat the warning on standard error: nobody sees the comment if standard output goes straight to kubectl.
         note(warning)
+    if pinning:
+        note(pinning)
     note("next: see whether the images that you run pass: sigward verify --running --policy FILE")
     for step in [install_steps.CREATE] if mode is Mode.ENFORCE else install_steps.for_unenforced_policies(unmatched_setting):
         note(step)

@@ -18,6 +18,7 @@ from controller.base.structs import replace
 from controller.inspection.cluster import connection as live_cluster
 from controller.inspection.cluster.connection import LiveCluster
 from controller.inspection.evaluation import session
+from controller.inspection.evaluation.pinning_risks import pinning_risks
 from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
 from controller.inspection.evaluation.undated_exceptions import with_creation_time
 from controller.inspection.evaluation.workloads import Workloads, read_files, with_images
@@ -281,6 +282,8 @@ def _inventory(
     omissions = [*workloads.left_out, *subfolders.left_out(workloads.subjects)]
     if predicts_cluster:
         omissions += left_out.invalid_exceptions(policies)
+    if purpose in {Purpose.RUNNING, Purpose.REPORT}:
+        omissions += pinning_risks(workloads.items, policies, settings)
     has_settings = has_installed or environment.has_settings_file
     return Inventory(workloads, policies, settings, left_out.in_order(omissions), subfolders, has_settings=has_settings)
 

@@ -38,8 +38,12 @@ OTHER_SETTINGS: Final = entry("Settings", "flags replace the settings of the clu
 
 
 def in_order(omissions: Iterable[LeftOut]) -> tuple[LeftOut, ...]:
-    """Return the distinct entries: those about enforcement, the incomplete ones, and then the rest."""
-    return tuple(sorted(dict.fromkeys(omissions), key=lambda item: (item.what != "Enforcement", not item.incomplete)))
+    """Return the distinct entries: those about pinning and enforcement, the incomplete ones, and then the rest."""
+
+    def position(item: LeftOut) -> tuple[bool, ...]:
+        return item.what != "Pinning", item.what != "Enforcement", not item.incomplete
+
+    return tuple(sorted(dict.fromkeys(omissions), key=position))
 
 
 def as_incomplete(omissions: Iterable[LeftOut], *kinds: LeftOutKind) -> list[LeftOut]:

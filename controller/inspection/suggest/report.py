@@ -75,6 +75,7 @@ def suggestion(
     warnings = list(_warnings(unexpected, open_repositories))
     if sources:
         warnings.append(unmatched_warning.for_printed_policies(context.unmatched))
+        warnings += left_out.lines([omission for omission in context.left_out if omission.what == "Pinning"])
     exit_code: Literal[0, 1, 3] = exit_codes.PASS
     if is_incomplete:
         exit_code = exit_codes.UNDECIDED

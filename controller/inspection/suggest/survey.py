@@ -114,10 +114,10 @@ class Survey:
         running_digests = {replace(name, digest=None): name.digest for name in workloads_by_image if name.digest}
         distinct_images: dict[object, ObservedImage] = {}
         for image in await map_parallel(self._observe, sorted(workloads_by_image, key=str), parallel, "images"):
-            name = image.reference
-            assumed_digest = name.digest or running_digests.get(name) if image.undecided else None
+            reference = image.reference
+            assumed_digest = (reference.digest or running_digests.get(reference)) if image.undecided else None
             # An unread image is never merged with one that was read, because that would hide one of the two results.
-            key = (name.repository, image.digest is None, image.digest or assumed_digest or name)
+            key = (reference.repository, image.digest is None, image.digest or assumed_digest or reference)
             first_image = distinct_images.get(key, image)
             distinct_images[key] = replace(
                 first_image,

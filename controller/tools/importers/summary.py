@@ -10,6 +10,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from controller.base.wording import first_few
+from controller.messages import install_steps
+from controller.policy.api.field_types import Mode
 from controller.tools.importers.output import Imported
 from controller.tools.importers.translation import LEFT_OUT, Note, NoteLevel
 
@@ -35,6 +37,8 @@ def closing_lines(notes: Iterable[Note], results: Sequence[Imported]) -> Iterato
     if results:
         yield "next: see which running workloads the policies would refuse: sigward report --policy FILE"
         yield "next: install them with `kubectl create`: `apply` would replace another import's policy of the same name"
+    if any(result.value["spec"].get("mode", Mode.ENFORCE) != Mode.ENFORCE for result in results):
+        yield install_steps.UNDER_DENY
 
 
 def _grouped(notes: Iterable[Note]) -> list[list[Note]]:

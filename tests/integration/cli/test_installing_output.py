@@ -115,7 +115,7 @@ class History:
 
     async def import_policy(self) -> None:
         images = [{"glob": f"{self.images[self.random.choice(WITH_KEY), 'release'].repository}**"}]
-        spec = {"images": images, "authorities": [{"key": {"data": RELEASE.public_pem}}]}
+        spec = {"images": images, "authorities": [{"key": {"data": RELEASE.public_pem}}], "mode": "warn"}
         original = {"apiVersion": "policy.sigstore.dev/v1beta1", "kind": "ClusterImagePolicy", "metadata": {"name": "old"}}
         metadata = {"name": "config-policy-controller", "namespace": "cosign-system"}
         settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"no-match-policy": "allow"}}

@@ -145,6 +145,14 @@ async def test_a_preview_names_the_policies_that_it_would_replace(site: Adoption
     assert (ran.code, "would replace" in ran.out) == (0, False)
 
 
+async def test_the_steps_enforce_a_lenient_import_under_deny(site: Adoption) -> None:
+    spec = {"images": [{"glob": "example.com/**"}], "authorities": [{"key": {"data": RELEASE.public_pem}}], "mode": "warn"}
+    original = {"apiVersion": "policy.sigstore.dev/v1beta1", "kind": "ClusterImagePolicy", "metadata": {"name": "old"}}
+    site.unmatched = "Deny"
+    site.follow(await sigward("import", site.write("old.yaml", yaml.safe_dump(original | {"spec": spec}))))
+    assert {each["spec"]["mode"] for each in site.objects()} == {"Enforce"}
+
+
 async def test_printed_policies_for_different_images_have_different_names(site: Adoption) -> None:
     long = "x" * 200
     paths = ["a/b/c", "a/b-c", "a-b/c", "a/b.c", "a/b_c", f"{long}/a", f"{long}/b"]

@@ -129,12 +129,12 @@ async def test_unsigned_images_of_named_repositories_are_not_a_likely_mistake(
 ) -> None:
     put_installation(api)
     allowed = [{"name": "unsigned", "unsafeAllowUnsigned": {"reason": "the vendor does not sign\n"}}]
-    put(api, policy("vendors", match={"images": images}, require=allowed), *beside)
+    put(api, policy("vendors", match={"images": images}, require=allowed, unsafeKeepTag={"reason": "compared"}), *beside)
     async with operating(api, tmp_path):
         await until(lambda: all(condition(api, CTP, each["metadata"]["name"], "Warning") for each in api.all(CTP)))
         await until(lambda: all(failing_workloads.decode(each).complete for each in api.all("configmaps")))
         shown = await sigward("status", "--kubeconfig", str(api.kubeconfig(tmp_path)))
     assert condition(api, CTP, "vendors", "LintPassed")["status"] == "False"
-    assert "[allows-unsigned]" in shown.out
+    assert ("[allows-unsigned]" in shown.out, "[keeps-tag]" in shown.out) == (True, True)
     assert "no problem found" in shown.lines[-1].replace("no other", "no")
     assert ("likely mistakes (1)" in shown.lines[-1]) is is_mistake

@@ -12,19 +12,19 @@ if TYPE_CHECKING:
 
 _RULE: Final = re.compile(r" \[([a-z0-9-]+)\]; ")
 """Finds the name of the rule in a finding of the condition LintPassed."""
-_ALLOWS_UNSIGNED: Final = "allows-unsigned"
+_DECISIONS: Final = frozenset({"allows-unsigned", "keeps-tag"})
 
 
 def count_with_mistakes(document: Status, overview: "Overview") -> int:
     """Count the resources in use that have a likely mistake.
 
-    `unsafeAllowUnsigned` for exactly named repositories is a decision. If it counted, the first line would report a mistake
-    forever, and nobody would notice the next one.
+    `unsafeAllowUnsigned` or `unsafeKeepTag` for exactly named repositories is a decision. If it counted, the first line
+    would report a mistake forever, and nobody would notice the next one.
     """
     return sum(
         bool(resource.mistakes)
         and not is_unused(resource)
-        and not (state.names_repositories and _serious_rules(resource.mistakes) == {_ALLOWS_UNSIGNED})
+        and not (state.names_repositories and set() < _serious_rules(resource.mistakes) <= _DECISIONS)
         for resource, state in zip(document.resources, overview.resources, strict=True)
     )
 

@@ -22,6 +22,7 @@ from controller.cli.cluster.connection import read_environment
 from controller.cli.inputs import options
 from controller.inspection.evaluation import session, workloads
 from controller.inspection.evaluation.inventory import Inventory, Purpose, Sources, read_inventory
+from controller.inspection.evaluation.pinning_risks import pinning_risks
 from controller.inspection.inputs import flag_policy, left_out
 from controller.inspection.inputs.files import file_errors
 from controller.inspection.inputs.trusted_roots import CommandRoots
@@ -135,18 +136,22 @@ async def _suggest(inventory: Inventory, arguments: argparse.Namespace) -> tuple
     async with session.open_session(settings, arguments.timeout, inventory.policies.named_registries) as gate_session:
         survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()), cluster_policies)
         images = await survey.images(inventory.workloads.items, arguments.parallel)
-        installed, unread = _compare_with_installed(inventory, images, arguments)
+        installed, remarks = _compare_with_installed(inventory, images, arguments)
         # A source is a group of repositories with their chosen signers. Here it only tells step 3 whose documents to look
         # for. `report.suggestion` groups the images again, with the documents that were found.
         sources, _ = find_sources(installed.uncovered(images), arguments.signer)
         if inventory.installed is None and not sources:  # without a cluster, this only matters for new policies
-            unread = []
+            remarks = []
         images = await StoredDocumentFinder(gate_session, command_roots, arguments.parallel).add_documents(images, sources)
     enforcement = None
     if cluster_policies is not None and webhook is not None:
         enforcement = enforcement_of(images, cluster_policies, settings, webhook, time.time())
+    suggested = {repository for source in sources for repository in source.repositories}
+    remarks += pinning_risks(inventory.workloads.items, cluster_policies, settings, suggested)
     context = report.SurveyContext(
-        left_out=left_out.in_order([*inventory.left_out, *unread, *workloads.unconfirmed_images(inventory.workloads.items)]),
+        left_out=left_out.in_order(
+            [*inventory.left_out, *remarks, *workloads.unconfirmed_images(inventory.workloads.items)]
+        ),
         unmatched=settings.unmatched_images if inventory.has_settings else None,
         enforcement=enforcement,
         installed=installed,
