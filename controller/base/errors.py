@@ -110,6 +110,7 @@ class Code(StrEnum):
     ADVISORY_UNCERTAIN = "AdvisoryUncertain"
     IN_GRACE = "VulnerableInGrace"
     VEX_DROPPED = "VexStatementDropped"
+    SCAN_INCOMPLETE = "ScanIncomplete"
     CONTENT_CONTRADICTS = "ContentContradicts"
     VALIDATION_FAILED = "ValidationFailed"
     EXPRESSION_FAILED = "ExpressionFailed"

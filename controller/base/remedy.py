@@ -52,6 +52,11 @@ class Remedy(Enum):
     UPDATE_DATABASE = auto()
     WRAP_REPORT = auto()
     SCAN_PACKAGES = auto()
+    SCAN_SYSTEM = auto()
+    SCAN_IMAGE = auto()
+    UPDATE_BASE_IMAGE = auto()
+    IGNORE_UNFIXED = auto()
+    IGNORE_OR_FILTER_UNFIXED = auto()
     UNWRAP_DOCUMENT = auto()
     DROP_UNVERSIONED = auto()
     # Licenses. An exemption needs a package URL, so each cause has another step for components without one.

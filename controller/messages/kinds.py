@@ -448,6 +448,7 @@ class Kind(Enum):
         step=_REMOVE,
         when_passed=(Code.IN_GRACE, (Code.OUTVOTED, Clue.TIME)),
     )
+    INCOMPLETE_SCAN = Definition("{message}", Fix.CORRECTION, when_passed=(Code.SCAN_INCOMPLETE,))
     OUTVOTED = Definition(
         "one of its {evidence}s lists {items}",
         Fix.NEW_IMAGE,

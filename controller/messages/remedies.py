@@ -79,6 +79,9 @@ _BY_CLUE: Final[Mapping[Clue, str]] = {
 """`{0}` is the value of the clue, and `{need}` is what Sigward needs."""
 
 _CHANGE_CONFIG: Final = "build the image again with {0} that the rule requires"
+_UPDATE_OR_IGNORE: Final = (
+    "update the packages and rebuild; if there is no update, ask the platform team for an ignore entry"
+)
 _REPLACE_PACKAGES: Final = "replace the affected packages, and run your pipeline again"
 _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     Remedy.SPLIT_WORKLOAD: "split the workload, or ask the platform team whether this limit can be raised",
@@ -144,6 +147,16 @@ _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     Remedy.SCAN_PACKAGES: (
         "check that Trivy scans this image with --scanners vuln; only if the image really has no packages, scan it with "
         "Grype instead. Then run your pipeline again"
+    ),
+    Remedy.SCAN_SYSTEM: (
+        "use a base image that Trivy supports, or another scanner. If Trivy supports this system, scan with "
+        "--scanners vuln and without --pkg-types"
+    ),
+    Remedy.SCAN_IMAGE: "scan the image itself, or Syft's SBOM with Grype, or Trivy's SBOM with Trivy",
+    Remedy.UPDATE_BASE_IMAGE: "move to a base image that is still supported, and run your pipeline again",
+    Remedy.IGNORE_UNFIXED: _UPDATE_OR_IGNORE,
+    Remedy.IGNORE_OR_FILTER_UNFIXED: (
+        _UPDATE_OR_IGNORE + ", or use grype --only-fixed, which also hides exploited findings from advisories"
     ),
     Remedy.DROP_UNVERSIONED: (
         "check its version: if it is denied, update the package that bundles it; if not, rebuild and run Syft with "

@@ -302,6 +302,15 @@ async def test_an_earlier_failing_scan_by_another_scanner_prevents_no_signature(
         await release.signed()
 
 
+async def test_a_scan_that_leaves_out_the_system_prevents_no_signature(release: Release) -> None:
+    release.spec["require"].append({"name": "cves", "vulnerabilities": {"of": ["carol"]}})
+    report = scans.predicate(scans.trivy(Metadata=scans.END_OF_LIFE))
+    Signer(release.registry).attest(release.image, PEOPLE["carol"], predicate_type=VULN, predicate=report)
+    await release.request()
+    release.approve("alice", "bob")
+    await release.signed()
+
+
 async def test_a_violation_in_an_sbom_by_an_expired_key_prevents_the_signature(release: Release) -> None:
     former = SigningKey.generate()
     keys = [{"pem": former.public_pem, "notAfter": "2020-01-01T00:00:00Z"}]

@@ -434,3 +434,11 @@
   test: tests/integration/cli/test_exceptions_with_less_access.py::test_without_access_to_a_registry
 - reason: A suggested policy admitted a publisher's malicious releases under another image name.
   test: tests/integration/cli/test_suggest_next_release.py::test_the_pattern_does_not_admit_a_release_that_the_publisher_has_revoked
+- reason: A scan that left out the operating system, or of a system without support, passed silently. The verdict is Warn instead of Allow.
+  test: tests/attacks/test_scan_leaves_out_the_system.py::test_the_warning_names_the_system_and_the_cause
+- reason: find called an image searched whose scan left out the operating system. The exit status is 3 instead of 0.
+  test: tests/integration/cli/find/test_incomplete_scans.py::test_a_scan_that_leaves_out_the_system_proves_no_absence
+- reason: The plain JSON of Trivy and Grype was refused as empty, or did not count as a scan.
+  test: tests/integration/gate/test_scanner_reports.py::test_a_plain_report_has_all_checks_of_a_wrapped_one
+- reason: An unrated update of Debian's time zones refused an image.
+  test: tests/integration/gate/test_scanner_reports.py::test_only_an_unrated_time_zone_update_is_not_a_vulnerability

@@ -23,6 +23,11 @@ def write_database(cache: Path, package: str, vulnerability: str, **details: str
         "npm::Test": {package: {vulnerability: advisory}},
         "vulnerability": {vulnerability: json.dumps({"Severity": "CRITICAL", **details}).encode()},
     }
+    write_buckets(cache, buckets)
+
+
+def write_buckets(cache: Path, buckets: Mapping[str, Any]) -> None:
+    """Write a database with these buckets. A value is another bucket, or JSON as bytes."""
     pages = [b"", b"", _HEADER.pack(2, _FREELIST, 0, 0)]
     root = _add_bucket(pages, buckets)
     for number in (0, 1):

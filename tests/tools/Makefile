@@ -24,12 +24,13 @@ all: conda $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) sigstore-js
 
 # An environment holds one version of a package, so the older versions have their own.
 main_PACKAGES  := kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 cosign=3.0.4 \
-  syft=1.44.0 trivy=0.70.0 crane=0.21.6 buildah=1.43.0 runc=1.4.1 coredns=1.8.4 vault=1.21.4 oras=1.2.3 valkey-server=9.0.3
+  syft=1.44.0 trivy=0.70.0 grype=0.110.0 crane=0.21.6 buildah=1.43.0 runc=1.4.1 coredns=1.8.4 vault=1.21.4 oras=1.2.3 \
+  valkey-server=9.0.3
 older_PACKAGES := kubernetes-server=1.29.4 kubernetes-helm=3.19.0 cosign=2.6.0
 oldest_PACKAGES := kubernetes-server=1.25.3
 # PROGRAM, or PROGRAM:NAME if the tests know it by another name. Valkey has one, so that `make interop` still tests Redis.
 main_PROGRAMS  := kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubelet kubectl helm cosign:cosign3 \
-  syft trivy crane buildah runc coredns vault oras valkey-server:valkey
+  syft trivy grype crane buildah runc coredns vault oras valkey-server:valkey
 older_PROGRAMS := kube-apiserver:older-kube-apiserver helm:helm3 cosign:cosign2
 oldest_PROGRAMS := kube-apiserver:oldest-kube-apiserver
 

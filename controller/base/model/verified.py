@@ -196,6 +196,11 @@ class Verified(Struct, frozen=True, gc=False):
     is_exploited: bool = False
 
     @property
+    def scanner(self) -> str:
+        """The name of the scanner; empty if it is unknown, or if the fact is not a scan."""
+        return self.scan.scanner if self.scan else ""
+
+    @property
     def revocable_ids(self) -> frozenset[str]:
         """The IDs by which a policy can revoke this fact."""
         return self.depends_on | {self.signer.id}

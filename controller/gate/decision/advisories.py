@@ -19,7 +19,7 @@ from controller.gate.decision.findings import Findings
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
 from controller.policy.predicates.markers import is_about_age
-from controller.policy.predicates.scans.check import ScanRule, vulnerable_reason, waiver_note, worst_first
+from controller.policy.predicates.scans.check import ScanRule, waiver_note, worst_first
 from controller.policy.predicates.scans.model import ScanFinding
 
 if TYPE_CHECKING:  # every replica imports this module, and only one with a feed needs the reader of its file
@@ -29,8 +29,6 @@ if TYPE_CHECKING:  # every replica imports this module, and only one with a feed
 def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
     """Return a fact with the problem, the findings and the warnings that it has under the rule's feeds at the time `now`."""
     if isinstance(rule, CompiledVulnerabilities):
-        if rule.scan_rule is None:
-            return fact
         if rule.has_window and rule.feeds:
             return _judge_scan_in_window(rule.scan_rule, rule.feeds, fact, now)
         return _within_limit(rule.scan_rule, _judge_scan(rule.scan_rule, rule.feeds, fact, now))
@@ -40,10 +38,10 @@ def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
 def next_change(rule: CompiledAttestation, findings: Findings) -> float:
     """Return when `judge` may next change its result for the same feeds: an `ignore` expires, a `grace` begins or ends."""
     times = [until for feed in rule.feeds for until in feed.ignored.values()]
-    if isinstance(rule, CompiledVulnerabilities) and (scan_rule := rule.scan_rule):
-        times += scan_rule.ignored.values()
+    if isinstance(rule, CompiledVulnerabilities):
+        times += rule.scan_rule.ignored.values()
         for finding in _scan_findings(findings):
-            times += scan_rule.grace_period(finding) or ()
+            times += rule.scan_rule.grace_period(finding) or ()
     return min((time for time in times if time > findings.now), default=math.inf)
 
 
@@ -120,7 +118,7 @@ def _within_limit(rule: ScanRule, scan: Verified) -> Verified:
     """Fail a scan with too many findings for the comparison with OpenVEX."""
     if len(scan.content) <= rule.max_blocking_findings:
         return scan
-    return replace(scan, problem=vulnerable_reason(scan.content, rule.expected), content=(), in_grace=())
+    return replace(scan, problem=rule.vulnerable_reason(scan.content, scan.scanner), content=(), in_grace=())
 
 
 def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, now: float) -> Verified:

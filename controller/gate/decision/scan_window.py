@@ -32,18 +32,13 @@ _TOO_MANY: Final = Reason(Code.VULNERABLE, "it has too many vulnerabilities")
 def name_end_of_window(task: Task, findings: Findings, results: list[RequirementResult]) -> list[RequirementResult]:
     """Add the time from which the image is refused to the warnings about its vulnerabilities, if there is such a time."""
     rule = task.requirement.rule
-    if (
-        not isinstance(rule, CompiledVulnerabilities)
-        or not rule.has_window
-        or rule.scan_rule is None
-        or findings.is_projected
-    ):
+    if not isinstance(rule, CompiledVulnerabilities) or not rule.has_window or findings.is_projected:
         return results
     if task.requirement.on_failure is not Effect.DENY or any(result.outcome is not Outcome.PASS for result in results):
         return results
     if not any(result.reason and _is_about_tolerated_finding(result.reason) for result in results):
         return results
-    end = _end_of_window(task, _Scans(rule, rule.scan_rule), findings)
+    end = _end_of_window(task, _Scans(rule), findings)
     if end is None:
         return results
     return [
@@ -87,9 +82,9 @@ def _end_of_window(task: Task, scans: "_Scans", findings: Findings) -> float | N
 class _Scans:
     """Finds the verified scans of a requirement, and tells what they would be at a later time."""
 
-    def __init__(self, rule: CompiledVulnerabilities, scan_rule: "ScanRule") -> None:
+    def __init__(self, rule: CompiledVulnerabilities) -> None:
         self._rule = rule
-        self._scan_rule = scan_rule
+        self._scan_rule = rule.scan_rule
         self._fingerprints = {authority.verifier.fingerprint for authority in rule.wrapped_authorities}
 
     def changes(self, findings: Findings) -> Iterator[float]:

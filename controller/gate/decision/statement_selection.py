@@ -59,7 +59,7 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
         case Select.ANY:
             if is_sbom and _only_empty_sboms_pass(facts):
                 return _select_all([fact for fact in facts if fact.problem is None or _has_component_problem(fact)])
-            selection = _select_any(_ordered_by_excused_findings(facts))
+            selection = _select_any(_ordered_by_warnings(facts))
             return selection if rule.passes_by_any else _unless_exploited(selection, facts)
         case Select.ALL:
             return _select_all(facts)
@@ -172,22 +172,21 @@ def _newest_first(fact: Verified) -> float:
     return -math.inf if fact.signed_at is None else -fact.signed_at
 
 
-def _ordered_by_excused_findings(facts: Sequence[Verified]) -> Sequence[Verified]:
-    """Put the scans that warn about a finding first, so that a clean scan does not hide their warning.
+def _ordered_by_warnings(facts: Sequence[Verified]) -> Sequence[Verified]:
+    """Put the scans that warn about a finding first, and then the incomplete ones, so that no clean scan hides a warning.
 
     Such a scan comes last if a passing scan supersedes it: it causes no warning either once the finding applies.
     """
-    warning = list(filter(_warns_about_finding, facts))
+    warning = [fact for fact in facts if _warns_about_finding(fact) or _is_incomplete(fact)]
     if not warning:
         return facts
-    current = set(map(id, not_superseded(warning, facts)))
+    ranks = dict.fromkeys(map(id, warning), 1)
+    ranks |= {id(fact): -2 if _warns_about_finding(fact) else -1 for fact in not_superseded(warning, facts)}
+    return sorted(facts, key=lambda fact: ranks.get(id(fact), 0))
 
-    def rank(fact: Verified) -> int:
-        if not _warns_about_finding(fact):
-            return 0
-        return -1 if id(fact) in current else 1
 
-    return sorted(facts, key=rank)
+def _is_incomplete(fact: Verified) -> bool:
+    return fact.problem is None and any(warning.code is Code.SCAN_INCOMPLETE for warning in fact.warnings)
 
 
 def _warns_about_finding(fact: Verified) -> bool:

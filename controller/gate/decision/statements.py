@@ -363,6 +363,8 @@ def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], s
     reason = Reason(
         Code.OUTVOTED, message, found=found, items=problem.items or (problem.found,), item_count=problem.item_count
     )
+    if problem.code is Code.VULNERABLE and problem.remedy:
+        reason = reason.noting(problem.remedy)
     return reason.noting(Clue.REMARK, f"a policy with {remark}") if stricter_setting else reason
 
 
@@ -376,8 +378,7 @@ def _stricter_setting(rule: CompiledAttestation, facts: Sequence[Verified]) -> s
 
 def _other_scanner_warning(rule: CompiledAttestation, outvoted: Sequence[Verified]) -> Reason:
     reason = _outvoted_warning(rule, outvoted, stricter_setting="")
-    scanner = outvoted[0].scan.scanner if outvoted[0].scan else ""
-    remark = f"the failing scan is by {scanner or 'an unnamed scanner'}, and the newer one by another scanner"
+    remark = f"the failing scan is by {outvoted[0].scanner or 'an unnamed scanner'}, and the newer one by another scanner"
     return replace(reason, message=f"{reason.message}; {remark}").noting(Clue.OTHER_SCANNER).noting(Clue.REMARK, remark)
 
 

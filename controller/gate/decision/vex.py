@@ -50,7 +50,7 @@ class VexStatements:
     """
 
     def __init__(self, rule: CompiledVulnerabilities, findings: Findings, revoked: RevokedSigners) -> None:
-        self._expected = rule.expected
+        self._scan_rule = rule.scan_rule
         self._grace = rule.grace
         self.results: list[AuthorityResult] = [
             result for authority in rule.vex_verifiers for result in authority_results(findings, authority, revoked)
@@ -140,7 +140,7 @@ class VexStatements:
             remaining = tuple(sorted(remaining, key=lambda finding: not finding.exploited))
             scan = replace(scan, is_exploited=any(finding.exploited for finding in remaining))
         if remaining:
-            reason = vulnerabilities.vulnerable_reason(remaining, self._expected)
+            reason = self._scan_rule.vulnerable_reason(remaining, scan.scanner)
             if self._unreadable_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
                 remark = f"OpenVEX cannot be read: {self._unreadable_reason.message}"
                 reason = replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)

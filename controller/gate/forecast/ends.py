@@ -71,7 +71,7 @@ def list_ends(policy: CompiledPolicy, findings: Findings | None, exceptions: Ite
             yield from _ends_of_feeds(requirement.name, rule)
             for image in images:
                 yield from _ends_of_documents(requirement.name, rule, image)
-        if isinstance(rule, CompiledVulnerabilities) and rule.scan_rule:
+        if isinstance(rule, CompiledVulnerabilities):
             yield from _ends_of_waivers(requirement.name, rule, rule.scan_rule, images)
 
 
@@ -132,7 +132,7 @@ def findings_at(policy: CompiledPolicy, findings: Findings, time: float, passed:
     scan_rules = {
         authority.verifier.fingerprint: each.rule.scan_rule
         for each in policy.requirements
-        if isinstance(each.rule, CompiledVulnerabilities) and each.rule.scan_rule
+        if isinstance(each.rule, CompiledVulnerabilities)
         for authority in each.rule.wrapped_authorities
     }
     too_old = {end.document for end in passed}

@@ -189,6 +189,9 @@ class VulnerabilityQuery(PredicateQuery):
         for name, moment in times.items():
             if problem is None and datetime.fromtimestamp(moment, UTC).year < self._latest_year:
                 problem = inconclusive_reason(f"{name} is of {format_time(moment)[:10]}, and older than the vulnerability")
+        for warning in result.warnings:
+            if problem is None and warning.code is Code.SCAN_INCOMPLETE:
+                problem = inconclusive_reason(warning.message)
         note = "" if times or problem else "the scan does not say when it was made"
         answer = QueryAnswer(tuple(hits), note, scanned_at=min(times.values(), default=None))
         return replace(result, problem=problem, content=(answer,))

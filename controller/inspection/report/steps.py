@@ -58,6 +58,7 @@ _TITLE_BY_CODE: Final[Mapping[str, str]] = {
     Code.EXCEPTED: "End the need for exceptions",
     Code.UNSIGNED_ALLOWED: "Stop allowing unsigned images",
     Code.OUTVOTED: "Resolve failing SBOMs and scans",
+    Code.SCAN_INCOMPLETE: "Scan supported operating systems",
     Code.REVOKED: "Replace revoked images",
     Code.VULNERABLE: "Fix known vulnerabilities",
     Code.PACKAGE_DENIED: "Replace denied packages",

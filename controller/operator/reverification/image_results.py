@@ -118,12 +118,12 @@ def _report_entry(result: PolicyResult, workload: Regarding, image: str) -> Repo
 
 
 def _requirement_to_report(result: PolicyResult) -> RequirementResult | None:
-    """Return the first unmet requirement, or else the first that notes a new signer or an outvoted document."""
+    """Return the first unmet requirement, or else the first that notes a new signer or a doubtful document."""
     for requirement in result.requirements:
         if requirement.outcome is not Outcome.PASS:
             return requirement
     for requirement in result.requirements:
-        if requirement.reason and requirement.reason.code in {Code.NEW_SIGNER, Code.OUTVOTED}:
+        if requirement.reason and requirement.reason.code in {Code.NEW_SIGNER, Code.OUTVOTED, Code.SCAN_INCOMPLETE}:
             return requirement
     return None
 

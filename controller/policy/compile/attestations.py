@@ -217,7 +217,6 @@ def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: Requir
         vex=vex_indexes,
         vex_verifiers=vex_verifiers,
         vex_match_by_name=bool(rule.vex and rule.vex.match_by_name),
-        expected=scan_rule.expected,
         scan_rule=scan_rule,
     )
 

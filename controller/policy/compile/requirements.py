@@ -160,14 +160,13 @@ class CompiledProvenance(CompiledAttestation, frozen=True):
     """`provenance`, in the versions SLSA v1 and v0.2."""
 
 
-class CompiledVulnerabilities(CompiledAttestation, frozen=True):
+class CompiledVulnerabilities(CompiledAttestation, frozen=True, kw_only=True):
     """`vulnerabilities`.
 
     Attributes:
         vex: Indexes of the authorities for OpenVEX statements.
         vex_verifiers: The authorities in `vex`, with the checks of the content.
         vex_match_by_name: Whether a statement may name its product by the image's repository alone.
-        expected: Description of an acceptable scan, for messages.
         scan_rule: The reader of the scans.
         warns_of_other_scanners: Whether a failing scan causes a warning if only another scanner's newer scan passes.
     """
@@ -175,8 +174,7 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
     vex: tuple[int, ...] = ()
     vex_verifiers: tuple[CompiledAuthority, ...] = ()
     vex_match_by_name: bool = False
-    expected: str = ""
-    scan_rule: "ScanRule | None" = None
+    scan_rule: "ScanRule"
     warns_of_other_scanners: bool = True
 
     @property
@@ -187,7 +185,7 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
     @property
     def has_window(self) -> bool:
         """Whether a passing scan outvotes later failing ones for a limited time: `select: Any` with `maxAge`."""
-        return self.select is Select.ANY and self.scan_rule is not None and self.scan_rule.max_age is not None
+        return self.select is Select.ANY and self.scan_rule.max_age is not None
 
     @property
     def passes_by_any(self) -> bool:
@@ -197,7 +195,7 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
     @property
     def grace(self) -> float | None:
         """`grace` in seconds."""
-        return self.scan_rule.grace if self.scan_rule else None
+        return self.scan_rule.grace
 
     @property
     def is_judged_later(self) -> bool:

@@ -17,6 +17,7 @@ from controller.policy.predicates.digests import sha256_in_text
 from controller.policy.predicates.fields import member, read_document, text, texts
 from controller.policy.predicates.sbom import spdx, spdx3
 from controller.policy.predicates.scans import cyclonedx_subject, grype, trivy
+from controller.policy.predicates.scans.reports import is_plain_report
 
 _SCAN_TYPES: Final = (VULN, *IN_TOTO_VULNS)
 _LABEL: Final = "the document"
@@ -44,7 +45,7 @@ def find_digests(predicate_type: str, predicate: Any, *, known: frozenset[str]) 
         return frozenset()
     try:
         document = read_document(predicate, _LABEL)
-        if predicate_type in _SCAN_TYPES:
+        if predicate_type in _SCAN_TYPES and not is_plain_report(document):
             document = read_document(member(document, "scanner").get("result"), _LABEL)
         return _document_digests(document, known) - known
     except Refused:

@@ -148,25 +148,28 @@ def _filtered_snapshot(signer: ValidSigner, rule: ApprovalRule) -> Snapshot:
 def _without_harmless_warnings(requirement: CompiledRequirement) -> CompiledRequirement:
     """Drop the warnings that must refuse nothing, because any warning prevents a signature.
 
-    They are about an SBOM without any license, and about a failing scan before the passing scan of another scanner.
+    They are about an SBOM without any license, a scan that does not cover the operating system, and a failing scan before
+    the passing scan of another scanner.
     """
     rule = requirement.rule
     if isinstance(rule, CompiledVulnerabilities):
-        return replace(requirement, rule=replace(rule, warns_of_other_scanners=False))
-    if not isinstance(rule, CompiledSbom):
+        rule = replace(rule, warns_of_other_scanners=False)
+    elif not isinstance(rule, CompiledSbom):
         return requirement
 
     def without_warning(_: Evidence, facts: tuple[Verified, ...]) -> tuple[Verified, ...]:
-        return tuple(
-            replace(fact, warnings=tuple(each for each in fact.warnings if not each.has(Clue.NO_LICENSES))) for fact in facts
-        )
+        return tuple(replace(fact, warnings=tuple(filter(_prevents_signature, fact.warnings))) for fact in facts)
 
-    # A violation in the SBOM of a distrusted signer must still prevent the signature (rule 15).
+    # A violation in the document of a distrusted signer must still prevent the signature (rule 15).
     wrapped = (
         replace(each, verifier=FilteredVerifier(each.verifier, without_warning, filter_distrusted=lambda facts: facts))
         for each in rule.wrapped_authorities
     )
     return replace(requirement, rule=replace(rule, wrapped_authorities=tuple(wrapped)))
+
+
+def _prevents_signature(warning: Reason) -> bool:
+    return not warning.has(Clue.NO_LICENSES) and warning.code is not Code.SCAN_INCOMPLETE
 
 
 def _why_unusable(fact: Verified, request: ParsedRequest, signer: ValidSigner) -> str:

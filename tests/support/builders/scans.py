@@ -33,7 +33,7 @@ def trivy_vulnerability(identifier: str = "CVE-2026-1", severity: str = "HIGH", 
 
 
 def trivy(*vulnerabilities: dict[str, Any], **changes: Any) -> dict[str, Any]:
-    """`trivy image --format json`."""
+    """`trivy image --format json`. With other `Results`, the image has no operating system unless `Metadata` says so."""
     packages: dict[str, Any] = {"Target": "web (debian 11.5)", "Class": "os-pkgs", "Type": "debian"}
     if vulnerabilities:
         packages["Vulnerabilities"] = list(vulnerabilities)
@@ -42,7 +42,7 @@ def trivy(*vulnerabilities: dict[str, Any], **changes: Any) -> dict[str, Any]:
         "CreatedAt": SCANNED,
         "ArtifactName": "registry.example.com/shop/web:1.4",
         "ArtifactType": "container_image",
-        "Metadata": {"OS": {"Family": "debian", "Name": "11.5"}},
+        "Metadata": {} if "Results" in changes else {"OS": {"Family": "debian", "Name": "11.5"}},
         "Results": [packages, {"Target": "Node.js", "Class": "lang-pkgs", "Type": "node-pkg"}],
         **changes,
     }
@@ -113,6 +113,31 @@ def cyclonedx_scan(*vulnerabilities: dict[str, Any], **changes: Any) -> dict[str
         "vulnerabilities": list(vulnerabilities),
         **changes,
     }
+
+
+UNSUPPORTED: Final = {"OS": {"Family": "centos-stream", "Name": "9"}}
+END_OF_LIFE: Final = {"OS": {"Family": "debian", "Name": "10.13", "EOSL": True}}
+"""Values of Trivy's `Metadata`."""
+_DEBIAN: Final = {"type": "operating-system", "name": "debian", "version": "12"}
+INCOMPLETE: Final = {
+    "Trivy did not check the packages of the operating system, centos-stream 9": trivy(
+        Metadata=UNSUPPORTED, Results=[{"Class": "lang-pkgs"}]
+    ),
+    "Trivy could not identify the operating system": trivy(
+        Metadata={"OS": {"Family": "none", "Name": ""}}, Results=[{"Class": "lang-pkgs"}]
+    ),
+    "the support of debian 10.13 has ended": trivy(Metadata=END_OF_LIFE),
+    "the support of debian 11 has ended": grype(alertsByPackage=[{"alerts": [{"type": "distro-eol"}]}]),
+    "Grype scanned an SBOM by Trivy": grype(source={"type": "image", "target": {"imageID": "ContainerImage-4de2"}}),
+    "Trivy scanned an SBOM by Syft, and so misses most vulnerabilities of debian 12": cyclonedx_scan(
+        components=[{**_DEBIAN, "properties": [{"name": "syft:distro:id", "value": "debian"}]}]
+    ),
+    "Grype scanned an SBOM by a tool other than Syft": cyclonedx_scan(
+        metadata={"tools": [{"name": "grype"}], "component": {"type": "container", "name": "web"}},
+        components=[_DEBIAN, {"bom-ref": "pkg:deb/debian/a@1?package-id=pkg%3Adeb", "type": "library", "name": "a"}],
+    ),
+}
+"""Reports without findings that do not cover the operating system, by the words of their warning."""
 
 
 def predicate(result: Any, **metadata: Any) -> dict[str, Any]:

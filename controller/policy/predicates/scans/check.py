@@ -22,6 +22,7 @@ from controller.policy.predicates.scans import openvex
 from controller.policy.predicates.scans import reports as scan_reports
 from controller.policy.predicates.scans.fixes import with_later_fixes
 from controller.policy.predicates.scans.model import (
+    GRYPE,
     MAX_VALUE_LENGTH,
     NoScanError,
     Scan,
@@ -114,7 +115,7 @@ class ScanRule(Fingerprinted, frozen=True):
         until = min(map(self.ignored_until, ignored), default=math.inf)
         problem = None
         if len(blocking) > self.max_blocking_findings:
-            problem = vulnerable_reason(blocking, self.expected)
+            problem = self.vulnerable_reason(blocking, scan.scanner)
             # The scan fails whatever OpenVEX says. Its findings only matter if they are exploited, like the minor ones.
             blocking, minor = [], [*blocking, *minor] if self.lists_minor else []
         elif self.max_age is not None and scan.created is None:
@@ -126,7 +127,7 @@ class ScanRule(Fingerprinted, frozen=True):
             content=tuple(blocking),
             created=scan.created,
             subject_digests=scan.subject_digests,
-            warnings=warnings,
+            warnings=(scan.gap, *warnings) if scan.gap else warnings,
             note=self.ignored_note(ignored, context.now),
             database_built=scan.database_built,
             listed=pack_findings(minor),
@@ -158,8 +159,9 @@ class ScanRule(Fingerprinted, frozen=True):
             if number >= self.max_findings:
                 expected = f"at most {self.max_findings} vulnerabilities"
                 raise Refused(Code.LIMIT_EXCEEDED, "the scan is over limits.scanVulnerabilities", expected=expected)
+            severity = ScanSeverity.NONE if finding.is_time_zone_update else finding.severity
             # `fixable` is None if the report does not say whether there is a fix. Such a finding is not left out.
-            if finding.severity < self.fail_on or (self.only_fixable and finding.fixable is False):
+            if severity < self.fail_on or (self.only_fixable and finding.fixable is False):
                 if self.lists_minor:
                     minor.append(finding)
                 continue
@@ -168,6 +170,18 @@ class ScanRule(Fingerprinted, frozen=True):
             else:
                 ignored.append(finding)
         return sorted(blocking, key=worst_first), minor, ignored
+
+    def vulnerable_reason(self, blocking: Sequence[ScanFinding], scanner: str) -> Reason:
+        """Return the reason against a scan with these blocking findings, which are sorted with the worst first."""
+        blocking = with_later_fixes(blocking)
+        found = [str(finding) for finding in blocking]
+        message = "it has vulnerabilities that the policy denies"
+        reason = Reason(Code.VULNERABLE, message, self.expected, first_few(found), trait=Trait.VIOLATION)
+        may_have_no_update = self.only_fixable and any(finding.fixable is None for finding in blocking)
+        if may_have_no_update and not any(finding.exploited for finding in blocking):
+            reason = reason.noting(Remedy.IGNORE_OR_FILTER_UNFIXED if scanner == GRYPE else Remedy.IGNORE_UNFIXED)
+        # Unlike their messages, the findings are in memory anyway.
+        return reason.listing(dict(zip(found, blocking, strict=True)).values())
 
     def ignored_note(self, findings: Iterable[ScanFinding], now: float) -> str:
         """Name the vulnerabilities of ignored findings, each with the policy's reason."""
@@ -236,13 +250,3 @@ def grace_warning(in_grace: Sequence[ScanFinding], grace: float) -> Reason:
     time = format_time((first.published or 0.0) + grace)
     reason = Reason(Code.IN_GRACE, f"a vulnerability blocks the image from {time}: {first}{more}")
     return reason.listing((first, *in_grace)).noting(Clue.TIME, time)
-
-
-def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:
-    """Return the reason against a scan with these blocking findings, which are sorted with the worst first."""
-    blocking = with_later_fixes(blocking)
-    found = [str(finding) for finding in blocking]
-    message = "it has vulnerabilities that the policy denies"
-    reason = Reason(Code.VULNERABLE, message, expected, first_few(found), trait=Trait.VIOLATION)
-    # Unlike their messages, the findings are in memory anyway.
-    return reason.listing(dict(zip(found, blocking, strict=True)).values())

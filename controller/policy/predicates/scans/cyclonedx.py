@@ -17,6 +17,7 @@ from controller.policy.predicates.scans.model import (
     ScanFinding,
     ScanSeverity,
     classify_related,
+    objects_in,
     parse_severity,
     required_identifier,
     severity_of_cvss,
@@ -87,7 +88,7 @@ def _find_programs(bom: Mapping[str, Any], components: Mapping[str, Component]) 
     Trivy writes a compiled program as a component without a package URL (the file), which has a single dependency: the main
     module. That module stands for the program, because it has the package URL that OpenVEX statements name.
     """
-    entries = _objects_in(bom.get("dependencies"))
+    entries = objects_in(bom.get("dependencies"))
     dependencies = [(text(entry.get("ref")), library) for entry in entries for library in texts(entry.get("dependsOn"))]
     purls = {reference: component.purls[0] for reference, component in components.items() if component.purls}
     dependency_counts = Counter(dependent for dependent, _ in dependencies)
@@ -125,8 +126,8 @@ def _fixed_version(vulnerability: Mapping[str, Any]) -> str:
 
 
 def _first_unaffected_version(vulnerability: Mapping[str, Any]) -> str:
-    for affected in _objects_in(vulnerability.get("affects")):
-        for version in _objects_in(affected.get("versions")):
+    for affected in objects_in(vulnerability.get("affects")):
+        for version in objects_in(affected.get("versions")):
             if version.get("status") == "unaffected":
                 return text(version.get("version")) or text(version.get("range"))
     return ""
@@ -168,7 +169,3 @@ def _severity_of_rating(value: Any) -> ScanSeverity | None:
     if severities:
         return max(severities)
     return ScanSeverity.UNKNOWN if text(rating.get("vector")) else None
-
-
-def _objects_in(value: Any) -> list[Mapping[str, Any]]:
-    return [entry for entry in value if isinstance(entry, Mapping)] if isinstance(value, list) else []

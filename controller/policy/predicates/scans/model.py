@@ -32,6 +32,8 @@ class ScanSeverity(IntEnum):
 
 _SCHEMES: Final = ("cve-", "ghsa-")
 """Prefixes of identifiers that stand for a single vulnerability."""
+_DEBIAN_ADVISORIES: Final = ("DLA-", "DSA-")
+_TIME_ZONE_PACKAGES: Final = frozenset({"tzdata", "tzdata-legacy"})
 _SEVERITIES: Final[Mapping[str, ScanSeverity]] = {
     **{severity.name.lower(): severity for severity in ScanSeverity},
     "negligible": ScanSeverity.NONE,
@@ -88,6 +90,17 @@ class ScanFinding(Struct, frozen=True, array_like=True):
         advisories = filter(_scheme, self.advisories) if is_cve(self.id.lower()) else self.advisories
         return (self.id, *self.aliases, *advisories, *self.parts)
 
+    @property
+    def is_time_zone_update(self) -> bool:
+        """Whether it only announces new time zones. Debian publishes each release as an advisory without rating or CVE."""
+        return (
+            self.severity is ScanSeverity.UNKNOWN
+            and self.package.partition(" ")[0] in _TIME_ZONE_PACKAGES
+            and self.id.startswith(_DEBIAN_ADVISORIES)
+            and (not self.purl or self.purl.startswith("pkg:deb/"))
+            and all(name.startswith(_DEBIAN_ADVISORIES) for name in self.names)
+        )
+
     def __str__(self) -> str:
         severity = "severity unknown" if self.severity is ScanSeverity.UNKNOWN else self.severity.name.capitalize()
         fix = f", fixed in {self.fixed[:MAX_VALUE_LENGTH]}" if self.fixed else ""
@@ -127,6 +140,7 @@ class Scan(Struct, frozen=True):
             digest.
         database_built: When the scanner's database was built (POSIX seconds); None if the report does not say.
         scanner: The scanner's name in lower case, without its version; empty if the report does not say.
+        gap: The warning if the report shows that its findings do not cover the operating system.
     """
 
     findings: Iterable[ScanFinding]
@@ -134,6 +148,7 @@ class Scan(Struct, frozen=True):
     subject_digests: frozenset[str] = frozenset()
     database_built: float | None = None
     scanner: str = ""
+    gap: Reason | None = None
 
 
 class NoScanError(Exception):
@@ -188,6 +203,11 @@ def earliest(times: Sequence[Any]) -> float | None:
 def optional_value(holder: Mapping[str, Any], name: str) -> list[Any]:
     """Return the field `name` as a list with a single value, or an empty list if the field is absent or null."""
     return [holder[name]] if holder.get(name) is not None else []
+
+
+def objects_in(value: Any) -> list[Mapping[str, Any]]:
+    """Return the objects in a list, and nothing for any other value."""
+    return [entry for entry in value if isinstance(entry, Mapping)] if isinstance(value, list) else []
 
 
 def texts_under(entries: Any, name: str) -> tuple[str, ...]:

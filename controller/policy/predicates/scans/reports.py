@@ -1,7 +1,8 @@
 """Vulnerability scans in attestations: cosign's type `vuln`, in-toto's `vulns`, or a CycloneDX document.
 
 `check.py` chooses `read_cosign`, `read_in_toto` or `read_cyclonedx` by the predicate type. The predicates
-of cosign and in-toto wrap the scanner's own *report*, whose format is recognized by its fields.
+of cosign and in-toto wrap the scanner's own *report*, whose format is recognized by its fields. The JSON of Trivy and Grype
+may also be the predicate itself: cosign signs it unchanged if the type is given as a URI.
 """
 
 from collections.abc import Mapping
@@ -27,6 +28,7 @@ from controller.policy.predicates.scans.model import (
     optional_value,
     scanner_name,
 )
+from controller.policy.predicates.scans.operating_system import gap_in_cyclonedx, gap_in_grype, gap_in_trivy
 
 _SUPPORTED_FORMATS: Final = "a report of Trivy (schema 2) or Grype as JSON, or CycloneDX 1.4 to 1.7 with vulnerabilities"
 _REPORT_MEMBERS: Final = ("SchemaVersion", "matches", "bomFormat")
@@ -43,9 +45,9 @@ def read_cosign(predicate: Any) -> Scan:
         Refused: `Malformed` for an unreadable report, and for a report that is not about an image. `Ambiguous` if two
             names in a JSON object are equal, or differ only in letter case.
     """
-    document = read_document(predicate, DOCUMENT_NAME, members=("scanner",))
+    document = _read_wrapper(predicate)
     result = member(document, "scanner").get("result")
-    # This happens if a user attests the scanner's report directly: `cosign attest` drops all fields that it does not know.
+    # This happens if a user attests a plain report with `--type vuln`: cosign then drops all fields that it does not know.
     if result is None:
         error = Refused(
             Code.MALFORMED, f"{DOCUMENT_NAME} is empty", expected="the scanner's report in scanner.result", found="none"
@@ -62,7 +64,7 @@ def read_in_toto(predicate: Any) -> Scan:
     Raises:
         NoScanError, Refused: For the reasons that `read_cosign` lists.
     """
-    document = read_document(predicate, DOCUMENT_NAME, members=("scanner",))
+    document = _read_wrapper(predicate)
     result = member(document, "scanner").get("result")
     if isinstance(result, dict):
         return read_cosign(document)
@@ -90,6 +92,8 @@ def read_cyclonedx(predicate: Any) -> Scan:
         Refused: `Malformed`, also for a document that is not about an image; `Ambiguous`.
     """
     bom = read_document(predicate, DOCUMENT_NAME)
+    if is_plain_report(bom):
+        return read_cosign(bom)
     # A nested scan, such as `{"scan": {"bomFormat": …, "vulnerabilities": […]}}`, gets a refusal that says where it is.
     # A nested document without vulnerabilities is not a scan, and gets the `NoScanError` below.
     if "bomFormat" not in bom and _holds_scan(bom):
@@ -98,6 +102,22 @@ def read_cyclonedx(predicate: Any) -> Scan:
     if not findings and not cyclonedx_subject.is_image_report_by_grype(bom):
         raise NoScanError("a bill of materials without vulnerabilities")
     return _read_bom(bom, times=[])
+
+
+def is_plain_report(document: Mapping[str, Any]) -> bool:
+    """Whether a predicate is the JSON of Trivy or Grype itself, without cosign's wrapper."""
+    is_by_trivy = "SchemaVersion" in document and "ArtifactName" in document
+    return "scanner" not in document and "bomFormat" not in document and (is_by_trivy or _is_by_grype(document))
+
+
+def _is_by_grype(report: Mapping[str, Any]) -> bool:
+    return "matches" in report and text(member(report, "descriptor").get("name")) == GRYPE
+
+
+def _read_wrapper(predicate: Any) -> Mapping[str, Any]:
+    """Return the predicate in cosign's form."""
+    document = read_document(predicate, DOCUMENT_NAME, members=("scanner", "SchemaVersion", "matches"))
+    return {"scanner": {"result": document}} if is_plain_report(document) else document
 
 
 def _scan_times(predicate: Mapping[str, Any]) -> list[Any]:
@@ -127,10 +147,10 @@ def _read_report(report: Mapping[str, Any], times: list[Any]) -> Scan:
         return _read_bom(report, times)
     if "SchemaVersion" in report:
         created = earliest([*times, *optional_value(report, "CreatedAt")])
-        return Scan(trivy.findings(report), created, trivy.subject_digests(report), scanner=TRIVY)
-    if "matches" in report and text(member(report, "descriptor").get("name")) == "grype":
+        return Scan(trivy.findings(report), created, trivy.subject_digests(report), scanner=TRIVY, gap=gap_in_trivy(report))
+    if _is_by_grype(report):
         created = earliest([*times, *optional_value(member(report, "descriptor"), "timestamp")])
-        return Scan(grype.findings(report), created, grype.subject_digests(report), scanner=GRYPE)
+        return Scan(grype.findings(report), created, grype.subject_digests(report), scanner=GRYPE, gap=gap_in_grype(report))
     wrappers.refuse_if_wrapped(report, f"{DOCUMENT_NAME}: scanner.result", _REPORT_MEMBERS, path="scanner.result")
     found = ", ".join(sorted(map(str, report))[:4])[:MAX_VALUE_LENGTH] or "nothing"
     raise Refused(
@@ -162,4 +182,5 @@ def _read_bom(bom: Any, times: list[Any]) -> Scan:
     cyclonedx_subject.check_scan(bom)
     cyclonedx_subject.check_image(bom)
     created = earliest([*times, *optional_value(member(bom, "metadata"), "timestamp")])
-    return Scan(cyclonedx.findings(bom), created, cyclonedx_subject.subject_digests(bom), scanner=scanner_name(tools(bom)))
+    digests = cyclonedx_subject.subject_digests(bom)
+    return Scan(cyclonedx.findings(bom), created, digests, scanner=scanner_name(tools(bom)), gap=gap_in_cyclonedx(bom))

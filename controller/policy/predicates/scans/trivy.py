@@ -16,6 +16,7 @@ from controller.policy.predicates.scans.model import (
     parse_severity,
     required_identifier,
 )
+from controller.policy.predicates.scans.operating_system import gap_in_trivy
 from controller.policy.predicates.scans.programs import Programs
 
 _SCHEMA: Final = 2
@@ -51,6 +52,8 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
     _check_image(report, results)
     classes = {text(result.get("Class")) for result in results}
     if not classes & _PACKAGE_CLASSES:
+        if gap := gap_in_trivy(report):
+            raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} covers no package: {gap.message}").keeping(gap.clues)
         found = ", ".join(sorted(classes))[:MAX_VALUE_LENGTH] or "no results"
         raise (
             Refused(

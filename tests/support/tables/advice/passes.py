@@ -131,3 +131,26 @@ def new_signer_that_only_warns(scenario: Scenario) -> Iterator[None]:
     yield
     scenario.rebuild()
     scenario.sign()
+
+
+def _incomplete_scan(scenario: Scenario, report: dict[str, Any]) -> Iterator[None]:
+    scenario.require(vulnerabilities={})
+    scenario.attest(VULN, scans.predicate(report))
+    yield
+    scenario.rebuild()
+    scenario.attest(VULN, scans.predicate(scans.trivy()))
+
+
+@TABLE.row(Code.SCAN_INCOMPLETE, "centos-stream 9", warns=True)
+def system_that_the_scanner_does_not_support(scenario: Scenario) -> Iterator[None]:
+    yield from _incomplete_scan(scenario, scans.trivy(Metadata=scans.UNSUPPORTED, Results=[{"Class": "lang-pkgs"}]))
+
+
+@TABLE.row(Code.SCAN_INCOMPLETE, "debian 10.13", warns=True)
+def system_at_its_end_of_life(scenario: Scenario) -> Iterator[None]:
+    yield from _incomplete_scan(scenario, scans.trivy(Metadata=scans.END_OF_LIFE))
+
+
+@TABLE.row(Code.SCAN_INCOMPLETE, "an SBOM by Trivy", warns=True)
+def scan_of_another_tools_sbom(scenario: Scenario) -> Iterator[None]:
+    yield from _incomplete_scan(scenario, scans.INCOMPLETE["Grype scanned an SBOM by Trivy"])

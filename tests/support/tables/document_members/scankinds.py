@@ -4,7 +4,7 @@ from typing import Final
 
 from controller.policy.api.predicate_types import OPENVEX, VULN
 from tests.support.builders.documents import NET, SHOP, VULNS, go_program, listing, rated, vulns
-from tests.support.builders.scans import openvex, predicate, trivy, vex_statement
+from tests.support.builders.scans import END_OF_LIFE, UNSUPPORTED, grype, openvex, predicate, trivy, vex_statement
 from tests.support.tables.document_members.row import Row
 
 REPORT: Final = "https://github.com/aquasecurity/trivy/blob/main/pkg/types/report.go"
@@ -24,6 +24,51 @@ ROWS: Final[tuple[Row, ...]] = (
         bad_code="WrongPredicateType",
         without=predicate(trivy(Results=[{"Target": "web"}])),
         without_code="Malformed",
+    ),
+    Row(
+        field="vulnerabilities",
+        tool="Trivy, JSON",
+        member="`Metadata.OS.Family`",
+        meaning="the detected system. Without a result of the class `os-pkgs`, it was not checked, which causes a warning",
+        link="https://github.com/aquasecurity/trivy/blob/main/pkg/scan/ospkg/scan.go",
+        absent="the image has no system",
+        require={"vulnerabilities": {}},
+        predicate_type=VULN,
+        good=predicate(trivy()),
+        bad=predicate(trivy(Metadata=UNSUPPORTED, Results=[{"Class": "lang-pkgs"}])),
+        bad_code="ScanIncomplete",
+        without=predicate(trivy(Metadata={}, Results=[{"Class": "lang-pkgs"}])),
+        without_code="",
+    ),
+    Row(
+        field="vulnerabilities",
+        tool="Trivy, JSON",
+        member="`Metadata.OS.EOSL`",
+        meaning="whether the system's support has ended, which causes a warning",
+        link="https://github.com/aquasecurity/trivy/blob/main/pkg/fanal/types/artifact.go",
+        absent="it is supported",
+        require={"vulnerabilities": {}},
+        predicate_type=VULN,
+        good=predicate(trivy(Metadata={"OS": {**END_OF_LIFE["OS"], "EOSL": False}})),
+        bad=predicate(trivy(Metadata=END_OF_LIFE)),
+        bad_code="ScanIncomplete",
+        without=predicate(trivy()),
+        without_code="",
+    ),
+    Row(
+        field="vulnerabilities",
+        tool="Grype, JSON",
+        member="`alertsByPackage[].alerts[].type`",
+        meaning="a concern other than a vulnerability. `distro-eol` is the end of support, which causes a warning",
+        link="https://github.com/anchore/grype/blob/main/grype/presenter/models/alert.go",
+        absent="the system is supported",
+        require={"vulnerabilities": {}},
+        predicate_type=VULN,
+        good=predicate(grype(alertsByPackage=[{"alerts": []}])),
+        bad=predicate(grype(alertsByPackage=[{"alerts": [{"type": "distro-eol"}]}])),
+        bad_code="ScanIncomplete",
+        without=predicate(grype()),
+        without_code="",
     ),
     Row(
         field="vulnerabilities.failOn",

@@ -25,7 +25,7 @@ PRIVATE: Final = sigstore.PrivateSigstore("private")
 
 
 def codes(row: Row, predicate: Any) -> set[str]:
-    """The reason codes of an image that is attested with this predicate; empty if it is admitted."""
+    """The reason codes of an image that is attested with this predicate; empty if it is admitted with a complete scan."""
     requirement = {"name": "read", "onMissing": "Deny", **row.require}
     contents = [statement(*one) for one in ((row.predicate_type, predicate), *row.beside)]
     if any("maxAge" in rule for rule in row.require.values()):  # an age needs a signature with a proven time
@@ -39,6 +39,8 @@ def codes(row: Row, predicate: Any) -> set[str]:
             policy_document(spec(require=[requirement])), *(attestation(one, signing_key()) for one in contents)
         )
     found = {code.value for code in reason_codes(report)}
+    if report.verdict.value == "Warn" and found == {"ScanIncomplete"}:
+        return found
     if report.verdict.value == "Warn":  # a finding in its grace is admitted, and so is an SBOM without any license
         assert found == ({"SbomIncomplete"} if "sbom" in row.require else {"VulnerableInGrace"})
         return set()
