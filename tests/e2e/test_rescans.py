@@ -1,0 +1,200 @@
+"""Follows the guide to scans with real Trivy and cosign: from a new finding to its deadline, and on to break-glass."""
+
+import json
+import re
+import time
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from controller.base.model.validity import format_time
+from tests.e2e.background import Loop
+from tests.e2e.conftest import require
+from tests.e2e.objects import workload_object
+from tests.e2e.processes import until
+from tests.e2e.roles import acting_as
+from tests.e2e.runbook import INSTALLATION, Day, following, section_of
+from tests.e2e.shop import DENIED
+from tests.interop.registry_client import Repository
+from tests.interop.scenes.nightly_job import npm_package, offline_trivy, printed, timestamps
+from tests.interop.scenes.platform_documents import push_files
+from tests.interop.trivy_database import write_database
+
+pytestmark = pytest.mark.e2e
+
+BREAK_GLASS, ALERTS = "guides/operations/break-glass.md", "guides/operations/alerts.md"
+PACKAGE, CVE = "left-pad", "CVE-2026-1234"
+CACHE = {"tagTtl": "0s", "evidenceTtl": "1s", "refusalTtl": "1s"}
+WINDOW = 14 * 86400
+NOTICE = 15
+"""The seconds that remain until the deadline when the test shortens `maxAge`."""
+
+
+def build(day: Day, version: str, *tags: str) -> str:
+    """Push an image, and scan it with the guide's commands. Return its name with the first tag."""
+    repository = Repository(day.shop.registry.host, "shop/web")
+    digest = push_files(repository, npm_package(PACKAGE, version))["digest"]
+    for tag in tags:
+        repository.put_manifest(repository.manifest(digest).content, tag)
+    day.must(printed("writing-policies.md", "sh", "trivy image").replace("IMAGE", repository.named(digest)))
+    return repository.named(tags[0])
+
+
+def guide_policy(day: Day) -> dict[str, Any]:
+    policy: dict[str, Any] = yaml.safe_load(printed("writing-policies.md", "yaml", "name: shop-key"))
+    section = section_of("guides/policies/writing-policies.md", "Require a recent vulnerability scan")
+    policy["spec"] |= yaml.safe_load(re.findall(r"(?s)```yaml\n(.*?)```", section)[0].replace("public-good", "private"))
+    policy["spec"]["match"]["images"] = [f"{day.shop.registry.host}/shop/**"]
+    return policy
+
+
+def save(day: Day, policy: dict[str, Any]) -> None:
+    (day.folder / "policies").mkdir(exist_ok=True)
+    (day.folder / "policies/shop-key.yaml").write_text(yaml.safe_dump(policy), encoding="utf-8")
+
+
+def run_nightly_job(day: Day) -> str:
+    """Run the job with its roles, which cannot change anything in the cluster."""
+    (day.folder / "rescan.py").write_text(printed("scans.md", "python"), encoding="utf-8")
+    done = day.run(f"KUBECONFIG={acting_as(day.shop.cluster, 'nightly', 'auditors')}\n{printed('scans.md', 'sh')}")
+    assert not done.stderr, done.stderr
+    return done.stdout
+
+
+def pods(day: Day, app: str) -> dict[str, str]:
+    """Return the image of each Pod by its UID."""
+    items = day.shop.cluster.get("-n", "shop", "pods", "-l", f"app={app}")["items"]
+    return {each["metadata"]["uid"]: each["spec"]["containers"][0]["image"] for each in items}
+
+
+def evict(day: Day, name: str) -> None:
+    eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
+    day.shop.cluster.kubectl("create", "--raw", f"/api/v1/namespaces/shop/pods/{name}/eviction", "-f", "-", stdin=eviction)
+
+
+def first_command_of(alert: str) -> str:
+    return str(re.findall(r"`(kubectl sigward [^`]*)`", section_of(ALERTS, f"{alert}\n"))[0])
+
+
+def deadlines(day: Day) -> dict[str, float]:
+    """Return the time that the on-call role sees for each workload."""
+    with day.as_reader():
+        listed = json.loads(day.run(f"{first_command_of('SigwardRefusalAhead')} -o json").stdout)
+    workloads = (workload for group in listed.get("deadlines") or () for workload in group["workloads"])
+    return {each["workload"].partition("/")[2]: datetime.fromisoformat(each["at"]).timestamp() for each in workloads}
+
+
+def images(day: Day, app: str) -> list[str]:
+    return [image.partition("@")[0] for image in pods(day, app).values()]
+
+
+def deploy(day: Day, previous: str, current: str) -> None:
+    """Update the Deployment `web` from `previous` to `current`, and create the StatefulSet `db`."""
+    day.deploy("web", previous)
+    recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}  # no new Pod ever becomes ready
+    day.must(f"kubectl -n shop patch deployment web -p '{json.dumps(recreate)}'")
+    day.must(f"kubectl -n shop set image deployment/web app={current}")
+    database = workload_object("StatefulSet", "shop", {"containers": [{"name": "app", "image": current}]}, "db")
+    database["spec"] |= {"podManagementPolicy": "Parallel", "selector": {"matchLabels": {"app": "db"}}}
+    database["spec"]["template"]["metadata"]["labels"] = {"app": "db"}
+    day.shop.cluster.apply(database)
+    until(lambda: images(day, "web") == images(day, "db") == [current], "a Pod of each workload")
+
+
+def evict_scale_and_roll_back(day: Day, previous: str) -> None:
+    evicted = pods(day, "db")
+    evict(day, "db-0")
+    until(lambda: bool(pods(day, "db").keys() - evicted.keys()), "a new Pod after the eviction")
+    day.must("kubectl -n shop scale statefulset db --replicas 2; kubectl -n shop rollout undo deployment/web")
+    until(lambda: len(pods(day, "db")) == 2, "the second Pod of db")
+    until(lambda: images(day, "web") == [previous], "the rollback")
+
+
+def assert_refused_from(day: Day, image: str, deadline: float) -> None:
+    while True:
+        asked = time.time()
+        probe = day.shop.create("probe", image, "--dry-run=server", "--validate=false")
+        if probe.returncode:
+            break
+        assert asked < deadline + 1, "admitted after the deadline"  # it is announced in whole seconds
+        time.sleep(0.5)
+    assert time.time() >= deadline, "refused before the deadline"
+    assert (DENIED in probe.stderr, CVE in probe.stderr) == (True, True), probe.stderr
+
+
+def rescue_as_on_call(day: Day, image: str) -> None:
+    """Let `db` lose its Pods, and follow the alert's entry and Break-glass."""
+    evict(day, "db-0")
+    evict(day, "db-1")
+    for attempt in range(18):  # each refusal doubles the backoff, which would take minutes to grow by itself
+        day.shop.kubectl("annotate", "statefulset", "db", "--overwrite", f"attempt={attempt}")
+    assert not pods(day, "db")
+    day.run("kubectl sigward recheck")
+    with day.as_reader():
+        listed = day.check(first_command_of("SigwardWorkloadsDenied"), f"…StatefulSet…db…{image}…{CVE}…")
+    assert not re.search(r"\b403\b|forbidden", listed, re.IGNORECASE), listed
+
+    waived = {'corp, requirement "signed"': 'shop-key, requirement "recent-scan"'}
+    day.values = {"registry.example.com/shop/web:hotfix": image, **waived, **day.values}
+    day.follow(section_of(BREAK_GLASS, "Find what is refused"))
+    day.follow(day.steps[1])
+    day.follow(day.steps[2])
+    day.steps.clear()  # the other steps are about a missing signature
+    day.follow(section_of(BREAK_GLASS, "Bring the Pods back"))
+    until(lambda: len(pods(day, "db")) == 2, "the Pods of db without backoff", seconds=15)
+
+
+def test_a_new_finding_refuses_running_images_only_at_the_announced_time(tmp_path: Path, loop: Loop) -> None:
+    require("trivy")
+    with following(BREAK_GLASS, tmp_path, loop, imagePaths=[], cache=CACHE) as day, timestamps(tmp_path) as clock:
+        shop, cache = day.shop, tmp_path / "trivy"
+        day.must("export " + " ".join(f"{name}={value}" for name, value in offline_trivy(cache).items()))
+        day.values["--key scanner.key"] = f"--key scanner.key --timestamp-server-url {clock.url}"
+        day.must("kubectl create clusterrole nightly --verb=list --resource=controllerrevisions")
+        day.must("kubectl create clusterrolebinding nightly --clusterrole=nightly --user=nightly")
+        day.key("scanner")
+        day.must(f"kubectl create configmap trusted-keys -n {INSTALLATION} --from-file=scanner.pub")
+        policy = guide_policy(day)
+        rule = policy["spec"]["require"][0]["vulnerabilities"]
+        shop.cluster.apply(clock.trust_root, policy)
+        write_database(cache, "unrelated", CVE)
+        previous, current = build(day, "1.0.0", "1"), build(day, "2.0.0", "2", "stable")
+        stable = current.replace("web:2", "web:stable")
+        shop.settles(shop.unsigned("shop/unscanned"), admitted=False, saying="no vulnerability scan")
+        shop.settles(stable, admitted=True)
+        deploy(day, previous, current)
+
+        # The job also scans the previous release, which no Pod uses.
+        assert run_nightly_job(day).count("passed, earlier scans removed: 1") == 2
+        write_database(cache, PACKAGE, CVE)
+        assert run_nightly_job(day).count(f"Vulnerable: it has vulnerabilities that the policy denies {CVE}") == 2
+        vulnerable = build(day, "3.0.0", "3", "stable")
+        day.run("kubectl sigward recheck")
+        warning = shop.settles(current, admitted=True, saying=CVE)
+        evict_scale_and_roll_back(day, previous)
+        refusal = shop.kubectl("set", "image", "deployment/web", f"app={vulnerable}").stderr
+        assert (DENIED in refusal, CVE in refusal) == (True, True), refusal
+        shop.settles(stable, admitted=False, saying=CVE)
+
+        until(lambda: deadlines(day).keys() == {"web", "db"}, "the deadlines", day.operator.log)
+        announced = deadlines(day)["db"]
+        assert format_time(announced)[:10] in warning
+        day.check("kubectl -n shop get events --field-selector reason=RefusalAhead,involvedObject.name=db", f"…{CVE}…")
+
+        # Instead of waiting for two weeks, let the same scan expire in a few seconds.
+        scanned = announced - WINDOW
+        shorter = int(time.time() - scanned) + NOTICE
+        rule["maxAge"] = f"{shorter}s"
+        shop.cluster.apply(policy)
+        assert_refused_from(day, current, scanned + shorter)
+        rescue_as_on_call(day, current)
+
+        rule["maxAge"] = "14d"
+        rule["ignore"] = [{"id": CVE, "until": format_time(time.time() + 86400), "reason": "rebuilds are under way"}]
+        shop.settles(vulnerable, admitted=False, saying=CVE, at_once=True)
+        day.edits.append(lambda: save(day, policy))
+        day.follow(section_of(BREAK_GLASS, "Ignore one vulnerability"))
+        shop.settles(vulnerable, admitted=True)
