@@ -16,8 +16,8 @@ Sigward admits a workload only if its images carry the signatures and attestatio
 installs the webhook, the operator and the resource definitions. It installs no policy.
 
 ```sh
-helm install sigward charts/sigward --namespace sigward-system --create-namespace \\
-  --set image.registry=registry.example.com --wait
+echo 'image: {registry: registry.example.com}' > values.yaml
+helm install sigward charts/sigward -n sigward-system --create-namespace --wait -f values.yaml
 ```
 
 A first installation with Helm checks no image until the webhook has proved that it works. From then on, Pods outside

@@ -178,6 +178,10 @@ def values_schema(text: str | None = None) -> Schema:
         **_API_OBJECT,
         "description": "Values that Helm shares between charts. Sigward does not use them.",
     }
+    schema["properties"]["enabled"] = {
+        "type": "boolean",
+        "description": "For the `condition` of a parent chart. Only Helm reads it, and Sigward does not.",
+    }
     return {"$schema": "http://json-schema.org/draft-07/schema#", "title": "Values of the Sigward chart", **schema}
 
 

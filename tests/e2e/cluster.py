@@ -26,7 +26,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from controller.base.net.self_signed import self_signed
 from tests.e2e import markers
-from tests.e2e.processes import Program, complete_lines, free_port, running, until
+from tests.e2e.processes import LOOPBACK, LOOPBACK_IN_URL, Program, complete_lines, free_port, running, until
 from tests.interop import tools
 
 PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kubectl")
@@ -183,7 +183,7 @@ def _go_environment() -> dict[str, str]:
 
 
 def _start_etcd(stack: ExitStack, folder: Path) -> str:
-    client, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
+    client, peer = (f"http://{LOOPBACK_IN_URL}:{free_port()}" for _ in range(2))
     command = [_program("etcd"), "--data-dir", str(folder / "etcd"), "--listen-client-urls", client]
     command += ["--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
     command += ["--initial-cluster", f"default={peer}", "--unsafe-no-fsync"]  # its data ends with the test
@@ -192,7 +192,7 @@ def _start_etcd(stack: ExitStack, folder: Path) -> str:
 
 
 def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "kube-apiserver") -> Own:
-    certificate, key = self_signed(["127.0.0.1", "localhost"]).write(folder)
+    certificate, key = self_signed([LOOPBACK, "localhost"]).write(folder)
     signing = folder / "service-accounts.key"
     signing.write_bytes(_private_key())
     (folder / "tokens.csv").write_text(f"{_ADMIN},admin,admin,system:masters\n", encoding="utf-8")
@@ -200,12 +200,12 @@ def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "ku
     policy["omitStages"] = ["RequestReceived"]  # this stage has no authorization decision yet
     (folder / "audit.yaml").write_text(yaml.safe_dump(policy), encoding="utf-8")
     port = free_port()
-    server = f"https://127.0.0.1:{port}"
+    server = f"https://{LOOPBACK_IN_URL}:{port}"
     flags = {
         "etcd-servers": etcd,
         "secure-port": str(port),
-        "bind-address": "127.0.0.1",
-        "advertise-address": "127.0.0.1",  # without it, the server needs a default route
+        "bind-address": LOOPBACK,
+        "advertise-address": LOOPBACK,  # without it, the server needs a default route
         "tls-cert-file": str(certificate),
         "tls-private-key-file": str(key),
         "token-auth-file": str(folder / "tokens.csv"),
@@ -214,7 +214,7 @@ def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "ku
         "service-account-signing-key-file": str(signing),
         "authorization-mode": "RBAC",
         # Two clusters or suites that run at once both serve at port 443.
-        "service-cluster-ip-range": f"127.{next(_RANGES)}.{os.getpid() % 256}.0/24",
+        "service-cluster-ip-range": "fd00:96::/112" if ":" in LOOPBACK else f"127.{next(_RANGES)}.{os.getpid() % 256}.0/24",
         "endpoint-reconciler-type": "none",
         "audit-policy-file": str(folder / "audit.yaml"),
         "audit-log-path": str(folder / "audit.log"),

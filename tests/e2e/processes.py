@@ -1,5 +1,6 @@
 """Programs that run beside the tests: started with a log file, waited for, and ended by their own process ID."""
 
+import os
 import socket
 import subprocess
 import time
@@ -11,15 +12,18 @@ from typing import Final, Self
 PATIENCE: Final = 90.0
 """Seconds to wait for events without a guaranteed time, as the machine may be busy. Only failing tests wait this long."""
 _STOP: Final = 15.0
+LOOPBACK: Final = os.environ.get("SIGWARD_LOOPBACK", "127.0.0.1")
+"""The address of the API server and of etcd. `test_ipv6.py` sets it to `::1`."""
+LOOPBACK_IN_URL: Final = f"[{LOOPBACK}]" if ":" in LOOPBACK else LOOPBACK
 
 
-def free_port(host: str = "127.0.0.1") -> int:
+def free_port(host: str = LOOPBACK) -> int:
     """Reserve a port until this process ends.
 
     The socket stays bound and does not listen. Linux then assigns the port to no other socket, but a server with
     `SO_REUSEADDR` may ask for it, also after a restart.
     """
-    holder = socket.socket()
+    holder = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
     holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     holder.bind((host, 0))
     port: int = holder.getsockname()[1]

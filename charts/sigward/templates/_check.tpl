@@ -48,14 +48,18 @@ role or an authorizer that allows everything opens nothing.
   resourceNames: [{{ include "sigward.openName" . }}]
 {{- end }}
 
+{{/* Labels and annotations of a Pod that must end, which a sidecar would prevent. The argument is a list of the context, the component and annotations. */}}
+{{- define "sigward.briefPodMetadata" -}}
+{{- $labels := include "sigward.podLabels" (append (slice . 0 2) dict) | fromYaml -}}
+labels:
+  {{- toYaml (merge (dict "sidecar.istio.io/inject" "false") $labels) | nindent 2 }}
+annotations:
+  {{- toYaml (merge (dict "linkerd.io/inject" "disabled") (last .) (first .).Values.podAnnotations) | nindent 2 }}
+{{- end }}
+
 {{- define "sigward.checkPod" -}}
 metadata:
-  labels:
-    {{- include "sigward.labels" (list . "check") | nindent 4 }}
-    {{- /* A sidecar would keep the Job from ending. */}}
-    {{- toYaml (merge (dict "sidecar.istio.io/inject" "false") .Values.podLabels) | nindent 4 }}
-  annotations:
-    {{- toYaml (merge (dict "linkerd.io/inject" "disabled") .Values.podAnnotations) | nindent 4 }}
+  {{- include "sigward.briefPodMetadata" (list . "check" dict) | nindent 2 }}
 spec:
   restartPolicy: Never
   serviceAccountName: {{ include "sigward.name" . }}-check

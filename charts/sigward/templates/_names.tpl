@@ -51,23 +51,37 @@
 {{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 
-{{/* Labels of every object. The argument is a list of the context and the component. */}}
+{{/*
+Labels of every object. The argument is a list of the context, the component, and optionally the object's own labels. These win over commonLabels.
+The labels by which Sigward selects or its manual searches win over both.
+*/}}
 {{- define "sigward.labels" -}}
 {{- $top := first . -}}
-{{ include "sigward.selector" . }}
-app.kubernetes.io/version: {{ $top.Chart.AppVersion | quote }}
-app.kubernetes.io/part-of: sigward
-app.kubernetes.io/managed-by: {{ $top.Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" $top.Chart.Name $top.Chart.Version | replace "+" "_" }}
-{{- with $top.Values.commonLabels }}
-{{ toYaml . }}
-{{- end }}
+{{- $fixed := include "sigward.selector" (slice . 0 2) | fromYaml | merge (dict "app.kubernetes.io/part-of" "sigward") -}}
+{{- $own := slice . 2 | first | default dict -}}
+{{- toYaml (merge $fixed $own ($top.Values.commonLabels | default dict) (include "sigward.otherLabels" $top | fromYaml)) -}}
 {{- end }}
 
+{{/* Labels of a Pod. The argument is a list of the context, the component, and defaults. Nothing searches Pods by part-of, so users may set it. */}}
+{{- define "sigward.podLabels" -}}
+{{- $top := first . -}}
+{{- $fixed := include "sigward.selector" (slice . 0 2) | fromYaml -}}
+{{- $others := include "sigward.otherLabels" $top | fromYaml -}}
+{{- toYaml (merge $fixed ($top.Values.podLabels | default dict) ($top.Values.commonLabels | default dict) (last .) $others) -}}
+{{- end }}
+
+{{- define "sigward.otherLabels" -}}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/part-of: sigward
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | quote }}
+{{- end }}
+
+{{/* Under an alias, the chart has another name. A selector cannot be changed, so the commands also follow the webhook's Service. */}}
 {{- define "sigward.selector" -}}
 {{- $top := first . -}}
-app.kubernetes.io/name: {{ $top.Chart.Name }}
-app.kubernetes.io/instance: {{ $top.Release.Name }}
+app.kubernetes.io/name: {{ quote $top.Chart.Name }}
+app.kubernetes.io/instance: {{ quote $top.Release.Name }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 

@@ -1,23 +1,17 @@
 {{/* Parts that the Pods of both Deployments share. The argument is a list of the context and the component. */}}
 {{- define "sigward.podMetadata" -}}
 {{- $top := first . -}}
+{{- /* The API server rejects a restored Pod with matchLabelKeys. The Deployment creates new Pods. */ -}}
+{{- $defaults := dict "velero.io/exclude-from-backup" "true" -}}
+{{- if eq (include "sigward.platform" $top) "aks" }}{{ $_ := set $defaults "azure.workload.identity/use" "true" }}{{ end -}}
+{{- $checksums := dict "checksum/settings" (include "sigward.settings" $top | sha256sum) -}}
+{{- with ($top.Values.proxy).caBundle }}{{ $_ := set $checksums "checksum/proxy-ca" (sha256sum .) }}{{ end -}}
+{{- if eq (last .) "operator" }}{{ $_ := set $checksums "checksum/webhooks" (include "sigward.webhooks" $top | sha256sum) }}{{ end -}}
 labels:
-  {{- include "sigward.labels" . | nindent 2 }}
-  {{- $identity := ternary (dict "azure.workload.identity/use" "true") dict (eq (include "sigward.platform" $top) "aks") }}
-  {{- /* The API server rejects a restored Pod with matchLabelKeys. The Deployment creates new Pods. */}}
-  {{- with merge dict $top.Values.podLabels $identity (dict "velero.io/exclude-from-backup" "true") }}
-  {{- toYaml . | nindent 2 }}
-  {{- end }}
+  {{- include "sigward.podLabels" (append . $defaults) | nindent 2 }}
 annotations:
-  checksum/settings: {{ include "sigward.settings" $top | sha256sum }}
-  {{- with ($top.Values.proxy).caBundle }}
-  checksum/proxy-ca: {{ sha256sum . }}
-  {{- end }}
-  {{- if eq (last .) "operator" }}
-  checksum/webhooks: {{ include "sigward.webhooks" $top | sha256sum }}
-  {{- end }}
   {{- /* The emptyDir volumes hold only copies. They would keep the cluster autoscaler from removing the node. */}}
-  {{- toYaml (merge dict $top.Values.podAnnotations (dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true")) | nindent 2 }}
+  {{- toYaml (merge $checksums $top.Values.podAnnotations (dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true")) | nindent 2 }}
 {{- end }}
 
 {{- define "sigward.placement" -}}

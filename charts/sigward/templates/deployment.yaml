@@ -45,6 +45,8 @@ spec:
           args:
             - serve
             - --config=/etc/sigward/config.yaml
+            {{- /* An empty host means all addresses of IPv4 and IPv6, as far as the kernel has them. A later flag in extraArgs wins. */}}
+            - --host=
             - --tls-secret={{ include "sigward.tlsSecretName" . }}
             {{- if ne $port 8443 }}
             - --port={{ $port }}

@@ -1,4 +1,3 @@
-{{- $labels := include "sigward.labels" (list . "monitoring") -}}
 {{- if .Values.serviceMonitor.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -7,10 +6,7 @@ metadata:
   name: {{ include "sigward.name" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- $labels | nindent 4 }}
-    {{- with .Values.serviceMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "sigward.labels" (list . "monitoring" .Values.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:
@@ -30,10 +26,7 @@ metadata:
   name: {{ include "sigward.name" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- $labels | nindent 4 }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "sigward.labels" (list . "monitoring" .Values.prometheusRule.labels) | nindent 4 }}
 spec:
   groups:
     {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
@@ -60,10 +53,7 @@ metadata:
   name: {{ include "sigward.name" . }}-dashboard
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- $labels | nindent 4 }}
-    {{- with .Values.grafana.dashboard.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "sigward.labels" (list . "monitoring" .Values.grafana.dashboard.labels) | nindent 4 }}
   {{- with .Values.grafana.dashboard.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

@@ -27,6 +27,7 @@ spec:
           args:
             - operate
             - --config=/etc/sigward/config.yaml
+            - --metrics-host=
             - --lease={{ include "sigward.operatorName" . }}
             - --service={{ include "sigward.name" . }}
             - --webhooks={{ include "sigward.name" . }}

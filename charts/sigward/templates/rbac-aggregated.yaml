@@ -5,8 +5,7 @@ kind: ClusterRole
 metadata:
   name: {{ include "sigward.name" . }}-view
   labels:
-    {{- include "sigward.labels" (list . "access") | nindent 4 }}
-    rbac.authorization.k8s.io/aggregate-to-view: "true"
+    {{- include "sigward.labels" (list . "access" (dict "rbac.authorization.k8s.io/aggregate-to-view" "true")) | nindent 4 }}
 rules:
   - apiGroups: [sigward.dev]
     resources: [clustertrustpolicies, trustpolicies, trustroots, advisoryfeeds, signerhistories]
@@ -18,8 +17,7 @@ kind: ClusterRole
 metadata:
   name: {{ include "sigward.name" . }}-admin
   labels:
-    {{- include "sigward.labels" (list . "access") | nindent 4 }}
-    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+    {{- include "sigward.labels" (list . "access" (dict "rbac.authorization.k8s.io/aggregate-to-admin" "true")) | nindent 4 }}
 rules:
   - apiGroups: [sigward.dev]
     resources: [trustpolicies]

@@ -88,10 +88,8 @@ kind: ClusterRole
 metadata:
   name: {{ $name }}-{{ $role }}
   labels:
-    {{- $labels | nindent 4 }}
-    {{- if $.Values.rbac.aggregate }}
-    rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"
-    {{- end }}
+    {{- $aggregation := ternary (dict (print "rbac.authorization.k8s.io/aggregate-to-" $role) "true") dict (not (not $.Values.rbac.aggregate)) }}
+    {{- include "sigward.labels" (list $ "signing" $aggregation) | nindent 4 }}
 rules:
   - {apiGroups: [sigward.dev], resources: [signingrequests], verbs: [{{ $verbs }}]}
 {{- end }}

@@ -27,8 +27,7 @@ metadata:
   name: {{ eq . "operator" | ternary (include "sigward.operatorName" $) (include "sigward.name" $) }}-metrics
   namespace: {{ $.Release.Namespace }}
   labels:
-    {{- include "sigward.labels" (list $ .) | nindent 4 }}
-    sigward.dev/metrics: "true"
+    {{- include "sigward.labels" (list $ . (dict "sigward.dev/metrics" "true")) | nindent 4 }}
 spec:
   clusterIP: None
   # Alerts need the metrics of replicas that are not ready.

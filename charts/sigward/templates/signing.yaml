@@ -43,6 +43,8 @@ spec:
           args:
             - serve-signing
             - --config=/etc/sigward/config.yaml
+            - --host=
+            - --metrics-host=
             - --name={{ $name }}
             - --port={{ include "sigward.port" . }}
             - --interval={{ $signing.interval | default "30s" }}

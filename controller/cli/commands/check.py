@@ -143,7 +143,7 @@ async def _describe_unready_replicas(installation: "OpenStart") -> str:
     from controller.inspection.cluster.overview import unready_replicas  # noqa: PLC0415 - an extra
 
     try:
-        problems = await unready_replicas(installation.client, installation.namespace, Limits())
+        problems = await unready_replicas(installation.client, installation.namespace, installation.name, Limits())
     except Undecided:
         return ""
     lines = [f"Replica {name} is not ready: {problem.why}" for name, problem in problems.items()]

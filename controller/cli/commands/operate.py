@@ -67,7 +67,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help="if neither the Lease nor the webhook configuration exists yet, check no image until that check passes",
     )
     _add_uninstall(parser)
-    options.add_metrics(parser, "0.0.0.0", "all addresses")  # noqa: S104 - probes and Prometheus run on other machines
+    options.add_metrics(parser, "0.0.0.0", "all of IPv4; empty: also all of IPv6")  # noqa: S104 - probes and Prometheus run on other machines
 
 
 def _add_uninstall(parser: argparse.ArgumentParser) -> None:

@@ -62,7 +62,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--tls-cert", type=Path, metavar="FILE", help="serving certificate with its chain (PEM)")
     parser.add_argument("--tls-key", type=Path, metavar="FILE", help="private key of the serving certificate (PEM)")
     host = "0.0.0.0"  # noqa: S104 - the API server calls from another machine
-    parser.add_argument("--host", default=host, help="address for admission (default: all addresses)")
+    parser.add_argument("--host", default=host, help="address for admission (default: all of IPv4; empty: also all of IPv6)")
     parser.add_argument(
         "--port", type=options.port, default=_PORT, help=f"port for admission (default: {_PORT}; 0: any free port)"
     )

@@ -40,7 +40,9 @@ def configure(parser: argparse.ArgumentParser) -> None:
         default="sigward-signing",
         help="name of its ServiceAccount, Service, Lease and webhook configurations (default: %(default)s)",
     )
-    group.add_argument("--host", default=_ALL_ADDRESSES, help="address of the webhook (default: all addresses)")
+    group.add_argument(
+        "--host", default=_ALL_ADDRESSES, help="address of the webhook (default: all of IPv4; empty: also all of IPv6)"
+    )
     group.add_argument("--port", type=options.port, default=8443, help="port of the webhook (default: %(default)s)")
     group = parser.add_argument_group("signing")
     group.add_argument(
@@ -58,7 +60,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help="directory with the ServiceAccount tokens `sigstore` and `vault` (default: %(default)s)",
     )
     group.add_argument("--pkcs11-module", type=Path, metavar="FILE", help="PKCS #11 library of the HSM")
-    options.add_metrics(parser, _ALL_ADDRESSES, "all addresses")
+    options.add_metrics(parser, _ALL_ADDRESSES, "all of IPv4; empty: also all of IPv6")
 
 
 def run(arguments: argparse.Namespace) -> int:

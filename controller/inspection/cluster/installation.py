@@ -15,9 +15,9 @@ from controller.kube.resources import checked_name
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 
 DEFAULT_NAMESPACE: Final = "sigward-system"
-SIGWARD_LABEL: Final = "app.kubernetes.io/name=sigward"
+NAME_LABEL: Final = "app.kubernetes.io/name"
 COMPONENT_LABEL: Final = "app.kubernetes.io/component"
-REPLICA_LABELS: Final = f"{SIGWARD_LABEL},{COMPONENT_LABEL}=webhook"
+_REPLICA_LABELS: Final = f"{NAME_LABEL}=sigward,{COMPONENT_LABEL}=webhook"
 _TLS_SECRET_FLAG: Final = "--tls-secret="  # noqa: S105 - an argument's name
 _MAX_LISTED_NAMESPACES: Final = 4
 
@@ -26,6 +26,7 @@ class Installation(Struct, frozen=True):
     """The names of an installation's objects. `tls_secret` holds the serving certificate.
 
     `replicas` is None if their number is unknown. `unread_deployment` is set if the user may not list Deployments.
+    `chart` is the value of `NAME_LABEL` on its objects. It differs if a parent chart gives Sigward's chart an alias.
     """
 
     namespace: str
@@ -33,6 +34,7 @@ class Installation(Struct, frozen=True):
     tls_secret: str = "sigward-tls"  # noqa: S105 - a name
     replicas: ReplicaCount | None = None
     unread_deployment: Reason | None = None
+    chart: str = "sigward"
 
 
 async def find_installation(
@@ -43,9 +45,9 @@ async def find_installation(
     The installation is the Deployment of the replicas. For a user who may not list Deployments, it is the Service that the
     API server calls: the chart gives both the same name.
 
-    A tenant can create a Deployment with Sigward's labels. If there are several, the Deployment that the API server calls
-    is chosen. A single Deployment is accepted without that check, unless `always_confirm` is set. The check matters there,
-    too: in a cluster without Sigward, the only Deployment with these labels can be a tenant's.
+    A tenant can create a Deployment with Sigward's labels, and under an alias, Sigward's own has other labels. So the
+    Deployment that the API server calls is chosen. If it calls none, a single Deployment with the labels is accepted, unless
+    `always_confirm` is set: in a cluster without Sigward, it can be a tenant's.
 
     Raises:
         Undecided: The user may not search for it, or it is unknown which Deployment is Sigward.
@@ -99,26 +101,45 @@ async def _find_deployment(
     client: ClusterClient, limits: Limits, namespace: str, *, always_confirm: bool
 ) -> Installation | None:
     path = resources.DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
-    query = {"labelSelector": REPLICA_LABELS, "limit": str(limits.cluster_page)}
+    query = {"labelSelector": _REPLICA_LABELS, "limit": str(limits.cluster_page)}
     listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
     deployments = {str(item["metadata"].get("namespace")): item for item in listing.get("items") or ()}
     # Only the first page is read. A tenant could fill it with Deployments, so the real one may be on an additional page.
     has_more = bool((listing.get("metadata") or {}).get("continue"))
-    if not deployments and not has_more:
-        return None
-    if len(deployments) > 1 or has_more or always_confirm:
-        deployment = await _choose_called_deployment(client, deployments, limits, has_more=has_more)
-    else:
-        (deployment,) = deployments.values()
+    called = await _called_services(client, limits)
+    deployment = await _called_without_labels(client, called or set(), namespace, deployments)
+    if deployment is None:
+        if not deployments and not has_more:
+            return None
+        if len(deployments) > 1 or has_more or always_confirm:
+            deployment = _choose_called_deployment(called, deployments, has_more=has_more)
+        else:
+            (deployment,) = deployments.values()
 
     metadata = deployment["metadata"]
     name = str(metadata["name"])
     tls_secret = _tls_secret_name(deployment, default=f"{name}-tls")
-    return Installation(str(metadata.get("namespace")), name, tls_secret, count_replicas(deployment))
+    chart = str((metadata.get("labels") or {}).get(NAME_LABEL) or "sigward")
+    return Installation(str(metadata.get("namespace")), name, tls_secret, count_replicas(deployment), chart=chart)
 
 
-async def _choose_called_deployment(
-    client: ClusterClient, deployments: Mapping[str, dict[str, Any]], limits: Limits, *, has_more: bool
+async def _called_without_labels(
+    client: ClusterClient, called: set[tuple[str, str]], namespace: str, deployments: Mapping[str, dict[str, Any]]
+) -> dict[str, Any] | None:
+    """Return the Deployment that the API server calls, if the search by labels has missed it."""
+    services = [each for each in called if namespace in {"", each[0]}]
+    if len(services) != 1:
+        return None
+    ((own_namespace, name),) = services
+    if own_namespace in deployments and deployments[own_namespace]["metadata"]["name"] == name:
+        return None
+    query = {"fieldSelector": f"metadata.name={checked_name(name)}"}  # the roles in the manual may list, and need not get
+    listing = (await client.get(resources.DEPLOYMENTS.path(checked_name(own_namespace)), query)).json()
+    return next((item for item in listing.get("items") or () if item["metadata"]["name"] == name), None)
+
+
+def _choose_called_deployment(
+    called: set[tuple[str, str]] | None, deployments: Mapping[str, dict[str, Any]], *, has_more: bool
 ) -> dict[str, Any]:
     """Return the Deployment that the API server calls, according to the webhook configurations.
 
@@ -128,7 +149,6 @@ async def _choose_called_deployment(
 
     `deployments` are the first page of the listing, by namespace. `has_more` says that there are additional pages.
     """
-    called = await _called_services(client, limits)
     if called is None and len(deployments) == 1 and not has_more:
         return next(iter(deployments.values()))
     # The chart gives the Service and the Deployment the same name.

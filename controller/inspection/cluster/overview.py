@@ -22,8 +22,7 @@ from controller.base.settings import Limits
 from controller.inspection.cluster import signing_overview
 from controller.inspection.cluster.installation import (
     COMPONENT_LABEL,
-    REPLICA_LABELS,
-    SIGWARD_LABEL,
+    NAME_LABEL,
     Installation,
     find_installation,
 )
@@ -270,7 +269,7 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
     overview.replica_count = installation.replicas
 
     with overview.part("pods"):
-        path, query = resources.PODS.path(installation.namespace), {"labelSelector": SIGWARD_LABEL}
+        path, query = resources.PODS.path(installation.namespace), {"labelSelector": f"{NAME_LABEL}={installation.chart}"}
         pods = await read_all(client, path, query, limits)
         # Leave out the Pods of the chart's installation check: they are neither replicas nor the operator.
         pods = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get(COMPONENT_LABEL) != "check"]
@@ -328,13 +327,14 @@ async def _list_own(client: ClusterClient, resource: ApiResource, limits: Limits
         raise
 
 
-async def unready_replicas(client: ClusterClient, namespace: str, limits: Limits) -> dict[str, NotReady]:
-    """Return why replicas are not ready, by the name of the Pod.
+async def unready_replicas(client: ClusterClient, namespace: str, name: str, limits: Limits) -> dict[str, NotReady]:
+    """Return why replicas are not ready, by the name of the Pod. `name` is that of their Deployment.
 
     Raises:
         Undecided: The Pods could not be listed.
     """
-    pods = await read_all(client, resources.PODS.path(namespace), {"labelSelector": REPLICA_LABELS}, limits)
+    pods = await read_all(client, resources.PODS.path(namespace), {"labelSelector": f"{COMPONENT_LABEL}=webhook"}, limits)
+    pods = [pod for pod in pods if str(pod["metadata"]["name"]).startswith(f"{name}-")]  # an alias changes the other labels
     problems = {}
     for pod in pods[:_MAX_PODS]:
         if problem := not_ready(pod):

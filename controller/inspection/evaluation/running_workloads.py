@@ -161,6 +161,12 @@ def _check_names(namespaces: Sequence[str]) -> None:
             raise Invalid(Code.INVALID_USAGE, "is invalid", field="--namespace", expected="a single name", found=name)
 
 
+def _is_sigwards(api_object: dict[str, Any]) -> bool:
+    """A parent chart's alias replaces the first label, and a user's `podLabels` can replace the second."""
+    labels = api_object["metadata"].get("labels") or {}
+    return "sigward" in {labels.get("app.kubernetes.io/name"), labels.get("app.kubernetes.io/part-of")}
+
+
 async def _read_pods(
     cluster: LiveCluster,
     table: ImageTable,
@@ -190,8 +196,7 @@ async def _read_pods(
                 served.update(_served_by(resource, document, table))
                 if not namespaces and document.namespace in excluded:
                     skipped_namespaces.add(document.namespace)
-                    is_own = (api_object["metadata"].get("labels") or {}).get("app.kubernetes.io/name") == "sigward"
-                    own_namespace = document.namespace if is_own else own_namespace
+                    own_namespace = document.namespace if _is_sigwards(api_object) else own_namespace
                     continue
                 if is_idle and not counts_idle:
                     listing.add_idle(resource, document, table, limit)

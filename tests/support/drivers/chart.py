@@ -66,10 +66,19 @@ def _parsed(made: Mapping[str, str]) -> Iterator[Document]:
             yield from pickle.loads(_pickled(text))  # noqa: S301 - made below
 
 
+class _WithoutRepeatedKeys(yaml.CSafeLoader):
+    """Rejects a repeated key, as Kustomize and Flux do. kubectl and Helm accept it."""
+
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:  # noqa: FBT001, FBT002 - inherited
+        keys = [key.value for key, _ in node.value]
+        assert len(keys) == len(set(keys)), f"repeated keys among {keys}"
+        return super().construct_mapping(node, deep)
+
+
 @functools.cache
 def _pickled(text: str) -> bytes:
     """Parse a document once, because most values change few templates. Each caller unpickles its own copy."""
-    return pickle.dumps([document for document in yaml.load_all(text, Loader=yaml.CSafeLoader) if document])
+    return pickle.dumps([document for document in yaml.load_all(text, Loader=_WithoutRepeatedKeys) if document])
 
 
 @functools.lru_cache(maxsize=256)

@@ -5,24 +5,12 @@ kind: Pod
 metadata:
   name: {{ include "sigward.name" . }}-test
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "sigward.labels" (list . "test") | nindent 4 }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+  {{- include "sigward.briefPodMetadata" (list . "test" $hook) | nindent 2 }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
-  securityContext:
-    {{- include "sigward.podSecurityContext" . | nindent 4 }}
-  {{- with .Values.imagePullSecrets }}
-  imagePullSecrets:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- with .Values.tolerations }}
-  tolerations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "sigward.placement" (list . "check") | nindent 2 }}
   containers:
     - name: test
       image: {{ include "sigward.image" . | quote }}
@@ -44,13 +32,7 @@ spec:
         - {name: ca, mountPath: /ca, readOnly: true}
         {{- end }}
       resources:
-        {{- if eq (include "sigward.platform" .) "gke-autopilot" }}
-        requests: {cpu: 250m, memory: 512Mi}
-        limits: {memory: 512Mi}
-        {{- else }}
-        requests: {cpu: 10m, memory: 32Mi}
-        limits: {memory: 128Mi}
-        {{- end }}
+        {{- include "sigward.resources" (list . .Values.operator.resources) | nindent 8 }}
   {{- if not $given }}
   volumes:
     - name: ca

@@ -6,12 +6,12 @@ metadata:
   name: sigward-self-signed
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   selfSigned: {}
@@ -22,12 +22,12 @@ metadata:
   name: sigward-ca
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   isCA: true
@@ -43,12 +43,12 @@ metadata:
   name: sigward-ca
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   ca: {secretName: sigward-ca}
@@ -59,12 +59,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   secretName: sigward-tls
@@ -84,12 +84,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 3
@@ -99,18 +99,18 @@ spec:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: webhook
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -182,6 +182,7 @@ spec:
           args:
             - serve
             - --config=/etc/sigward/config.yaml
+            - --host=
             - --tls-secret=sigward-tls
           ports:
             - {name: webhook, containerPort: 8443}
@@ -221,30 +222,30 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 1
   revisionHistoryLimit: 3
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: operator
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: operator
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -316,6 +317,7 @@ spec:
           args:
             - operate
             - --config=/etc/sigward/config.yaml
+            - --metrics-host=
             - --lease=sigward-operator
             - --service=sigward
             - --webhooks=sigward
@@ -364,12 +366,12 @@ kind: ClusterRole
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -427,12 +429,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: sigward-operator}
 subjects:
@@ -447,12 +449,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   # A rule for `create` cannot be limited by resourceNames.
@@ -505,12 +507,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward-operator}
 subjects:
@@ -526,12 +528,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 data:
   config.yaml: |
@@ -674,12 +676,12 @@ kind: ValidatingWebhookConfiguration
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     admissions.enforcer/disabled: "true"
@@ -768,12 +770,12 @@ kind: MutatingWebhookConfiguration
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     admissions.enforcer/disabled: "true"

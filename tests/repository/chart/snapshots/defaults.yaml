@@ -41,12 +41,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   maxUnavailable: 1
@@ -54,8 +54,8 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
 ---
 apiVersion: v1
@@ -64,12 +64,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   hard: {pods: "100"}
@@ -84,12 +84,12 @@ metadata:
   name: sigward-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 automountServiceAccountToken: false
 ---
@@ -99,12 +99,12 @@ metadata:
   name: sigward-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -125,12 +125,12 @@ metadata:
   name: sigward-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward-check}
 subjects:
@@ -139,15 +139,15 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-8e84d68e
+  name: sigward-check-5199dd9b
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     helm.sh/hook: post-install,post-upgrade
@@ -161,12 +161,12 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: check
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         sidecar.istio.io/inject: "false"
       annotations:
@@ -224,12 +224,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 3
@@ -239,18 +239,18 @@ spec:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: webhook
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -322,6 +322,7 @@ spec:
           args:
             - serve
             - --config=/etc/sigward/config.yaml
+            - --host=
             - --tls-secret=sigward-tls
           ports:
             - {name: webhook, containerPort: 8443}
@@ -362,18 +363,18 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
   policyTypes:
     - Ingress
@@ -388,18 +389,18 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: operator
   policyTypes:
     - Ingress
@@ -413,12 +414,12 @@ metadata:
   name: sigward-start-open
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -432,30 +433,30 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 1
   revisionHistoryLimit: 3
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: operator
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: operator
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -527,6 +528,7 @@ spec:
           args:
             - operate
             - --config=/etc/sigward/config.yaml
+            - --metrics-host=
             - --lease=sigward-operator
             - --service=sigward
             - --webhooks=sigward
@@ -576,12 +578,12 @@ kind: ClusterRole
 metadata:
   name: sigward-view
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
@@ -595,12 +597,12 @@ kind: ClusterRole
 metadata:
   name: sigward-admin
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -614,12 +616,12 @@ kind: ClusterRole
 metadata:
   name: sigward-explain
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -636,12 +638,12 @@ metadata:
   name: sigward-explain
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [""]
@@ -660,12 +662,12 @@ kind: ClusterRole
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -723,12 +725,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: sigward-operator}
 subjects:
@@ -743,12 +745,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   # A rule for `create` cannot be limited by resourceNames.
@@ -804,12 +806,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward-operator}
 subjects:
@@ -825,12 +827,12 @@ kind: ClusterRole
 metadata:
   name: sigward-secrets
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [""]
@@ -842,12 +844,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward-secrets
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -863,12 +865,12 @@ kind: ClusterRole
 metadata:
   name: sigward-uninstall-sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     helm.sh/resource-policy: keep
@@ -903,12 +905,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward-uninstall-sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     helm.sh/resource-policy: keep
@@ -922,12 +924,12 @@ kind: ClusterRole
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -953,12 +955,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: sigward}
 subjects:
@@ -971,12 +973,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [""]
@@ -995,12 +997,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward}
 subjects:
@@ -1014,12 +1016,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 automountServiceAccountToken: false
 ---
@@ -1029,12 +1031,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     helm.sh/resource-policy: keep
@@ -1047,19 +1049,19 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     helm.sh/resource-policy: keep
 spec:
   selector:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
+    app.kubernetes.io/name: "sigward"
+    app.kubernetes.io/instance: "sigward"
     app.kubernetes.io/component: webhook
   ports:
     - {name: webhook, port: 443, targetPort: webhook}
@@ -1070,12 +1072,12 @@ metadata:
   name: sigward-metrics
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     sigward.dev/metrics: "true"
 spec:
@@ -1083,8 +1085,8 @@ spec:
   # Alerts need the metrics of replicas that are not ready.
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
+    app.kubernetes.io/name: "sigward"
+    app.kubernetes.io/instance: "sigward"
     app.kubernetes.io/component: webhook
   ports:
     - {name: metrics, port: 9090, targetPort: metrics}
@@ -1095,12 +1097,12 @@ metadata:
   name: sigward-operator-metrics
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     sigward.dev/metrics: "true"
 spec:
@@ -1108,8 +1110,8 @@ spec:
   # Alerts need the metrics of replicas that are not ready.
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
+    app.kubernetes.io/name: "sigward"
+    app.kubernetes.io/instance: "sigward"
     app.kubernetes.io/component: operator
   ports:
     - {name: metrics, port: 9090, targetPort: metrics}
@@ -1121,12 +1123,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 data:
   config.yaml: |
@@ -1270,16 +1272,18 @@ metadata:
   name: sigward-test
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
+    sidecar.istio.io/inject: "false"
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    linkerd.io/inject: disabled
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
@@ -1290,6 +1294,18 @@ spec:
     runAsUser: 65532
     seccompProfile:
       type: RuntimeDefault
+  priorityClassName: system-cluster-critical
+  nodeSelector:
+    kubernetes.io/os: linux
+  tolerations:
+    - effect: NoExecute
+      key: node.kubernetes.io/not-ready
+      operator: Exists
+      tolerationSeconds: 30
+    - effect: NoExecute
+      key: node.kubernetes.io/unreachable
+      operator: Exists
+      tolerationSeconds: 5
   containers:
     - name: test
       image: "sigward:VERSION"
@@ -1346,8 +1362,11 @@ spec:
       volumeMounts:
         - {name: ca, mountPath: /ca, readOnly: true}
       resources:
-        requests: {cpu: 10m, memory: 32Mi}
-        limits: {memory: 128Mi}
+        limits:
+          memory: 1Gi
+        requests:
+          cpu: 50m
+          memory: 256Mi
   volumes:
     - name: ca
       secret:
@@ -1360,12 +1379,12 @@ kind: ValidatingWebhookConfiguration
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     admissions.enforcer/disabled: "true"
@@ -1453,12 +1472,12 @@ kind: MutatingWebhookConfiguration
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     admissions.enforcer/disabled: "true"

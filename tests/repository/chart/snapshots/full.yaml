@@ -37,12 +37,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
@@ -51,8 +51,8 @@ spec:
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
 ---
 apiVersion: autoscaling/v2
@@ -61,12 +61,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
@@ -85,12 +85,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
@@ -106,12 +106,12 @@ metadata:
   name: gate-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 automountServiceAccountToken: false
@@ -122,12 +122,12 @@ metadata:
   name: gate-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -149,12 +149,12 @@ metadata:
   name: gate-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: gate-check}
@@ -164,15 +164,15 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-721d4166
+  name: gate-check-6a492e29
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:
@@ -187,15 +187,15 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: check
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
-        team.example/owner: platform
         sidecar.istio.io/inject: "false"
+        team.example/owner: platform
         team.example/tier: critical
       annotations:
         linkerd.io/inject: disabled
@@ -268,12 +268,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
@@ -283,18 +283,18 @@ spec:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: webhook
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         team.example/owner: platform
         team.example/tier: critical
@@ -366,6 +366,7 @@ spec:
           args:
             - serve
             - --config=/etc/sigward/config.yaml
+            - --host=
             - --tls-secret=gate-tls
             - --port=8443
           ports:
@@ -433,12 +434,12 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: gate-namespace-labels
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
@@ -470,12 +471,12 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: gate-namespace-labels
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
@@ -490,19 +491,19 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
   policyTypes:
     - Ingress
@@ -526,19 +527,19 @@ metadata:
   name: gate-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: operator
   policyTypes:
     - Ingress
@@ -557,19 +558,19 @@ metadata:
   name: gate-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: check
   policyTypes:
     - Ingress
@@ -589,12 +590,12 @@ metadata:
   name: gate-start-open
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -609,12 +610,12 @@ metadata:
   name: gate-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 spec:
@@ -622,18 +623,18 @@ spec:
   revisionHistoryLimit: 3
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: operator
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: operator
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         team.example/owner: platform
         team.example/tier: critical
@@ -705,6 +706,7 @@ spec:
           args:
             - operate
             - --config=/etc/sigward/config.yaml
+            - --metrics-host=
             - --lease=gate-operator
             - --service=gate
             - --webhooks=gate
@@ -771,15 +773,15 @@ kind: ClusterRole
 metadata:
   name: gate-view
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
-    team.example/owner: platform
     rbac.authorization.k8s.io/aggregate-to-view: "true"
+    team.example/owner: platform
 rules:
   - apiGroups: [sigward.dev]
     resources: [clustertrustpolicies, trustpolicies, trustroots, advisoryfeeds, signerhistories]
@@ -791,15 +793,15 @@ kind: ClusterRole
 metadata:
   name: gate-admin
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
-    team.example/owner: platform
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
+    team.example/owner: platform
 rules:
   - apiGroups: [sigward.dev]
     resources: [trustpolicies]
@@ -811,12 +813,12 @@ kind: ClusterRole
 metadata:
   name: gate-explain
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -834,12 +836,12 @@ metadata:
   name: gate-explain
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: access
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -859,12 +861,12 @@ kind: ClusterRole
 metadata:
   name: gate-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -923,12 +925,12 @@ kind: ClusterRoleBinding
 metadata:
   name: gate-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: gate-operator}
@@ -944,12 +946,12 @@ metadata:
   name: gate-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -1006,12 +1008,12 @@ metadata:
   name: gate-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: gate-operator}
@@ -1029,12 +1031,12 @@ metadata:
   name: gate-secrets
   namespace: shop
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -1048,12 +1050,12 @@ metadata:
   name: gate-secrets
   namespace: shop
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 roleRef:
@@ -1070,12 +1072,12 @@ metadata:
   name: gate-secrets
   namespace: payments
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -1089,12 +1091,12 @@ metadata:
   name: gate-secrets
   namespace: payments
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 roleRef:
@@ -1111,12 +1113,12 @@ kind: ClusterRole
 metadata:
   name: gate-uninstall-sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:
@@ -1152,12 +1154,12 @@ kind: ClusterRoleBinding
 metadata:
   name: gate-uninstall-sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:
@@ -1172,12 +1174,12 @@ kind: ClusterRole
 metadata:
   name: gate
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -1204,12 +1206,12 @@ kind: ClusterRoleBinding
 metadata:
   name: gate
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: gate}
@@ -1223,12 +1225,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 rules:
@@ -1248,12 +1250,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: gate}
@@ -1268,12 +1270,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:
@@ -1286,12 +1288,12 @@ metadata:
   name: gate-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:
@@ -1305,20 +1307,20 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:
     helm.sh/resource-policy: keep
 spec:
   selector:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
+    app.kubernetes.io/name: "sigward"
+    app.kubernetes.io/instance: "sigward"
     app.kubernetes.io/component: webhook
   ports:
     - {name: webhook, port: 443, targetPort: webhook}
@@ -1329,22 +1331,22 @@ metadata:
   name: gate-metrics
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
-    team.example/owner: platform
     sigward.dev/metrics: "true"
+    team.example/owner: platform
 spec:
   clusterIP: None
   # Alerts need the metrics of replicas that are not ready.
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
+    app.kubernetes.io/name: "sigward"
+    app.kubernetes.io/instance: "sigward"
     app.kubernetes.io/component: webhook
   ports:
     - {name: metrics, port: 9090, targetPort: metrics}
@@ -1355,22 +1357,22 @@ metadata:
   name: gate-operator-metrics
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
-    team.example/owner: platform
     sigward.dev/metrics: "true"
+    team.example/owner: platform
 spec:
   clusterIP: None
   # Alerts need the metrics of replicas that are not ready.
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
+    app.kubernetes.io/name: "sigward"
+    app.kubernetes.io/instance: "sigward"
     app.kubernetes.io/component: operator
   ports:
     - {name: metrics, port: 9090, targetPort: metrics}
@@ -1382,12 +1384,12 @@ metadata:
   name: gate
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
 data:
@@ -1565,17 +1567,21 @@ metadata:
   name: gate-test
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
+    sidecar.istio.io/inject: "false"
     team.example/owner: platform
+    team.example/tier: critical
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    linkerd.io/inject: disabled
+    team.example/note: gate
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
@@ -1588,9 +1594,28 @@ spec:
       type: RuntimeDefault
   imagePullSecrets:
     - name: pull
+  priorityClassName: system-cluster-critical
+  nodeSelector:
+    kubernetes.io/os: linux
+    node.example/pool: system
   tolerations:
     - key: system
       operator: Exists
+    - effect: NoExecute
+      key: node.kubernetes.io/not-ready
+      operator: Exists
+      tolerationSeconds: 30
+    - effect: NoExecute
+      key: node.kubernetes.io/unreachable
+      operator: Exists
+      tolerationSeconds: 5
+  affinity:
+    nodeAffinity: {}
+  topologySpreadConstraints:
+    - labelSelector: {}
+      maxSkew: 1
+      topologyKey: zone
+      whenUnsatisfiable: DoNotSchedule
   containers:
     - name: test
       image: "registry.example.com/sigward:VERSION@sha256:0000000000000000000000000000000000000000000000000000000000000000"
@@ -1647,8 +1672,11 @@ spec:
       volumeMounts:
         - {name: ca, mountPath: /ca, readOnly: true}
       resources:
-        requests: {cpu: 10m, memory: 32Mi}
-        limits: {memory: 128Mi}
+        limits:
+          memory: 1Gi
+        requests:
+          cpu: 50m
+          memory: 256Mi
   volumes:
     - name: ca
       secret:
@@ -1661,12 +1689,12 @@ kind: ValidatingWebhookConfiguration
 metadata:
   name: gate
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:
@@ -1769,12 +1797,12 @@ kind: MutatingWebhookConfiguration
 metadata:
   name: gate
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
     team.example/owner: platform
   annotations:

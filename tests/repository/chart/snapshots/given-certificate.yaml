@@ -43,12 +43,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 3
@@ -58,18 +58,18 @@ spec:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: webhook
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -128,6 +128,7 @@ spec:
           args:
             - serve
             - --config=/etc/sigward/config.yaml
+            - --host=
             - --tls-secret=ours
           ports:
             - {name: webhook, containerPort: 8443}
@@ -167,30 +168,30 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 1
   revisionHistoryLimit: 3
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: operator
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: operator
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -249,6 +250,7 @@ spec:
           args:
             - operate
             - --config=/etc/sigward/config.yaml
+            - --metrics-host=
             - --lease=sigward-operator
             - --service=sigward
             - --webhooks=sigward
@@ -297,12 +299,12 @@ kind: ClusterRole
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -360,12 +362,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: sigward-operator}
 subjects:
@@ -380,12 +382,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   # A rule for `create` cannot be limited by resourceNames.
@@ -438,12 +440,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward-operator}
 subjects:
@@ -458,12 +460,12 @@ kind: ClusterRole
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -489,12 +491,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: sigward}
 subjects:
@@ -507,12 +509,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [""]
@@ -531,12 +533,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward}
 subjects:
@@ -549,12 +551,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 data:
   config.yaml: |
@@ -701,16 +703,18 @@ metadata:
   name: sigward-test
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
+    sidecar.istio.io/inject: "false"
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    linkerd.io/inject: disabled
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
@@ -721,6 +725,18 @@ spec:
     runAsUser: 65532
     seccompProfile:
       type: RuntimeDefault
+  priorityClassName: system-cluster-critical
+  nodeSelector:
+    kubernetes.io/os: linux
+  tolerations:
+    - effect: NoExecute
+      key: node.kubernetes.io/not-ready
+      operator: Exists
+      tolerationSeconds: 30
+    - effect: NoExecute
+      key: node.kubernetes.io/unreachable
+      operator: Exists
+      tolerationSeconds: 5
   containers:
     - name: test
       image: "sigward:VERSION"
@@ -776,8 +792,11 @@ spec:
         - name: SIGWARD_CA_PEM
           value: "-----BEGIN CERTIFICATE-----\nMII\n-----END CERTIFICATE-----\n"
       resources:
-        requests: {cpu: 10m, memory: 32Mi}
-        limits: {memory: 128Mi}
+        limits:
+          memory: 1Gi
+        requests:
+          cpu: 50m
+          memory: 256Mi
 
 # webhooks.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -785,12 +804,12 @@ kind: ValidatingWebhookConfiguration
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     admissions.enforcer/disabled: "true"
@@ -880,12 +899,12 @@ kind: MutatingWebhookConfiguration
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     admissions.enforcer/disabled: "true"

@@ -45,12 +45,12 @@ metadata:
   name: sigward-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 automountServiceAccountToken: false
 ---
@@ -60,12 +60,12 @@ metadata:
   name: sigward-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -86,12 +86,12 @@ metadata:
   name: sigward-check
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward-check}
 subjects:
@@ -100,15 +100,15 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-4ef23285
+  name: sigward-check-56d22fb2
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     helm.sh/hook: post-install,post-upgrade
@@ -122,12 +122,12 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: check
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         sidecar.istio.io/inject: "false"
       annotations:
@@ -184,12 +184,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 1
@@ -199,18 +199,18 @@ spec:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: webhook
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: webhook
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -268,6 +268,7 @@ spec:
           args:
             - serve
             - --config=/etc/sigward/config.yaml
+            - --host=
             - --tls-secret=sigward-tls
           ports:
             - {name: webhook, containerPort: 8443}
@@ -307,30 +308,30 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 spec:
   replicas: 1
   revisionHistoryLimit: 3
   selector:
     matchLabels:
-      app.kubernetes.io/name: sigward
-      app.kubernetes.io/instance: sigward
+      app.kubernetes.io/name: "sigward"
+      app.kubernetes.io/instance: "sigward"
       app.kubernetes.io/component: operator
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: sigward
-        app.kubernetes.io/instance: sigward
         app.kubernetes.io/component: operator
-        app.kubernetes.io/version: "VERSION"
-        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/instance: sigward
         app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: sigward
+        app.kubernetes.io/part-of: sigward
+        app.kubernetes.io/version: VERSION
         helm.sh/chart: sigward-VERSION
         velero.io/exclude-from-backup: "true"
       annotations:
@@ -388,6 +389,7 @@ spec:
           args:
             - operate
             - --config=/etc/sigward/config.yaml
+            - --metrics-host=
             - --lease=sigward-operator
             - --service=sigward
             - --webhooks=sigward
@@ -435,12 +437,12 @@ kind: ClusterRole
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
@@ -498,12 +500,12 @@ kind: ClusterRoleBinding
 metadata:
   name: sigward-operator
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: sigward-operator}
 subjects:
@@ -518,12 +520,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 rules:
   # A rule for `create` cannot be limited by resourceNames.
@@ -570,12 +572,12 @@ metadata:
   name: sigward-operator
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: operator
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: sigward-operator}
 subjects:
@@ -591,12 +593,12 @@ metadata:
   name: sigward
   namespace: sigward-system
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
 data:
   config.yaml: |
@@ -663,12 +665,12 @@ kind: ValidatingWebhookConfiguration
 metadata:
   name: sigward
   labels:
-    app.kubernetes.io/name: sigward
-    app.kubernetes.io/instance: sigward
     app.kubernetes.io/component: webhook
-    app.kubernetes.io/version: "VERSION"
-    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/instance: sigward
     app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: sigward
+    app.kubernetes.io/part-of: sigward
+    app.kubernetes.io/version: VERSION
     helm.sh/chart: sigward-VERSION
   annotations:
     admissions.enforcer/disabled: "true"
