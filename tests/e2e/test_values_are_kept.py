@@ -1,0 +1,102 @@
+"""Follows the printed Helm commands from the README through "Going live" to "Upgrading". No value is lost on the way."""
+
+import json
+import os
+import re
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+import yaml
+
+from tests.e2e.cluster import PROGRAMS, running_cluster
+from tests.e2e.conftest import require
+from tests.e2e.replicas import REPOSITORY
+from tests.interop import tools
+
+pytestmark = pytest.mark.e2e
+
+README, PROXIES, GOING_LIVE, UPGRADING = (
+    (REPOSITORY / page).read_text(encoding="utf-8")
+    for page in ("README.md", *(f"docs/guides/operations/{name}.md" for name in ("proxies", "going-live", "upgrading")))
+)
+WITHOUT_KUBELETS: Final = " --no-hooks"
+
+
+def leaves(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            yield from leaves(inner, f"{path}.{key}")
+    else:
+        yield path, json.dumps(value)
+
+
+def merged(old: Any, new: Any) -> Any:
+    if isinstance(old, dict) and isinstance(new, dict):
+        return old | {key: merged(old.get(key), value) for key, value in new.items()}
+    return new
+
+
+class Terminal:
+    def __init__(self, folder: Path, kubeconfig: Path) -> None:
+        (folder / "charts").symlink_to(REPOSITORY / "charts")
+        self.file = folder / "values.yaml"
+        path = f"{tools.find('helm').parent}:{os.environ['PATH']}"
+        self.environment = tools.environment(folder, KUBECONFIG=str(kubeconfig), PATH=path)
+        self.wanted: dict[str, Any] = {}
+
+    def run(self, script: str) -> str:
+        done = subprocess.run(
+            ["/bin/sh", "-ec", script],
+            cwd=self.file.parent,
+            env=self.environment,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, script + done.stderr
+        return done.stdout
+
+    def add(self, values: dict[str, Any]) -> None:
+        self.wanted = merged(self.wanted, values)
+        self.file.write_text(yaml.safe_dump(merged(yaml.safe_load(self.file.read_bytes()), values)), encoding="utf-8")
+
+    def helm(self, command: str) -> None:
+        self.run(command.replace(" --wait", "") + WITHOUT_KUBELETS)
+        installed = json.loads(self.run("helm get values sigward -n sigward-system -o json"))
+        assert dict(leaves(installed)) == dict(leaves(self.wanted)), command
+        images = re.findall(r'(?m)^ +image: "?([^/\s]+)', self.run("helm get manifest sigward -n sigward-system"))
+        assert set(images) == {"registry.example.com"}, command
+
+    def lose_the_file(self, page: str) -> None:
+        """Be a user who has installed with `--set`."""
+        self.file.unlink()
+        (restore,) = re.findall(r"`(helm get values .*?)`", page)
+        self.run(restore)
+
+
+def test_no_printed_command_loses_a_value(tmp_path: Path) -> None:
+    require(*PROGRAMS, "helm")
+    for name in ("cluster", "work"):
+        (tmp_path / name).mkdir()
+    with running_cluster(tmp_path / "cluster") as cluster:
+        terminal = Terminal(tmp_path / "work", cluster.kubeconfig)
+        ((write, install),) = re.findall(r"(?s)(cat > values.yaml.*?\nEOF\n)(helm install .*?)\n", README)
+        terminal.run(write)
+        terminal.add(yaml.safe_load(terminal.file.read_bytes()))
+        terminal.add(yaml.safe_load(re.findall(r"`(platform: \w+)`", README)[0]))
+        terminal.add(yaml.safe_load(re.findall(r"(?s)```yaml\n(.*?)```", PROXIES)[0]))
+        terminal.helm(install)
+
+        terminal.lose_the_file(GOING_LIVE)
+        steps = re.findall(r"(?s)```diff\n(.*?)```\s+```console\n\$ (helm .*?)\n", GOING_LIVE)
+        assert len(steps) == GOING_LIVE.count("$ helm ") > 0
+        for diff, command in steps:
+            terminal.add(yaml.safe_load("\n".join(line[1:] for line in diff.splitlines() if not line.startswith("-"))))
+            terminal.helm(command)
+
+        terminal.lose_the_file(UPGRADING)
+        terminal.helm(re.findall(r"`(helm upgrade sigward .*?)`", UPGRADING)[0])
+        assert {"image", "platform", "proxy", "rbac", "settings"} <= set(terminal.wanted)
