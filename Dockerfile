@@ -1,20 +1,21 @@
 # Two stages with the same base image. Build tools stay in the first one. A digest in BASE pins both:
-#   make image BASE=docker.io/library/python:3.13-slim-bookworm@sha256:…
-ARG BASE=docker.io/library/python:3.13-slim-bookworm
+#   make image BASE=docker.io/library/python:3.13-slim-trixie@sha256:…
+ARG BASE=docker.io/library/python:3.13-slim-trixie
 
 FROM ${BASE} AS build
 WORKDIR /build
 # Download exactly the wheels in the lock file. The later steps use no package index.
 COPY requirements.lock ./
 RUN python -m pip wheel --no-cache-dir --no-deps --require-hashes --only-binary=:all: --wheel-dir wheels -r requirements.lock
-COPY pyproject.toml README.md LICENSE ./
+COPY pyproject.toml README.md LICENSE NOTICE ./
 COPY controller controller
 # An environment without pip that contains the product and its dependencies.
 RUN python -m pip install --no-cache-dir --no-index --no-compile --find-links wheels --no-deps --require-hashes -r requirements.lock \
  && python -m pip wheel --no-cache-dir --no-index --no-deps --no-build-isolation --wheel-dir wheels . \
  && python -m venv --without-pip /opt/sigward \
  && python -m pip --python /opt/sigward/bin/python install --no-cache-dir --no-index --no-compile --find-links wheels \
-    'sigward[cluster,msi,openpgp,roots,second-opinion,signing,valkey]'
+    'sigward[cluster,msi,openpgp,roots,second-opinion,signing,valkey]' \
+ && cp LICENSE NOTICE /opt/sigward/
 # Remove the parts of dependencies that Sigward never imports. `make image-test` uses every extra in the result.
 # - kubernetes: Sigward uses it to read a kubeconfig. Of the generated API, only kopf imports three models.
 # - cel-expr-python: the extensions that Sigward names are part of its main module. Some wheels contain their build directory.
@@ -36,7 +37,7 @@ RUN export PYTHONPYCACHEPREFIX=/opt/sigward/bytecode \
 FROM ${BASE}
 LABEL org.opencontainers.image.title="sigward" \
       org.opencontainers.image.description="Kubernetes admission by signatures and attestations" \
-      org.opencontainers.image.licenses="Apache-2.0"
+      org.opencontainers.image.licenses="Apache-2.0 AND LGPL-2.0-or-later AND MPL-2.0"
 COPY --from=build /opt/sigward /opt/sigward
 # MALLOC_ARENA_MAX: without it, each thread that verifies large payloads would keep its own memory arena.
 ENV PATH=/opt/sigward/bin:$PATH \

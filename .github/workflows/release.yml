@@ -153,3 +153,14 @@ jobs:
             -e "s|https://github.com/[^/]+/[^/]+|https://github.com/$GITHUB_REPOSITORY|" policies/sigward-itself/policy.yaml
           cat policies/sigward-itself/policy.yaml
           sigward verify "$IMAGE@$IMAGE_DIGEST" "$CHARTS/sigward@$CHART_DIGEST" --policy policies/sigward-itself
+      # On a registry without the referrers API, each attestation rewrites one tag, and can lose the entry of another.
+      - id: sboms
+        name: Require a signed SBOM for each platform
+        env:
+          IMAGE_DIGEST: ${{ needs.publish.outputs.image }}
+        run: |
+          signed=$(sigward tree "$IMAGE@$IMAGE_DIGEST" --policy policies/sigward-itself --output json |
+            jq '[.attachments[] | select(.proved and .predicateType == "https://spdx.dev/Document")] | length')
+          platforms=$(wc -w <<< "${PLATFORMS//,/ }")
+          echo "signed SBOMs: $signed, platforms: $platforms"
+          test "$signed" -ge "$platforms"

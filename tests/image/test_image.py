@@ -23,6 +23,11 @@ def test_the_image_has_this_version(container: Container) -> None:
     assert __version__ in container.run("--version")
 
 
+def test_the_image_has_the_notice_and_the_licenses_that_it_names(image: Image) -> None:
+    assert "sequoia-openpgp" in (image.root / "opt/sigward/NOTICE").read_text(encoding="utf-8")
+    assert {"LGPL-2", "MPL-2.0"} <= {each.name for each in (image.root / "usr/share/common-licenses").iterdir()}
+
+
 def test_the_demo_admits_and_refuses(container: Container) -> None:
     output = container.run("demo", "--all")
     assert "NoEvidence" in output

@@ -15,7 +15,7 @@ async def run_script(shell: str, script: str, folder: Path, host: str, **variabl
     offline = "--key release.key --tlog-upload=false --use-signing-config=false --allow-http-registry"
     functions = f"""
         sigward() {{
-          [ "$1" != verify ] || set -- "$@" --insecure-registry {host}
+          case "$1" in verify | tree) set -- "$@" --insecure-registry {host} ;; esac
           "{sys.executable}" -m controller "$@"
         }}
         helm() {{ [ "$1" != push ] || set -- "$@" --plain-http; "{tools.find("helm3")}" "$@"; }}

@@ -67,14 +67,16 @@ class Release:
         (folder / "policy.yaml").write_text(text.replace("public-good", "private"))
         (folder / "root.json").write_text(json.dumps(trust_root_of(sigstore)))
 
-    def sign_as_workflow(self, image: Image, sigstore: PrivateSigstore, repository: str, ref: str) -> None:
+    def sign_as_workflow(self, image: Image, sigstore: PrivateSigstore, repository: str, ref: str, sboms: int = 0) -> None:
         source, build_type = f"https://github.com/{repository}", "https://actions.github.io/buildtypes/workflow/v1"
         builder = f"{source}/{FILE}@{ref}"
         holder = sigstore.holder(Identity(builder, claims={"sourceRepositoryURI": source}))
         built = predicates.provenance(
             image, datetime.now(UTC), builder=builder, repository=source, ref=ref, build_type=build_type
         )
-        for kind, predicate in ((COSIGN_SIGN, {}), ("https://slsa.dev/provenance/v1", built)):
+        sbom = predicates.spdx(image, datetime.now(UTC))
+        documents = [("https://spdx.dev/Document", sbom | {"name": f"platform {number}"}) for number in range(sboms)]
+        for kind, predicate in ((COSIGN_SIGN, {}), ("https://slsa.dev/provenance/v1", built), *documents):
             bundle = sigstore.sign_statement(
                 ("dsse",), stamps=0, holder=holder, content=statement(kind, predicate, image.digest)
             )
@@ -123,3 +125,16 @@ async def test_the_policy_admits_only_releases_of_this_repository(
         release.sign_as_workflow(each, sigstore, repository, ref)
     done = await release.run(STEPS["verify"])
     assert f"2 images: {summary}" in done.stdout, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(("own", "foreign", "code"), [(2, 0, 0), (1, 1, 1)])
+async def test_each_platform_needs_an_sbom_by_the_workflow(
+    tmp_path: Path, registry: EmbeddedRegistry, own: int, foreign: int, code: int
+) -> None:
+    release, sigstore = Release(tmp_path, registry), PrivateSigstore("private")
+    release.write_policy(sigstore)
+    release.sign_as_workflow(await release.publish_chart(), sigstore, REPOSITORY, f"refs/tags/{TAG}")
+    release.sign_as_workflow(release.image, sigstore, REPOSITORY, f"refs/tags/{TAG}", own)
+    release.sign_as_workflow(release.image, sigstore, "stranger/fork", f"refs/tags/{TAG}", foreign)
+    done = await release.run(STEPS["verify"] + STEPS["sboms"])
+    assert (done.returncode, f"signed SBOMs: {own}, platforms: 2" in done.stdout) == (code, True), done.stdout + done.stderr

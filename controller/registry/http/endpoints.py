@@ -170,7 +170,8 @@ def hosts_setting(endpoint: Endpoint, host: str) -> str:
     if ecr_match := _ECR_HOST.fullmatch(endpoint.name):
         region = ecr_match["region"]
         hosts.append(f"prod-{region}-starport-layer-bucket.s3.{region}.amazonaws.com")
-    return f"registries.{endpoint.name}.hosts: [{', '.join(dict.fromkeys(hosts))}]"
+    items = (f'"{each}"' if each.startswith("[") else each for each in dict.fromkeys(hosts))  # IPv6 is a list in YAML
+    return f"registries.{endpoint.name}.hosts: [{', '.join(items)}]"
 
 
 def api_host(name: str) -> str:

@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
+import yaml
 from pydantic import ValidationError
 
 from controller.base.settings import Limits, RegistrySettings
@@ -55,6 +56,12 @@ def test_the_list_for_ecr_contains_its_bucket() -> None:
     name = "123456789012.dkr.ecr.eu-west-1.amazonaws.com"
     bucket = "prod-eu-west-1-starport-layer-bucket.s3.eu-west-1.amazonaws.com"
     assert hosts_setting(Endpoints({}).of(name)[0], name) == f"registries.{name}.hosts: [{name}, {bucket}]"
+
+
+@pytest.mark.parametrize("host", ["[fd00::5]:5000", "[fd00::5]", "10.0.0.5:5000", "minio:9000"])
+def test_the_advised_list_is_a_valid_setting(host: str) -> None:
+    advised = hosts_setting(Endpoints({}).of("registry.corp.example")[0], host).partition(": ")[2]
+    assert RegistrySettings(hosts=yaml.safe_load(advised)).hosts == (host,)
 
 
 @pytest.mark.parametrize("host", ["*.corp.example", "https://s3.corp.example", "s3.corp.example/bucket", ""])
