@@ -1,7 +1,7 @@
 """The warnings of a response. Each is one line that names Sigward, the image, what was found, and what will happen.
 
     Sigward: shop/web:2: it has no SBOM by "ci" (policy corp, requirement "sbom"). This is only a warning.
-    Sigward: next for shop/web:2: have "ci" attest an SBOM
+    Sigward: next step for shop/web:2: have "ci" attest an SBOM
     Sigward: help: ask in #platform <https://wiki.example.com/images>
 
 Kubernetes may cut a warning after `MAX_WARNING` characters, so a longer line leaves out whole parts.
@@ -76,7 +76,7 @@ def _step_lines(report: Report) -> Iterator[str]:
     if report.verdict is Verdict.WARN:  # a refusal has its own steps
         open_causes = [cause for cause in warning_causes(report) if cause.reason.code not in _DECISIONS]
         for step in steps_for(report, open_causes):
-            yield _line(report, step.text, "next for ")
+            yield _line(report, step.text, "next step for ")
 
 
 def _consequence(report: Report, cause: Cause) -> str:

@@ -190,6 +190,7 @@ class Observer:
 
     async def _run_kopf(self, stop: threading.Event) -> None:
         """Configure kopf and run it until it fails or `stop` is set. This runs on the event loop of kopf's thread."""
+        asyncio.get_running_loop().set_exception_handler(_log_loop_error)
         registry = kopf.OperatorRegistry()
         backoff = Backoff(_RETRY, self._limits.watch_retry_longest)
 
@@ -270,6 +271,15 @@ class Observer:
         else:
             self._objects[key] = value
         self._changed()
+
+
+def _log_loop_error(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Log an error of kopf's event loop, except one that kopf causes itself whenever it stops during a request.
+
+    Its callback for canceling the request expects to run in a task, and fails. `_end_tasks` cancels the request instead.
+    """
+    if "request_cancel_callback" not in context["message"]:
+        loop.default_exception_handler(context)
 
 
 async def _end_tasks(root_tasks: Collection[asyncio.Task[Any]]) -> None:

@@ -103,6 +103,8 @@ def main() -> int:
             return 1
         if name in clusters.stdout.split():
             raise CommandError(f"The kind cluster {name} exists already.")  # noqa: TRY301 - reported like a failed step
+        if shell.attempt("docker", "container", "inspect", f"{name}-registry").returncode == 0:
+            raise CommandError(f"The container {name}-registry is left from an earlier cluster.")  # noqa: TRY301 - as above
         folder.mkdir(parents=True, exist_ok=True)
         _say(f"Creating the kind cluster {name} and its registry.")
         cluster = create(shell, name, CONFIG, folder)

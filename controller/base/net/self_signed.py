@@ -3,6 +3,7 @@
 import datetime as dt
 import ipaddress
 from collections.abc import Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -11,7 +12,6 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
-from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
 
@@ -21,11 +21,12 @@ _MAX_COMMON_NAME_LENGTH: Final = 64
 _OWNER_ONLY: Final = 0o600
 
 
-class KeyPair(Struct, frozen=True):
+@dataclass(frozen=True)
+class KeyPair:
     """A certificate and its private key, both PEM."""
 
     certificate: bytes
-    key: bytes
+    key: bytes = field(repr=False)
 
     def write(self, folder: Path, name: str = "tls") -> tuple[Path, Path]:
         """Write `name.crt` and `name.key` (readable only by the owner), and return their paths."""

@@ -12,6 +12,7 @@ import base64
 import math
 import re
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from cachetools import LRUCache
@@ -57,8 +58,9 @@ class TokenKey(Struct, frozen=True):
     credential: Credential | None
 
 
-class _Token(Struct, frozen=True):
-    value: str
+@dataclass(frozen=True, slots=True)
+class _Token:
+    value: str = field(repr=False)
     expires: float  # in event loop time
 
 

@@ -46,7 +46,7 @@ class Scenario(Struct, frozen=True):
 
 
 DENIED_PACKAGE: Final = "a denied package"
-STORY: Final = ("signed with cosign 2", "unsigned", DENIED_PACKAGE)
+STORY: Final = ("signed with cosign 2", "unsigned", "no SBOM", DENIED_PACKAGE)
 """By default, the demo prints the story only for the scenarios with these names."""
 
 SCENARIOS: Final = (

@@ -125,11 +125,11 @@ class KeylessAuthority:
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
         """Verify a signature or an attestation about the image `digest` at `now` (POSIX seconds).
 
-            1. Certificate  read the signing certificate (`leaf`) and its intermediates         certificate_chain.py
+            1. Certificate  read the signing certificate (`leaf`) and its intermediates         pki/chain.py
             2. Signature    verify the signature with the key of the certificate
             3. Proofs       verify the log entries and timestamps of the signature              proofs.py
             4. Chain        find a chain to a CA of the trusted root, valid at every proven time
-                            and included in a certificate transparency log                      certificate_chain.py, sct.py
+                            and included in a certificate transparency log                      pki/chain.py, sct.py
             5. Identity     compare the certificate's issuer, subject and claims                identity.py
             6. Content      parse the signed bytes, and check that they name the image          signed_content.py
 

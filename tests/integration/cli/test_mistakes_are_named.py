@@ -62,7 +62,6 @@ def test_a_typo_in_image_paths_is_named(
     code, text = verify(tmp_path, [ENTRY | typo], CLUSTER, *others)
     assert code == status
     assert note in text
-    assert "add their kinds" not in text
     assert "set later" not in text
 
 

@@ -116,6 +116,26 @@ async def test_kopf_is_restarted_although_a_task_ignores_its_cancellation(
     assert "because the test says so" in caplog.text, "the log has the cause"
 
 
+async def test_a_stop_during_a_request_logs_no_error(
+    api: ApiServer, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    waiting: list[web.Request] = []
+
+    def hang(request: web.Request, _: ResourcePath) -> str | None:
+        if of_kopf(request):
+            waiting.append(request)
+        return "hang" if of_kopf(request) else None
+
+    api.faults[CTP] = hang
+    async with await client.ClusterClient.connect(QUICK, api.kubeconfig(tmp_path, NAMESPACE)) as connected:
+        running = asyncio.create_task(Observer(connected, lambda: None, QUICK).run())
+        try:
+            await until(lambda: waiting)
+        finally:
+            await cancel(running)
+    assert [record.message for record in caplog.records if record.name == "asyncio"] == []
+
+
 async def test_the_age_metric_grows_while_kopf_misses_an_object(api: ApiServer, tmp_path: Path) -> None:
     def age(operator: OperatorProcess) -> float:
         return operator.telemetry.registry.get_sample_value("sigward_policy_age_seconds") or 0.0

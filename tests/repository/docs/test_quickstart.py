@@ -76,6 +76,16 @@ def test_a_stopped_docker_is_named_without_advice_to_delete_anything(tmp_path: P
     assert (done.returncode, done.stdout) == (1, "Cannot connect to the Docker daemon\nNothing was created.\n")
 
 
+def test_a_leftover_registry_is_named_before_a_cluster_is_created(tmp_path: Path) -> None:
+    done = run_with_programs(tmp_path, cosign="exit 0", kind='[ "$1" = get ]', docker="exit 0")
+    (command,) = re.findall(r"`(kind delete .*?)`", GUIDE)
+    assert (done.returncode, done.stdout.splitlines()[0]) == (
+        1,
+        "The container sigward-registry is left from an earlier cluster.",
+    )
+    assert done.stdout.endswith(f"{command}\n")
+
+
 def test_ctrl_c_prints_the_cleanup_command(tmp_path: Path) -> None:
     done = run_with_programs(tmp_path, cosign="exit 0", kind="kill -INT $PPID")
     (command,) = re.findall(r"`(kind delete .*?)`", GUIDE)

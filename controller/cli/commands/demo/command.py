@@ -31,7 +31,7 @@ from controller.tools.demo.scenarios import SCENARIOS as ADMISSIONS
 
 SCENARIOS: Final = (*ADMISSIONS, SIGNING_REQUEST)
 _EXAMPLES: Final = """\
-  sigward demo                        three scenarios: signed, unsigned, and a denied package
+  sigward demo                        four scenarios: signed, unsigned, no SBOM, and a denied package
   sigward demo --all                  every scenario with its checks, and all verdicts
   sigward demo --only unsigned --only "wrong key"
   sigward demo --output json
