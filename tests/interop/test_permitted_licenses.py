@@ -34,6 +34,14 @@ def application() -> dict[str, bytes]:
     return program | {f"{_SITE_PACKAGES}/{file}": file.read_binary() for file in pip}
 
 
+_UNUSUAL: Final = {
+    f"{_SITE_PACKAGES}/lib{number}-1.0.dist-info/METADATA": f"Metadata-Version: 2.1\nName: lib{number}\nVersion: 1.0\n"
+    f"License: {name}\n".encode()
+    for number, name in enumerate(("UNKNOWN", "BSD (3-clause)", "Apache License (2.0)", "SPDX-License-Identifier: MIT"))
+}
+"""Licenses as older Python packages state them."""
+
+
 @pytest.mark.parametrize(
     ("tool", "form"), [("syft", "cyclonedx-json"), ("syft", "spdx-json"), ("trivy", "cyclonedx"), ("trivy", "spdx-json")]
 )
@@ -50,7 +58,7 @@ def test_the_example_admits_an_application_and_refuses_it_with_pymupdf(bench: Be
         bench.cosign.attest(image, bench.key, Storage.BUNDLE, TYPES[form], scanner.document(tool, form, "image", "amd64"))
         return image
 
-    image = attested(application())
+    image = attested(application() | _UNUSUAL)
     (report,) = run("explain", image, *flags, "-o", "json").document["images"]
     assert report["verdict"] == "Allow"
     assert "packages state no license" in report["policies"][0]["requirements"][0]["note"]
