@@ -14,6 +14,7 @@ from typing import Final
 from controller.base.errors import Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
+from controller.base.wording import with_detail
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.messages import deadlines, mirror_notes
 from controller.messages.causes import (
@@ -151,7 +152,7 @@ def _all_found(reason: Reason) -> Iterator[Field]:
         if each is not reason:
             yield from _reason_fields(each)
         if each.item_count > _ITEMS_IN_FOUND:
-            yield from (Field("" if number else "all", str(item)) for number, item in enumerate(each.items))
+            yield from (Field("" if number else "all", with_detail(item)) for number, item in enumerate(each.items))
         if each.item_count > len(each.items):
             yield Field("", f"and {each.item_count - len(each.items)} more")
 

@@ -16,13 +16,14 @@ from controller.messages.causes import deciding_causes
 from controller.messages.sentences import sentence
 from controller.messages.steps import in_words, steps_for
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
+from controller.tools.demo.predicates import DemoComponent
 from tests.support.builders.evidence import IMAGE
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
 from tests.support.builders.scans import signed_document
 from tests.support.builders.tool_documents.applications import RECORDINGS, Recording, example_requirements
 from tests.support.builders.wolfi_sboms import WolfiSbom
-from tests.support.drivers.commandline import run
-from tests.support.scenes.find import SearchScene
+from tests.support.drivers.commandline import run, sigward
+from tests.support.scenes.find import SearchScene, policy_trusting
 
 ROOT: Final = Path(__file__).parents[4]
 UNDER_AGPL: Final = {"ghostscript": "ghostscript 10.", "pymupdf": "pymupdf 1.26.3"}
@@ -106,6 +107,15 @@ async def test_find_takes_the_version_of_a_source_from_its_package(scene: Search
     scene.attest(scene.image("web"), SPDX, WolfiSbom().document)
     for value, status in (("glibc@<2.40", 0), ("openssl@<3.0.7", 0), ("glibc@<2.44", 1), ("gcc@15.2.0", 1)):
         assert (await scene.find("--package", value)).code == status, value
+
+
+async def test_explain_shows_the_package_urls_that_exemptions_need(scene: SearchScene) -> None:
+    image = scene.image("web", *(DemoComponent(f"lib{n}", "1.0.0", license="GPL-3.0-only") for n in range(5)))
+    policy = policy_trusting("release", require=[{"name": "licenses", "sbom": {"licenses": {"allow": ["MIT"]}}}])
+    flags = ("--policy", scene.write("licenses.yaml", policy), "--insecure-registry", scene.registry.host)
+    assert "lib4 1.0.0 (GPL-3.0-only) pkg:npm/lib4@1.0.0" in " ".join(
+        (await sigward("explain", image.reference, *flags)).out.split()
+    )
 
 
 @pytest.mark.slow
