@@ -39,6 +39,7 @@ _BUILDERS: Final = (
     _Builder("", "https://cloudbuild.googleapis.com/", "made by Cloud Build, for a build that lists the image under images"),
     _CHAINS,
 )
+_BY_GITHUB_ACTION: Final = "made with actions/attest-build-provenance and push-to-registry: true"
 _CHAINS_STORES_NO_ENTRY: Final = (
     "but Tekton Chains stores no log entry with an image signature: ask the platform team to require the provenance of a "
     "current Chains instead, or to have Chains sign with a key"
@@ -52,10 +53,12 @@ def how_builder_signs(causes: Sequence[Cause], signer: DemandedSigner) -> str:
         return _CHAINS_STORES_NO_ENTRY if is_for_image else "made by a Tekton Chains that stores the log entry with it"
     if any(cause.result.kind != "provenance" for cause in causes):
         return ""
+    names = [name for cause in causes for name in cause.result.demand.builders]
     for builder in _BUILDERS:
-        if _signs_as(signer, builder):
+        if _signs_as(signer, builder) or (builder.name and names and all(name.startswith(builder.name) for name in names)):
             return builder.how
-    return ""
+    is_own_workflow = signer.is_github_workflow and names and all("/.github/workflows/" in name for name in names)
+    return _BY_GITHUB_ACTION if is_own_workflow else ""
 
 
 def _signs_as(signer: DemandedSigner, builder: _Builder) -> bool:

@@ -204,6 +204,7 @@ class Demand(Struct, frozen=True, gc=False):
         min_age: The age in seconds that a signature needs.
         select: Which statements decide.
         vex: The names of the authorities for OpenVEX statements.
+        builders: The accepted builders of provenance.
     """
 
     signers: tuple[DemandedSigner, ...] = ()
@@ -216,6 +217,7 @@ class Demand(Struct, frozen=True, gc=False):
     min_age: float | None = None
     select: Select = Select.ANY
     vex: tuple[str, ...] = ()
+    builders: tuple[str, ...] = ()
 
 
 DOCUMENT_KINDS: Final = frozenset({"attestation", "sbom", "provenance", "vulnerabilities"})

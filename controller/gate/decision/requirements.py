@@ -43,6 +43,7 @@ from controller.policy.compile.requirements import (
     CompiledAttestation,
     CompiledConfig,
     CompiledDigests,
+    CompiledProvenance,
     CompiledRequirement,
     CompiledSignature,
     CompiledVulnerabilities,
@@ -253,7 +254,8 @@ def required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement) 
             min_age=rule.min_age,
         )
     vex = tuple(each.verifier.name for each in rule.vex_verifiers) if isinstance(rule, CompiledVulnerabilities) else ()
-    return Demand(signers, rule.predicate_types, stored_as=rule.stored_as, select=rule.select, vex=vex)
+    builders = rule.builders if isinstance(rule, CompiledProvenance) else ()
+    return Demand(signers, rule.predicate_types, stored_as=rule.stored_as, select=rule.select, vex=vex, builders=builders)
 
 
 def result_without_evidence(

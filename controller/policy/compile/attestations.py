@@ -178,7 +178,9 @@ def _compile_provenance(rule: requirements.Provenance, context: RequirementConte
     verifiers = _add_content_checks(
         context, authority_indexes, provenance.TYPES, rules=(provenance_rule,), reader=provenance_rule, stored_as=stored_as
     )
-    return CompiledProvenance(authority_indexes, provenance.TYPES, verifiers, stored_as=stored_as)
+    return CompiledProvenance(
+        authority_indexes, provenance.TYPES, verifiers, stored_as=stored_as, builders=tuple(rule.builders)
+    )
 
 
 def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: RequirementContext) -> CompiledVulnerabilities:

@@ -157,7 +157,9 @@ class CompiledSbom(CompiledAttestation, frozen=True):
 
 
 class CompiledProvenance(CompiledAttestation, frozen=True):
-    """`provenance`, in the versions SLSA v1 and v0.2."""
+    """`provenance`, in the versions SLSA v1 and v0.2. `builders` has the patterns of the policy, for advice."""
+
+    builders: tuple[str, ...] = ()
 
 
 class CompiledVulnerabilities(CompiledAttestation, frozen=True, kw_only=True):

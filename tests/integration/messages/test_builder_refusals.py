@@ -113,8 +113,11 @@ def test_the_step_fits_the_builder(document: dict[str, Any], rule: dict[str, Any
     ("subject", "builder", "step"),
     [
         (GENERATOR_WORKFLOW, GENERATOR_WORKFLOW, "calling the workflow generator_container_slsa3.yml"),
+        (WORKFLOW, WORKFLOW, "made with actions/attest-build-provenance"),
         (ATTESTER, WORKFLOW, "calling the workflow attest_actions.yml"),
         (CHAINS, "https://konflux.example/builder", "made by Tekton Chains"),
+        ("", "https://tekton.dev/chains/v2", "made by Tekton Chains"),
+        ("", GOOGLE, "made by Cloud Build"),
         ("", provenances.BUILDER, "cosign attest"),
     ],
 )
