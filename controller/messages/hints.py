@@ -7,6 +7,7 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.base.remedy import Remedy
 from controller.gate.decision.report import Outcome, Report
+from controller.messages.builders import how_builder_signs
 from controller.messages.causes import Cause, complete_causes, deciding_causes, is_accepted_elsewhere, requirement_results
 from controller.messages.commands import describes_one_platform
 from controller.messages.docker_builder import is_missing_from_builder, policy_cannot_pass
@@ -42,9 +43,12 @@ def _about_pipeline(cause: Cause) -> Iterator[str]:
         return
     if cause.kind is Kind.OTHER_INSTANCE:  # with flags instead of a policy, the user has only forgotten --root
         yield trust_remedy(cause.root)
-    if result.kind == "provenance" and cause.is_definite:
-        yield "BuildKit needs a builder-id and a Git URL as its context; cosign drops fields unless --type is the full URI"
-    if cause.kind is Kind.MISSING and demand.predicate_types and any(each.is_github_workflow for each in demand.signers):
+    # The step of a builder that signs by itself is complete, and its user runs neither cosign nor GitHub's action.
+    signers = [each for each in demand.signers if not how_builder_signs([cause], each)]
+    lacks_fields = cause.root.code is Code.MALFORMED or cause.root.has(Remedy.BUILD_FROM_GIT)
+    if result.kind == "provenance" and lacks_fields and signers and StoredAs.ATTESTATION in demand.stored_as:
+        yield "if cosign has attested it, cosign drops fields unless --type is the full URI"
+    if cause.kind is Kind.MISSING and demand.predicate_types and any(each.is_github_workflow for each in signers):
         yield "GitHub needs push-to-registry: true"
     if cause.root.has(Clue.UNREAD_SBOM_FORMAT):
         yield "syft convert can convert an SBOM to JSON"

@@ -9,6 +9,7 @@ import yaml
 
 from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import deciding_causes
+from controller.messages.hints import hints_for
 from controller.messages.sentences import sentence
 from controller.messages.steps import steps_for
 from tests.support.builders import provenances
@@ -41,6 +42,7 @@ DOCUMENTS: Final = {
 }
 TOOLS: Final = {
     "docker": "BuildKit",
+    "BuildKit": "BuildKit",
     "CHAINS": "Tekton",
     "Chains": "Tekton",
     "Cloud Build": "Cloud Build",
@@ -51,9 +53,9 @@ AT_TAG: Final = {"source": {"repository": SHOP, "refs": ["refs/tags/v*"]}}
 
 
 def words(report: Report) -> str:
-    """Return the causes, and the steps with their commands."""
+    """Return the causes, the steps with their commands, and the hints of `explain`."""
     steps = [" ".join((step.text, *map(str, step.commands))) for step in steps_for(report)]
-    return ". ".join((*map(sentence, deciding_causes(report)), *steps))
+    return ". ".join((*map(sentence, deciding_causes(report)), *steps, *hints_for(report, for_owner=True)))
 
 
 def evaluated(document: dict[str, Any], *requirements: dict[str, Any]) -> Report:
@@ -125,6 +127,7 @@ def test_a_builder_that_signs_by_itself_gets_no_command(subject: str, builder: s
     authority = trusting(subject={"exact": subject}) if subject else spec()["authorities"][0]
     text = words(keyless(authority, [{"name": "built", "provenance": {"builders": [builder]}}]))
     assert (step in text, "cosign" in text) == (True, "cosign" in step), text
+    assert ("push-to-registry" in text) == (subject == WORKFLOW), text
 
 
 def test_chains_stores_no_log_entry_with_an_image_signature() -> None:

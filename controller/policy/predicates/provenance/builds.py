@@ -92,7 +92,9 @@ class Build(Struct, frozen=True):
         invocation = member(predicate, "invocation")
         builder = text(member(run if is_v1 else predicate, "builder"), "id")
         if not builder:
-            raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} names no builder", expected="builder.id")
+            is_buildkit = "buildkit" in text(definition if is_v1 else predicate, "buildType")
+            expected = "builder.id, which BuildKit writes with --provenance=builder-id=URL" if is_buildkit else "builder.id"
+            raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} names no builder", expected=expected)
         if is_v1:
             return cls(
                 is_v1=True,
