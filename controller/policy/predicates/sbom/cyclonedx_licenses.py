@@ -18,6 +18,7 @@ from controller.policy.predicates.licenses.identifiers import is_exception
 from controller.policy.predicates.licenses.names import identifier_of
 from controller.policy.predicates.licenses.osgi import parse_bundle_header
 from controller.policy.predicates.licenses.stated import (
+    NO_LICENSE_VALUES,
     License,
     StatedLicense,
     create_stated_license,
@@ -80,7 +81,8 @@ def _prefer_concluded(entries: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[
 def _entry_licenses(entry: Mapping[str, Any]) -> Sequence[License]:
     """Return the licenses of an entry. An entry in an unknown form is an unrecognized license, and not an absent one."""
     licenses = list(_readable_licenses(entry))
-    return licenses if is_stated(licenses) else unreadable(entry) or licenses
+    is_usual = len(licenses) == 1 and name_of(licenses[0]).lower() not in NO_LICENSE_VALUES  # faster than `is_stated`
+    return licenses if is_usual or is_stated(licenses) else unreadable(entry) or licenses
 
 
 def _readable_licenses(entry: Mapping[str, Any]) -> Iterator[License]:

@@ -48,9 +48,8 @@ def can_be_exempted(component: Component) -> bool:
 
 def exemption_url(component: Component) -> str:
     """Return the package URL that an entry would have to match, without qualifiers; empty if there is none."""
-    if not can_be_exempted(component):
-        return ""
-    return (component.purls or component.owners[0].purls)[0].partition("?")[0]
+    purls = (component.owners[0] if component.owners else component).purls
+    return purls[0].partition("?")[0] if purls else ""
 
 
 def covers_ecosystem(entry: DeniedPackage) -> bool:

@@ -30,7 +30,12 @@ _MAX_RELATED: Final = 256
 """A record that is related to more packages than this stays a package of its own."""
 
 
-def may_be_record(component: Component, purpose: str) -> bool:
+def has_no_published_url(component: Component) -> bool:
+    """Whether a component may be a record, judging by its first package URL. This fast test excludes almost all."""
+    return not component.purls or component.purls[0].startswith(_SOURCE_PREFIXES)
+
+
+def _has_form_of_record(component: Component, purpose: str) -> bool:
     """Whether a component has the form of a record. Before it wrote purposes, melange wrote sources with only a URL."""
     if purpose == "FILE":
         return not component.purls
@@ -55,11 +60,13 @@ class SourceRecords:
         self._source_versions: dict[str, set[str]] = {}
 
     def linked(self, record: Component, purpose: str) -> Component:
-        """Return a component for which `may_be_record` is true, with its `namesake`, `owners` and `place`.
+        """Return a component with its `namesake`, `owners` and `place` if it is a record, and else unchanged.
 
         Raises:
             Refused: `Malformed` or `Ambiguous` for a related package.
         """
+        if not _has_form_of_record(record, purpose):
+            return record
         is_directory = purpose == "FILE"
         identifiers = (self._neighbors if is_directory else self._products).get(record.reference)
         if not identifiers or len(identifiers) > _MAX_RELATED or self._component(record.reference) is None:

@@ -21,7 +21,7 @@ from controller.policy.predicates.sbom.component_table import ChooseComponents, 
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import is_web_address, parse_purl
 from controller.policy.predicates.sbom.source_packages import source_in_source_info
-from controller.policy.predicates.sbom.source_records import SourceRecords, may_be_record
+from controller.policy.predicates.sbom.source_records import SourceRecords, has_no_published_url
 from controller.policy.predicates.sbom.spdx_licenses import ExtractedLicenses, read_extracted_licenses, read_licenses
 
 _VERSIONS: Final = frozenset({"SPDX-2.2", "SPDX-2.3"})
@@ -90,9 +90,9 @@ def components(document: Mapping[str, Any], label: str, choose: ChooseComponents
 
     records = SourceRecords(entries, document.get("relationships"), read)
     for entry in choose(entries, build_columns):
-        component, purpose = read(entry), _purpose(entry)
-        is_record = may_be_record(component, purpose) and component.reference not in roots
-        yield records.linked(component, purpose) if is_record else component
+        component = read(entry)
+        is_record = has_no_published_url(component) and component.reference not in roots
+        yield records.linked(component, _purpose(entry)) if is_record else component
 
 
 def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_licenses: ExtractedLicenses) -> Component:
