@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
 
@@ -28,7 +29,7 @@ EARLIER: Final = RELEASES[-1]
 IMAGES: Final = {"earlier": f"{REGISTRY}/sigward:earlier", "current": f"{REGISTRY}/sigward:{__version__}"}
 OWN: Final = f"--namespace={NAMESPACE}"
 PACKAGE: Final = "pymupdf"
-REFUSED: Final = {"tainted": ("Deny", {"LicenseDenied"})}
+FINDINGS: Final = {"tainted": "Deny", "excepted": "Warn"}
 
 
 def push_earlier_image(cluster: Cluster, source: Path) -> None:
@@ -77,18 +78,25 @@ class CommandLines:
         place = ("administrator", f"--namespace={self.namespace}", f"--container={version}")
         return self.cluster.attempt("exec", "--stdin", *place, "--", "sigward", *arguments, stdin=stdin)
 
-    def findings(self, version: str) -> dict[str, tuple[str, set[str]]]:
-        """Return the verdict and the reason codes for each Pod that `verify --running` warns about or would refuse."""
+    def findings(self, version: str) -> dict[str, str]:
+        """Return the verdict for each Pod that `verify --running` warns about or would refuse."""
         done = self.attempt(version, "verify", "--running", f"--namespace={self.namespace}", "--output=json")
         assert done.returncode in {0, 1}, done.stdout + done.stderr
         found = {}
         for workload in json.loads(done.stdout)["workloads"]:
             for image in workload["images"]:
                 if image["verdict"] != "Allow":
-                    reasons = [each["reason"] for policy in image["policies"] for each in policy["requirements"]]
-                    found[workload["object"]["name"]] = (image["verdict"], {each["code"] for each in reasons if each})
-        assert done.returncode == int(any(verdict == "Deny" for verdict, _ in found.values())), done.stdout
+                    found[workload["object"]["name"]] = image["verdict"]
+        assert (done.returncode, "LicenseDenied" in done.stdout) == (1, True), done.stdout
         return found
+
+    def listed(self, version: str) -> tuple[set[str], dict[str, str]]:
+        """Return what `status --failing` lists: the failing workloads, and the time of each deadline."""
+        done = self.attempt(version, "status", "--failing", self.namespace, "--output=json")
+        assert done.returncode == 1, done.stdout + done.stderr
+        listed = json.loads(done.stdout)
+        deadlines = {each["workload"]: each["at"] for group in listed.get("deadlines") or () for each in group["workloads"]}
+        return {each["workload"] for each in listed["images"]}, deadlines
 
 
 @pytest.fixture
@@ -125,6 +133,30 @@ def tainted(sigward: Installation, namespace: str, tmp_path: Path) -> Iterator[I
     wait_for_answer(cluster, sigward.publisher.push("licensed/unsigned:1"), DENIED)
     yield image
     cluster.kubectl("delete", "clustertrustpolicy/licensed")
+
+
+@pytest.fixture
+def deadline(sigward: Installation, namespace: str) -> Iterator[dict[str, str]]:
+    """The end of the exception with which an unsigned image runs, by the name of its workload."""
+    cluster, image = sigward.cluster, sigward.publisher.push("shop/excepted:1")
+    end = (datetime.now(UTC) + timedelta(days=2)).strftime("%Y-%m-%dT%H:%M:%SZ")
+    match = {"images": [image.name.rpartition(":")[0]], "namespaces": [namespace, quickstart.SHOP]}
+    spec = {"match": match, "policies": ["*"], "requirements": ["*"], "reason": "not signed yet", "expiresAt": end}
+    cluster.apply(
+        {"apiVersion": "sigward.dev/v1alpha1", "kind": "TrustException", "metadata": {"name": "soon"}, "spec": spec}
+    )
+    wait_for_answer(cluster, image, "created")
+    sigward.run_pod(namespace, "excepted", image)
+    yield {"Pod/excepted": end}
+    cluster.kubectl("delete", "trustexception/soon")
+
+
+def assert_listed(command_lines: CommandLines, deadline: dict[str, str]) -> None:
+    """Both command lines read the operator's list. Only the current one knows deadlines."""
+    wait_until("the operator lists the deadlines", lambda: command_lines.listed("current")[1] == deadline)
+    failing, _ = command_lines.listed("current")
+    assert "Pod/tainted" in failing
+    assert command_lines.listed("earlier") == (failing, {})
 
 
 def assert_admission(sigward: Installation, namespace: str, tainted: Image, *, is_refused: bool) -> None:
@@ -182,7 +214,7 @@ def assert_starts_in_an_outage(
 
 
 def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_verify_predicts(
-    lab: Lab, sigward: Installation, namespace: str, command_lines: CommandLines, tainted: Image
+    lab: Lab, sigward: Installation, namespace: str, command_lines: CommandLines, tainted: Image, deadline: dict[str, str]
 ) -> None:
     cluster = sigward.cluster
     running, never_run = sigward.publisher.release("shop/running:1"), sigward.publisher.release("shop/never-run:1")
@@ -191,13 +223,14 @@ def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_ve
     assert_admission(sigward, namespace, tainted, is_refused=True)
 
     # "Every upgrade", steps 1 and 4. The chart installs the CRDs, and the lab has pushed the image.
-    assert command_lines.findings("current") == REFUSED
+    assert command_lines.findings("current") == FINDINGS
     with sigward.load() as load:
         cluster.helm("upgrade", "sigward", CHART, OWN, "--values=-", TIMEOUT, stdin=json.dumps(cluster.values))
         wait_until_only(sigward, "current")
     load.assert_undisturbed()
     assert_admission(sigward, namespace, tainted, is_refused=True)
     stored_by_current = run_once(sigward, namespace, "stored-by-current")
+    assert_listed(command_lines, deadline)
     known = {"running-2": running, "stored-by-earlier": stored_by_earlier}
     assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
 
@@ -205,13 +238,14 @@ def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_ve
     kinds = "clustertrustpolicies,trustpolicies,trustroots,trustexceptions,advisoryfeeds"
     lint = command_lines.attempt("earlier", "lint", "-", stdin=cluster.kubectl("get", kinds, "-A", "-o", "yaml"))
     assert lint.returncode == 0, lint.stdout + lint.stderr
-    assert command_lines.findings("earlier") == REFUSED
+    assert command_lines.findings("earlier") == FINDINGS
     with sigward.load() as load:
         cluster.helm("rollback", "sigward", "1", OWN, TIMEOUT)
         wait_until_only(sigward, "earlier")
     load.assert_undisturbed()
     assert_admission(sigward, namespace, tainted, is_refused=True)
     wait_for_the_store(sigward)
+    assert_listed(command_lines, {})  # no deadline stays behind that the earlier operator would never update
     known = {"running-3": running, "stored-by-current": stored_by_current}
     assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
 
