@@ -43,7 +43,7 @@ def npm_package(name: str, version: str = "1.0.0") -> dict[str, bytes]:
 
 
 class _Clock(TimestampAuthority):
-    def answer(self, request: bytes, _: float) -> bytes:  # type: ignore[override] # it is called by position
+    def answer(self, request: bytes, _: float) -> bytes:
         return super().answer(request, time.time())
 
 
