@@ -40,7 +40,7 @@ def install(release: Installation) -> None:
     values = {"enabled": True, "settings": release.settings, "signing": {"enabled": True}, **NO_CHECK}
     (parent / "Chart.yaml").write_text(yaml.safe_dump(head), encoding="utf-8")
     (parent / "values.yaml").write_text(yaml.safe_dump({"admission": values}), encoding="utf-8")
-    command = [tools.find("helm"), "install", "platform", parent, "-n", NAMESPACE, "--create-namespace"]
+    command = [str(tools.find("helm")), "install", "platform", str(parent), "-n", NAMESPACE, "--create-namespace"]
     subprocess.run([*command, "--kubeconfig", release.cluster.kubeconfig], check=True, env=tools.environment(release.folder))
     release.cluster.wait_for_definitions()
 
