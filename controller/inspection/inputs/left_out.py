@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Clue, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.json_models.output_models import LeftOut, LeftOutKind
@@ -105,7 +105,9 @@ def replaced_policies(installed: "Sequence[Document]") -> LeftOut:
 
 def unread_installed_policies(reason: Reason | None) -> LeftOut:
     """Describe the policies that `suggest` could not compare with. Without a `reason`, it has read no cluster."""
-    why = "were not read, because the images come from files" if reason is None else f"could not be read ({reason.message})"
+    why = "were not read, because the images come from files"
+    if reason:
+        why = f"could not be read ({'your role does not include them' if reason.code is Code.UNAUTHORIZED else reason})"
     advice = "check that no earlier suggestion covers these repositories, because an image must pass all its policies"
     return entry("Policies", f"the installed policies {why}", advice)
 
