@@ -36,6 +36,8 @@ _QUALIFIER: Final = (
 _NAME: Final = re.compile(rf"{_QUALIFIER}(?:{_PACKAGE}(?: names?)?|names?)")
 _QUALIFIED_NAME: Final = re.compile(rf"(?:[a-z]+ )+{_PACKAGE}(?: names?)?")
 """`Trojanized package` has the name, but `Parent package` may not."""
+_IDENTIFIER: Final = re.compile(rf"{_QUALIFIER}{_PACKAGE} (?:id|identifier|path|url|coordinates)")
+"""Beside `Package ID`, the column `Name` may have only a title."""
 _POSSIBLE_NAME: Final = re.compile(r"package|name|component|library|module")
 _PROPERTY: Final = re.compile(
     r"\b(?:type|kind|ecosystem|manager|registry|namespace|scope|group|vendor|owner|author|maintainer|publisher|language"
@@ -156,11 +158,12 @@ def _name_column(headings: Sequence[str], header: str) -> int:
     """
     columns = [index for index, text in enumerate(headings) if _NAME.fullmatch(text)]
     first = headings[0]
-    is_package = bool(_QUALIFIED_NAME.fullmatch(first)) or first.startswith("package name ")
+    is_package = _QUALIFIED_NAME.fullmatch(first) or _IDENTIFIER.fullmatch(first) or first.startswith("package name ")
     may_be_name = not columns and _POSSIBLE_NAME.search(first) and not _PROPERTY.search(first)
     if (is_package or may_be_name) and not _NOT_AFFECTED.search(first):
         columns.append(0)
-    if 0 in columns and "package" in first and "version" in headings[1]:  # later columns describe this pair
+    versions = next((index for index, text in enumerate(headings) if index and "version" in text), 0)
+    if "package" in first and {index for index in columns if index < versions} == {0}:  # later columns describe this pair
         return 0
     if len(set(columns)) != 1:
         raise _invalid("the header does not show which column has the name", "one column `Package name`", header)

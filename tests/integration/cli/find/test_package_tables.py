@@ -60,6 +60,8 @@ def test_the_order_of_the_columns_does_not_matter(tmp_path: Path) -> None:
         ("Source package,Version\nxz-utils,5.6.0", "xz-utils@5.6.0"),
         ("Package,Parent package,Version\npm2,shop,7.0.4", "pm2@7.0.4"),
         ("Package,Affected versions,Affected component\npm2,7.0.4,cli", "pm2@7.0.4"),
+        ("Package ID,Version,Name\nNewtonsoft.Json,12.0.1,Json.NET", "Newtonsoft.Json@12.0.1"),
+        ("Package,Ecosystem,Version,Dependency\npm2,npm,7.0.4,direct", "pm2@7.0.4"),
         ("Package URL,Version\npkg:npm/pm2,7.0.4", "pkg:npm/pm2@7.0.4"),
     ],
 )
@@ -74,6 +76,8 @@ def test_the_name_is_read_with_its_namespace(tmp_path: Path, content: str, expec
         ("Package Type,Title,Version\nnpm,pm2,7.0.4", "which column has the name"),
         ("Package,Name,Version\nnpm,pm2,7.0.4", "which column has the name"),
         ("Parent package,Package,Version\nshop,pm2,7.0.4", "which column has the name"),
+        ("Package ID,Name,Version\nNewtonsoft.Json,Json.NET,12.0.1", "which column has the name"),
+        ("Module path,Version,Name\nexample.org/cli,1.0.0,Worm", "which column has the name"),
         ("Type,Name,Version\nnpm,,7.0.4", "does not fit the header"),
         ("Namespace  Name  Version  Date\npm2  7.0.4  1.2", "does not fit the header"),
     ],
