@@ -107,3 +107,29 @@ def test_a_directory_of_another_name_is_not_exempt(license_name: str) -> None:
     sbom = WolfiSbom()
     sbom.relate(sbom.glibc, "CONTAINS", sbom.add("vendor", "1", "FILE", "", license_name))
     assert exempting(sbom, "pkg:apk/*", deny=[license_name]) == REFUSED
+
+
+def test_a_library_with_the_license_of_its_host_is_not_the_source_of_that_host() -> None:
+    sbom = WolfiSbom()
+    sbom.source(sbom.glibc, "pkg:generic/libidn@1.43", LGPL)
+    assert exempting(sbom, "pkg:apk/*") == REFUSED
+
+
+def test_two_missing_licenses_are_not_the_same_license() -> None:
+    sbom = WolfiSbom()
+    sbom.source(sbom.installed("viewer", "1.0-r0", "NOASSERTION"), "pkg:generic/mupdf@1.26.3", "NOASSERTION")
+    assert exempting(sbom, "pkg:apk/*") == REFUSED
+
+
+@pytest.mark.parametrize("purl", ["", f"pkg:github/tukaani/xz@{COMMIT}"])
+@pytest.mark.parametrize(("version", "expected"), [("5.6.1", DENIED), ("v5.6.1", DENIED), ("5.8.1", "Allow")])
+def test_a_record_of_another_release_keeps_its_version(purl: str, version: str, expected: str) -> None:
+    sbom = WolfiSbom()
+    sbom.relate(sbom.installed("xz", "5.8.1-r2", "MIT"), "GENERATED_FROM", sbom.add("xz", version, "SOURCE", purl))
+    assert denying(sbom, "pkg:github/tukaani/xz@<5.7") == expected
+
+
+def test_a_short_commit_of_only_digits_is_not_compared_with_the_release() -> None:
+    sbom = WolfiSbom()
+    sbom.source(sbom.installed("xz", "5.8.1-r2", "MIT"), f"pkg:github/tukaani/xz@1234567{COMMIT[7:]}", "MIT")
+    assert denying(sbom, "pkg:github/tukaani/xz@1234567") == DENIED

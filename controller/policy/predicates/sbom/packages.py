@@ -44,6 +44,8 @@ _TYPES_WITH_VENDOR: Final = frozenset({"alpm", "apk", "conan", "deb", "rpm"})
 _MAX_NAME_LENGTH: Final = 160
 _REPOSITORY_TYPES: Final = frozenset({"bitbucket", "github", "gitlab"})
 _RELEASE: Final = re.compile(r"\d+(?:\.\d+)+")
+_SHORT_COMMIT: Final = re.compile(r"\d{7,}")
+"""An abbreviated commit that happens to have only digits, and so looks like a version."""
 _PACKAGED_RELEASE: Final = re.compile(r"(?:\d+:)?(\d+(?:\.\d+)*)(?:-[^-]+)?")
 """A distribution's version that is a release with only an epoch and a revision: `2.43-r6`."""
 _UNKNOWN_VERSION: Final = re.compile(
@@ -341,7 +343,8 @@ class DeniedPackages:
         hits = []
         for entry in self._entries_for(package):
             match = entry.match(package, component.version, is_group_certain=is_group_certain)
-            if match and match.is_uncertain and (release := _release_of_source(package, component)):
+            is_open = match and match.is_uncertain and not _names_commit(entry, package)
+            if is_open and (release := _release_of_source(package, component)):
                 match = entry.match_version(release)
             if match:
                 hits.append(PackageHit(component, package, match))
@@ -441,6 +444,10 @@ def _installed_release(installed: PackageUrl) -> str:
     """Return the upstream version of a distribution's package, or its whole version if that has other parts."""
     release = _PACKAGED_RELEASE.fullmatch(installed.version)
     return release[1] if release else installed.version
+
+
+def _names_commit(entry: DeniedPackage, package: PackageUrl) -> bool:
+    return bool(_SHORT_COMMIT.fullmatch(entry.versions.text)) and package.version.startswith(entry.versions.text)
 
 
 def _release_of_source(package: PackageUrl, component: Component) -> str:

@@ -12,6 +12,7 @@ Such a *record* is not a second package. But a package is also generated from th
 these remain packages of their own.
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
@@ -26,6 +27,8 @@ _SOURCE_PREFIXES: Final = ("pkg:github/", "pkg:gitlab/", "pkg:bitbucket/", "pkg:
 """Package URLs of repositories and downloads. One of another type names a published package."""
 _GENERATED_FROM: Final = "GENERATED_FROM"
 _GENERATES: Final = "GENERATES"
+_RELEASE: Final = re.compile(r"v?(\d+(?:\.\d+)+)(?:-r\d+)?")
+_NUMBERS: Final = re.compile(r"(?:\d+:)?([\d.]*)")
 _MAX_RELATED: Final = 256
 """A record that is related to more packages than this stays a package of its own."""
 
@@ -77,10 +80,9 @@ class SourceRecords:
         if is_directory:
             owners = namesakes
         else:
-            # Subpackages have other names than their source, as libgcc and gcc do. melange gives both the same license.
-            is_own = bool(namesakes) or any(each.licenses == record.licenses for each in installed)
+            is_own = bool(namesakes) or any(self._is_subpackage(each, record) for each in installed)
             owners = related if is_own else []
-        has_one_version = len({each.version for each in namesakes}) == 1
+        has_one_version = len({each.version for each in namesakes}) == 1 and not _is_other_release(record, namesakes[0])
         takes_version = has_one_version and (is_directory or len(self._versions_of_sources(namesakes[0])) == 1)
         holder = next(iter(namesakes or installed), None)
         return record._replace(
@@ -88,6 +90,10 @@ class SourceRecords:
             owners=tuple(owners),
             place=holder.as_place if holder else "",
         )
+
+    def _is_subpackage(self, package: Component, source: Component) -> bool:
+        """Whether a package is to a source as libgcc is to gcc: it has that license, and no source of its own name."""
+        return bool(source.licenses) and package.licenses == source.licenses and not self._versions_of_sources(package)
 
     def _versions_of_sources(self, package: Component) -> set[str]:
         """Return the versions of the sources with the package's name. OpenSSL may be built with an older FIPS module."""
@@ -146,6 +152,12 @@ def _grouped(pairs: Iterable[tuple[str, str]]) -> Mapping[str, Mapping[str, None
         if key and value:
             groups[key][value] = None
     return groups
+
+
+def _is_other_release(record: Component, package: Component) -> bool:
+    """Whether a record states a release, and the version of its package begins with another one."""
+    release, numbers = _RELEASE.fullmatch(record.version), _NUMBERS.match(package.version)
+    return release is not None and numbers is not None and release[1] != numbers[1]
 
 
 def _is_installed(component: Component) -> bool:
