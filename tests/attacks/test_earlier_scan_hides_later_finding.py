@@ -45,6 +45,14 @@ async def test_no_earlier_scan_outvotes_an_exploited_finding(
     assert (await site.report(3)).verdict != "Deny"
 
 
+@pytest.mark.parametrize(("signed", "made"), [(1, "0001-01-01T00:00:00Z"), (None, "1970-01-01T00:00:00Z"), (1, day(-20))])
+async def test_an_old_time_in_a_report_hides_no_exploited_finding(site: Rescans, signed: float | None, made: str) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(0)
+    site.scan(signed, EXPLOITED, made=made)
+    assert await site.result(2) == VULNERABLE
+
+
 async def test_without_max_age_an_earlier_scan_outvotes_an_exploited_finding(site: Rescans) -> None:
     site.rule = {"advisories": ["daily"]}
     site.scan(0)

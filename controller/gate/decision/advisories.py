@@ -99,9 +99,10 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
     are left in `content`, for the comparison with OpenVEX.
     """
     problem = scan.problem
-    has_findings = problem is None or problem.code is Code.VULNERABLE or is_about_age(problem)
-    if not has_findings or scan.scan is None or now > scan.scan.too_old_after:
-        return scan
+    if problem:  # in a forecast, a scan without a problem may be older than `maxAge`: it stands for its renewal
+        has_findings = problem.code is Code.VULNERABLE or is_about_age(problem)
+        if not has_findings or not _was_signed_within_max_age(rule, scan, now):
+            return scan
     judged = _judge_scan(rule, feeds, replace(scan, problem=None), now)
     if judged.problem:  # a feed cannot look up all findings, and any of them may be exploited
         return replace(judged, is_exploited=True)
@@ -112,6 +113,13 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
     if scan.problem:
         scan = _within_limit(rule, replace(scan, content=exploited))
     return replace(scan, is_exploited=True)
+
+
+def _was_signed_within_max_age(rule: ScanRule, scan: Verified, now: float) -> bool:
+    """The time in a report is not proven, so it makes a failing scan older only if there is no other time."""
+    if scan.scan is None or rule.max_age is None:
+        return False
+    return now <= (scan.scan.too_old_after if scan.signed_at is None else scan.signed_at + rule.max_age)
 
 
 def _within_limit(rule: ScanRule, scan: Verified) -> Verified:

@@ -201,15 +201,15 @@ class ContentAuthority:
                 predicate=None,  # the fact is cached, and must not hold a long document
             )
         if result.scan:
-            fact = self._with_scan(fact, result.scan, result.created, now)
+            fact = self._with_scan(fact, result.scan, now)
         problem = result.problem or age_problem
         if problem:  # the content of an outdated scan still matters once its key is distrusted (rule 15)
             return replace(fact, problem=problem, valid_until=min(fact.valid_until, result.content_until))
         return replace(fact, valid_until=min(fact.valid_until, too_old_at, result.until))
 
-    def _with_scan(self, fact: Verified, scan: ScanRecord, created: float | None, now: float) -> Verified:
+    def _with_scan(self, fact: Verified, scan: ScanRecord, now: float) -> Verified:
         """Add the record of a scan. Even a failing scan changes when it exceeds `max_age`, because it stops mattering."""
-        earliest = min((time for time in (fact.signed_at, created) if time is not None), default=math.inf)
+        earliest = min((time for time in (fact.signed_at, scan.created) if time is not None), default=math.inf)
         too_old_after = math.inf if self._max_age is None else earliest + self._max_age
         valid_until = min(fact.valid_until, too_old_after) if now <= too_old_after else fact.valid_until
         return replace(fact, scan=replace(scan, too_old_after=too_old_after), valid_until=valid_until)

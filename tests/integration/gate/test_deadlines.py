@@ -145,6 +145,15 @@ async def test_the_next_nightly_scan_hides_no_later_deadline(world: World) -> No
     assert await world.deadline() == (DeadlineCause.IGNORE, 9)
 
 
+async def test_an_expected_renewal_is_compared_with_the_feeds_and_keeps_its_grace(world: World) -> None:
+    record = osv_record("MAL-2026-1", "npm", "left-pad")
+    world.documents += loaded_feed(record, exploited=["CVE-2026-1"], built_at=START, **ignoring(world, 9))
+    rule = {"select": "Any", "maxAge": "48h", "grace": "30d", "advisories": ["daily"]}
+    world.require("vulnerabilities", {**rule, **ignoring(world, 5, "CVE-2026-2")})
+    world.scan(0.5, "CVE-2026-1")
+    assert await world.deadline() == (DeadlineCause.IGNORE, 9)
+
+
 async def test_the_end_of_grace_is_a_deadline_unless_a_clean_scan_outlasts_it(world: World) -> None:
     world.require("vulnerabilities", {**WINDOW, "grace": "4d"})
     world.scan(0.5, "CVE-2026-1")
