@@ -11,6 +11,7 @@ from controller.base.model.validity import format_time
 from controller.gate.decision.report import Deadline, DeadlineCause, Report, Verdict
 from controller.json_models import output_models
 from controller.json_models.output_models import DeadlineGroup, WorkloadDeadline
+from controller.messages.causes import has_definite_refusal
 from controller.messages.sanitize import clean
 
 URGENT: Final = 3 * 86400.0
@@ -65,12 +66,14 @@ class Announcement(Struct, frozen=True, gc=False):
 
 
 def announcements(namespace: str, workload: str, owner: str, reports: Sequence[Report]) -> list[Announcement]:
-    """Return the earliest deadline for each cause of a workload; none if it is denied today.
+    """Return the earliest deadline for each cause of a workload; none if it is certain to be denied today.
 
     `reports` are about the images of its Pods and its template. New Pods get the template's image. So a running image is
     left out if the template's tag has moved to another digest.
     """
-    if not any(report.forecast.deadline for report in reports) or any(each.verdict is Verdict.DENY for each in reports):
+    if not any(report.forecast.deadline for report in reports):
+        return []
+    if any(each.verdict is Verdict.DENY and has_definite_refusal(each) for each in reports):
         return []
     upcoming = {_name(each): each.digest for each in reports if not each.container_image.in_pod and each.digest}
     found = [

@@ -10,6 +10,7 @@ from itertools import chain, zip_longest
 from typing import Any, Final
 
 import msgspec
+from cachetools import LRUCache
 from msgspec import Struct
 
 from controller.base.errors import Code, Undecided
@@ -19,12 +20,15 @@ from controller.gate.decision.report import DeadlineCause
 from controller.kube.events import Regarding
 from controller.messages.deadlines import URGENT, Announcement
 from controller.operator.reverification.results import Tally
+from controller.operator.reverification.totals import without_digest
 
 _KEY: Final = "deadlines.json.gz"
 """The key in the ConfigMap of the failing workloads. Versions up to 0.8.0 do not read it, and their operator removes it."""
 _STORED_BYTES: Final = 300 * 1024
 """The part of the ConfigMap's 1 MiB that the failing workloads never use."""
 _DECODED_BYTES: Final = 32 * 1024 * 1024
+_REMEMBERED: Final = 10_000
+"""How many announcements about workloads that have ended are remembered."""
 
 
 class DeadlineList(Struct, frozen=True):
@@ -47,7 +51,9 @@ class Announcers(Struct, frozen=True):
 
 
 class Deadlines:
-    """Remembers the deadlines that were announced. One that ends and returns is announced again.
+    """Remembers the deadlines that were announced. One that is averted and returns is announced again.
+
+    A workload that ends, such as a Job or one that is scaled to 0, averts nothing. Its deadline is remembered.
 
     Args:
         announcers: Receive the new deadlines.
@@ -66,17 +72,19 @@ class Deadlines:
         self._by_namespace: dict[str, tuple[Announcement, ...]] = {}
         self._aliases: dict[str, set[tuple[str, ...]]] = {}  # the identities under the names of ReplicaSets and Jobs
         self._omitted: dict[str, int] = {}  # by an earlier leader, until the namespace has been evaluated
+        self._of_ended: LRUCache[tuple[str, tuple[str, ...]], float] = LRUCache(_REMEMBERED)  # identities and groups
+        self._has_begun = False
         self._list: DeadlineList | None = None  # None after a change
         self._most_urgent: Sequence[Announcement] = ()  # one for each workload
 
-    @property
-    def namespaces(self) -> Collection[str]:
-        """The namespaces that have deadlines."""
+    def begin(self) -> Collection[str]:
+        """Begin the first round, and return the namespaces that it must update because they have deadlines."""
+        self._has_begun = True
         return {*self._by_namespace, *self._omitted}
 
     def inherit(self, stored: DeadlineList | None) -> None:
-        """Take over the deadlines of an earlier leader, and begin to export the metric."""
-        if stored is not None:
+        """Take over the deadlines of an earlier leader, unless the first round has begun. Begin to export the metric."""
+        if stored is not None and not self._has_begun:
             self._by_namespace = {name: tuple(entries) for name, entries in _by_namespace(stored.entries).items()}
             self._omitted = dict(stored.omitted)
             self._note_change()
@@ -92,7 +100,10 @@ class Deadlines:
         # What is unknown for the moment stays, so that it is not announced again after an outage or by a new leader.
         identities, now = {each.identity for _, each in found}, self._clock()
         in_doubt = tally.without_forecast() if earlier else set()
-        kept = [each for each in earlier if each.identity not in identities and (is_pending or each.workload in in_doubt)]
+        missing = [each for each in earlier if each.identity not in identities]
+        kept = [each for each in missing if is_pending or (each.workload, without_digest(each.image)) in in_doubt]
+        if missing and not is_pending:
+            self._remember_ended(missing, tally.evaluated_workloads())
         current = (*(each for _, each in found), *(each for each in kept if each.at > now))
         if current:
             self._by_namespace[namespace] = current
@@ -112,11 +123,20 @@ class Deadlines:
             return
         known, known_groups = aliases | {each.identity for each in earlier}, {each.group for each in earlier}
         for workload, each in found:
-            if each.identity not in known:
-                self._announcers.workload(workload, each)
-                if each.group not in known_groups:
-                    known_groups.add(each.group)
-                    self._announcers.namespace([other for _, other in found if other.group == each.group])
+            if each.identity in known or self._of_ended.pop((namespace, each.identity), now) > now:
+                continue
+            self._announcers.workload(workload, each)
+            if each.group not in known_groups and self._of_ended.get((namespace, each.group), now) <= now:
+                known_groups.add(each.group)
+                self._announcers.namespace([other for _, other in found if other.group == each.group])
+
+    def _remember_ended(self, missing: Iterable[Announcement], workloads: Collection[str]) -> None:
+        """Remember the deadlines whose workloads have ended, and forget the causes that a workload has averted."""
+        for each in missing:
+            if each.workload in workloads:
+                self._of_ended.pop((each.namespace, each.group), None)
+            else:
+                self._of_ended[each.namespace, each.identity] = self._of_ended[each.namespace, each.group] = each.at
 
     def _note_change(self) -> None:
         self._list = None

@@ -19,7 +19,7 @@ from controller.base.errors import Code
 from controller.base.model.reference import Digest
 from controller.base.model.verified import Agreement
 from controller.base.structs import replace
-from controller.gate.decision.report import Report
+from controller.gate.decision.report import Report, Verdict
 from controller.json_models.status_models import FailingImage
 from controller.kube.events import Regarding
 from controller.kube.running_images import ONLY_NEW_PODS
@@ -146,13 +146,18 @@ class Tally:
             for each in announcements(workload.namespace, f"{workload.kind}/{workload.name}", self._teams[workload], reports)
         ]
 
-    def without_forecast(self) -> set[str]:
-        """Return the workloads that may have a deadline although none is known, as `Kind/name`."""
+    def without_forecast(self) -> set[tuple[str, str]]:
+        """Return the images that may have a deadline although none is known: `Kind/name`, and the name without a digest."""
         return {
-            f"{workload.kind}/{workload.name}"
+            (f"{workload.kind}/{workload.name}", without_digest(report.container_image.image))
             for workload, reports in self._reports.items()
-            if any(report.stale or report.undecided or not report.forecast.is_known for report in reports)
+            for report in reports
+            if report.stale or not report.forecast.is_known or (report.undecided and report.verdict is Verdict.DENY)
         }
+
+    def evaluated_workloads(self) -> set[str]:
+        """Return the workloads that have a result, as `Kind/name`."""
+        return {f"{workload.kind}/{workload.name}" for workload, reports in self._reports.items() if reports}
 
     def lacks_registry_access(self) -> bool:
         """Whether a registry demands or rejects credentials for an image of a workload that has Pods."""

@@ -78,7 +78,7 @@ class Summaries:
         self.unfinished = {
             *self._table.namespaces,
             *(image.namespace for image in self._last_list),
-            *self._deadlines.namespaces,
+            *self._deadlines.begin(),
         }
         self._new_failures.inherit(last_list, self._table)
 
