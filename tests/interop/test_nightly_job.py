@@ -272,6 +272,13 @@ def test_each_platform_keeps_its_last_passing_scan(night: Night) -> None:
 
 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
+def test_a_mistyped_image_keeps_no_other_from_its_scan(night: Night) -> None:
+    night.publish("unrelated")
+    output = night.job(1, lines=f"shop {night.repository.host}/shop/mis typed:1\nshop {night.image}\n")
+    assert ("mis typed:1: not scanned" in output, f"{night.image}: passed" in output) == (True, True), output
+
+
+@pytest.mark.parametrize("night", ["cosign2"], indirect=True)
 def test_nothing_is_removed_after_an_error(night: Night) -> None:
     night.attest("vuln", night.report())
     usual = {name: (night.folder / "bin" / name).read_text(encoding="utf-8") for name in ("sigward", "cosign", "oras")}
