@@ -134,6 +134,27 @@ async def test_only_current_and_complete_results_have_a_tick_and_plain_counts(ap
 
 
 @pytest.mark.usefixtures("healthy")
+@pytest.mark.parametrize(("workloads", "expected"), [(0, "fail but are tolerated"), (1, "fail"), (None, "fail")])
+async def test_failing_images_are_called_tolerated_only_if_no_workload_is_refused(
+    api: ApiServer, workloads: int | None, expected: str
+) -> None:
+    counts: dict[str, Any] = {} if workloads is None else {"failingWorkloads": workloads}
+    api.put("clustertrustpolicies", seen(policy("corp"), images={"passing": 0, "failing": 2, "undecided": 0}, **counts))
+    assert f"0 pass, 2 {expected}, 0 unknown" in words((await sigward("status")).out)
+
+
+@pytest.mark.usefixtures("healthy")
+@pytest.mark.parametrize("image", ["", "registry.example.com/shop/web:1"])
+async def test_only_an_earlier_denial_gets_the_command_that_ends_the_backoff(api: ApiServer, image: str) -> None:
+    images = [FailingImage("shop", "Deployment/web", image, "CannotStart", "", "", "denied")]
+    counts = failing_workloads.count_by_namespace(images)
+    put_results(api, WorkloadList(complete=True, counts=counts, images=images, written_at=time.time()))
+    text = words((await sigward("status", "--failing")).out)
+    assert "Deployment/web" in text
+    assert ("kubectl annotate replicasets --all -n NAMESPACE" in text) == (not image)
+
+
+@pytest.mark.usefixtures("healthy")
 async def test_counts_without_the_list_have_no_tick(api: ApiServer) -> None:
     assert "✓ corp" in (await sigward("status")).out
     api.delete("configmaps", "sigward-operator-workloads", NAMESPACE)

@@ -11,11 +11,13 @@ import pytest
 
 from controller.base.settings import Limits, Settings
 from controller.base.settings.operator import ReverificationSettings
+from controller.policy.api.predicate_types import VULN
 from controller.tools.demo import predicates
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.tools.demo.signing_keys import SigningKey
+from tests.support.builders import scans
 from tests.support.builders.reviews import pod, review
 from tests.support.builders.signers import known_key
 from tests.support.drivers.cluster import QUICK, operating, replica, running_pod
@@ -134,6 +136,26 @@ async def test_a_confirmed_signer_is_stored_with_its_builder_and_not_reported(
         assert not operator.telemetry.registry.get_sample_value("sigward_changes_total", {"reason": "SignerChanged"})
     shown = json.loads((await history(api, tmp_path, "-n", "shop", "-o", "json")).out)
     assert [each["builder"] for each in shown["signers"]] == [BUILDER, BUILDER]
+
+
+@pytest.mark.parametrize("is_signed", [True, False], ids=["beside a signature", "alone"])
+async def test_a_new_signer_of_scans_is_reported_only_if_the_image_has_no_other_signer(
+    api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path, *, is_signed: bool
+) -> None:
+    require = [{"name": "signed", "mode": "Warn", "signature": {}}]
+    require += [{"name": "scan", "onMissing": "Warn", "vulnerabilities": {}}]
+    api.put("clustertrustpolicies", policy(authorities=TEAM, require=require))
+    deploy(api, registry, "1", OLD)
+    async with operating(api, tmp_path, settings(registry)) as operator:
+        await until(lambda: stored(api))
+        image = ImageBuilder(registry).image("shop/web", "2", content=b"2")
+        if is_signed:
+            Signer(registry).sign(image, OLD)
+        Signer(registry).attest(image, NEW, predicate_type=VULN, predicate=scans.predicate(scans.trivy()))
+        api.put("pods", running_pod("web-2", str(image.pinned)))
+        await until(lambda: known_key(NEW) in stored(api))
+        changes = operator.telemetry.registry.get_sample_value("sigward_changes_total", {"reason": "SignerChanged"})
+    assert bool(changes) != is_signed
 
 
 async def test_a_policy_of_a_tenant_adds_no_signer(api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path) -> None:
