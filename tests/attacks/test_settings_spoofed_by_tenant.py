@@ -17,12 +17,9 @@ __all__ = ["world"]
 TENANT: Final = "a-tenant"
 """This namespace precedes Sigward's namespace in every listing."""
 CASES: Final = (
-    *(
-        "no webhook configuration",
-        "it cannot be read",
-        "the tenant's Deployment fills a page",
-        "Sigward's Deployment is missing",
-    ),
+    "no webhook configuration",
+    "it cannot be read",
+    "Sigward's Deployment is missing",
     "the tenant's Deployment fills a page, and it cannot be read",
 )
 
@@ -40,7 +37,9 @@ def spoofed(world: QuickstartCluster) -> QuickstartCluster:
     return world
 
 
-async def test_the_webhook_configuration_identifies_the_installation(spoofed: QuickstartCluster) -> None:
+@pytest.mark.parametrize("largest_page", [1, 500])
+async def test_the_webhook_configuration_identifies_the_installation(spoofed: QuickstartCluster, largest_page: int) -> None:
+    spoofed.api.largest_page = largest_page
     ran = await spoofed.ask("verify", spoofed.name("shop/unsigned:1"), "-o", "json")
     (image,) = ran.document["images"]
     assert (ran.code, image["verdict"], image["reason"]["code"]) == (1, "Deny", Code.UNMATCHED)
@@ -62,3 +61,21 @@ async def test_if_the_installation_is_unknown_no_settings_are_read(spoofed: Quic
     assert TENANT in text
     assert not spoofed.api.asked("configmaps")
     assert not spoofed.registry.requests, "no setting allows plain HTTP"
+
+
+@pytest.mark.parametrize("may_list_webhooks", [True, False])
+async def test_an_alias_does_not_leave_the_labels_to_a_tenant(
+    spoofed: QuickstartCluster, *, may_list_webhooks: bool
+) -> None:
+    """Under a parent chart's alias, only the tenant's Deployment has the usual name in its labels."""
+    for namespace, own in ((NAMESPACE, {"name": "admission", "part-of": "sigward"}), (TENANT, {"name": "sigward"})):
+        labels = {f"app.kubernetes.io/{key}": text for key, text in (own | {"component": "webhook"}).items()}
+        spoofed.api.put("deployments", {"metadata": {"name": "sigward", "namespace": namespace, "labels": labels}})
+    if not may_list_webhooks:
+        spoofed.api.faults["validatingwebhookconfigurations"] = 403
+        ran = await spoofed.ask("verify", spoofed.name("shop/unsigned:1"))
+        assert "it is unknown which Deployment" in " ".join(ran.out.split())
+        assert not spoofed.api.asked("configmaps")
+        spoofed.api.delete("deployments", "sigward", TENANT)
+    ran = await spoofed.ask("verify", spoofed.name("shop/unsigned:1"), "-o", "json")
+    assert (ran.code, ran.document["images"][0]["reason"]["code"]) == (1, Code.UNMATCHED)

@@ -18,6 +18,7 @@ DEFAULT_NAMESPACE: Final = "sigward-system"
 NAME_LABEL: Final = "app.kubernetes.io/name"
 COMPONENT_LABEL: Final = "app.kubernetes.io/component"
 _REPLICA_LABELS: Final = f"{NAME_LABEL}=sigward,{COMPONENT_LABEL}=webhook"
+_ALIASED_REPLICA_LABELS: Final = f"app.kubernetes.io/part-of=sigward,{COMPONENT_LABEL}=webhook"
 _TLS_SECRET_FLAG: Final = "--tls-secret="  # noqa: S105 - an argument's name
 _MAX_LISTED_NAMESPACES: Final = 4
 
@@ -100,13 +101,11 @@ async def _called_services(client: ClusterClient, limits: Limits) -> set[tuple[s
 async def _find_deployment(
     client: ClusterClient, limits: Limits, namespace: str, *, always_confirm: bool
 ) -> Installation | None:
-    path = resources.DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
-    query = {"labelSelector": _REPLICA_LABELS, "limit": str(limits.cluster_page)}
-    listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
-    deployments = {str(item["metadata"].get("namespace")): item for item in listing.get("items") or ()}
-    # Only the first page is read. A tenant could fill it with Deployments, so the real one may be on an additional page.
-    has_more = bool((listing.get("metadata") or {}).get("continue"))
+    deployments, has_more = await _deployments_with(_REPLICA_LABELS, client, limits, namespace)
     called = await _called_services(client, limits)
+    if called is None:  # under an alias, a tenant's Deployment would otherwise be the only one
+        aliased, has_more_aliased = await _deployments_with(_ALIASED_REPLICA_LABELS, client, limits, namespace)
+        deployments, has_more = aliased | deployments, has_more or has_more_aliased
     deployment = await _called_without_labels(client, called or set(), namespace, deployments)
     if deployment is None:
         if not deployments and not has_more:
@@ -121,6 +120,20 @@ async def _find_deployment(
     tls_secret = _tls_secret_name(deployment, default=f"{name}-tls")
     chart = str((metadata.get("labels") or {}).get(NAME_LABEL) or "sigward")
     return Installation(str(metadata.get("namespace")), name, tls_secret, count_replicas(deployment), chart=chart)
+
+
+async def _deployments_with(
+    labels: str, client: ClusterClient, limits: Limits, namespace: str
+) -> tuple[dict[str, dict[str, Any]], bool]:
+    """Return the first page of the Deployments with these labels, by namespace, and whether there are additional pages.
+
+    A tenant could fill the first page with Deployments, so the real one may be on an additional page.
+    """
+    path = resources.DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
+    query = {"labelSelector": labels, "limit": str(limits.cluster_page)}
+    listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
+    deployments = {str(item["metadata"].get("namespace")): item for item in listing.get("items") or ()}
+    return deployments, bool((listing.get("metadata") or {}).get("continue"))
 
 
 async def _called_without_labels(

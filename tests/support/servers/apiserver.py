@@ -261,7 +261,8 @@ class ApiServer:
             for plural, namespace, own in self._objects
             if plural == where.plural and where.namespace in {"", namespace} and name in {"", own}
         ]
-        return [self._objects[key] for key in sorted(keys)]
+        objects = [self._objects[key] for key in sorted(keys)]
+        return [each for each in objects if where.plural != "deployments" or _has_labels_asked(request, each)]
 
     def _get(self, request: web.Request, where: ResourcePath) -> web.Response:
         if f"{_METADATA}List" in request.headers.get("Accept", ""):
@@ -356,6 +357,12 @@ def _where(path: str) -> ResourcePath:
 def _name_asked(request: web.Request) -> str:
     selector = request.query.get("fieldSelector", "")
     return selector.removeprefix("metadata.name=") if selector.startswith("metadata.name=") else ""
+
+
+def _has_labels_asked(request: web.Request, value: Mapping[str, Any]) -> bool:
+    """Whether an object matches a selector such as `a=b,c=d`. An object without labels stands for one that does."""
+    labels = {f"{key}={text}" for key, text in (value["metadata"].get("labels") or {}).items()}
+    return not labels or labels.issuperset(filter(None, request.query.get("labelSelector", "").split(",")))
 
 
 def _form(request: web.Request, value: Mapping[str, Any], *, listed: bool = False) -> dict[str, Any]:
