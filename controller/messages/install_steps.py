@@ -9,7 +9,8 @@ from typing import Final
 from controller.base.settings import Unmatched
 
 _CREATE: Final = "kubectl create --save-config -f"
-_ENFORCE: Final = f"sed 's/^  mode: .*/  mode: Enforce/' FILE | {_CREATE} -"
+_ENFORCE: Final = rf"sed 's/^\( *mode:\) .*/\1 Enforce/' FILE | {_CREATE} -"
+"""Also changes the entries of `namespaceModes`, which an import may have."""
 _NEVER_REPLACE: Final = "or commit them as a new file. Applying them, or overwriting a file, may replace an installed policy"
 CREATE: Final = f"next: install the policies with `{_CREATE} FILE`, {_NEVER_REPLACE}"
 """The step for policies that admit no additional image under any setting."""

@@ -1,5 +1,6 @@
 """Writes policies as YAML."""
 
+import re
 import textwrap
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -33,3 +34,7 @@ def _literal(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
 
 
 _Dumper.add_representer(str, _literal)
+# Quote the strings that PyYAML leaves plain, but kubectl reads as a boolean or a number, such as `y`, `089` and `12e3`.
+_Dumper.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile(r"[yYnN]$"), "yYnN")
+_NUMBER = re.compile(r"[-+_]*(?:0_*[bBoOxX][-+0-9a-fA-F_]+|(?:[0-9][0-9_]*(?:\.[0-9_]*)?|\.[0-9_]+)(?:[eE][-+0-9_]+)?)$")
+_Dumper.add_implicit_resolver("tag:yaml.org,2002:float", _NUMBER, "+-.0123456789")

@@ -37,7 +37,9 @@ def closing_lines(notes: Iterable[Note], results: Sequence[Imported]) -> Iterato
     if results:
         yield "next: see which running workloads the policies would refuse: sigward report --policy FILE"
         yield "next: install them with `kubectl create`: `apply` would replace another import's policy of the same name"
-    if any(result.value["spec"].get("mode", Mode.ENFORCE) != Mode.ENFORCE for result in results):
+    specs = [result.value["spec"] for result in results]
+    modes = {part.get("mode", Mode.ENFORCE) for spec in specs for part in (spec, *spec.get("namespaceModes", ()))}
+    if modes - {Mode.ENFORCE}:
         yield install_steps.UNDER_DENY
 
 

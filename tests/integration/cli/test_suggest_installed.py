@@ -153,6 +153,33 @@ async def test_the_steps_enforce_a_lenient_import_under_deny(site: Adoption) -> 
     assert {each["spec"]["mode"] for each in site.objects()} == {"Enforce"}
 
 
+@pytest.mark.parametrize(("action", "in_shop"), [("Enforce", "Audit"), ("Audit", "Enforce")])
+async def test_the_steps_enforce_an_import_in_every_namespace_under_deny(site: Adoption, action: str, in_shop: str) -> None:
+    check = {
+        "imageReferences": ["example.com/*"],
+        "attestors": [{"entries": [{"keys": {"publicKeys": RELEASE.public_pem}}]}],
+    }
+    spec = {
+        "validationFailureAction": action,
+        "validationFailureActionOverrides": [{"action": in_shop, "namespaces": ["shop"]}],
+        "rules": [{"name": "signed", "match": {"resources": {"kinds": ["Pod"]}}, "verifyImages": [check]}],
+    }
+    original = {"apiVersion": "kyverno.io/v1", "kind": "ClusterPolicy", "metadata": {"name": "old"}, "spec": spec}
+    site.unmatched = "Deny"
+    site.follow(await sigward("import", site.write("old.yaml", yaml.safe_dump(original))))
+    (installed,) = (each["spec"] for each in site.api.all(CTP))
+    assert (installed["mode"], installed["namespaceModes"]) == ("Enforce", [{"namespaces": ["shop"], "mode": "Enforce"}])
+
+
+async def test_text_that_kubectl_reads_as_a_number_or_boolean_is_quoted(site: Adoption) -> None:
+    texts = ["y", "N", "1234e56", "089", "0o17", "0X1F", "1.5e3", "-1_0e+2", ".5e3"]
+    earlier = signed(f"{readable_name([f'{site.registry.host}/acme'])}-0123456789", deploy(site, "cart"))
+    earlier["metadata"]["annotations"] = {f"note-{number}": text for number, text in enumerate(texts)}
+    site.api.put(CTP, earlier)
+    ran = await site.suggest()
+    assert [text for text in texts if f": '{text}'\n" not in ran.out] == []
+
+
 async def test_printed_policies_for_different_images_have_different_names(site: Adoption) -> None:
     long = "x" * 200
     paths = ["a/b/c", "a/b-c", "a-b/c", "a/b.c", "a/b_c", f"{long}/a", f"{long}/b"]
