@@ -175,9 +175,46 @@ class Trait(Enum):
     """The time ran out while Sigward was confirming a 404. Earlier evidence could hide this removal."""
 
 
-class Clue(Enum):
-    """A circumstance that advice or wording must know, and that the code of a reason does not tell. No verdict reads it.
+class DecidingClue(Enum):
+    """A circumstance on which a verdict, a reason code, a state or an exit status depends. A reason can have several.
 
+    **Dropping one can admit an image.** So an error that repeats another one takes over its clues with `keeping()`.
+    """
+
+    EXPIRED = auto()
+    """The value names a key, certificate or log, and when it expired. A failing document with this clue still refuses."""
+    NO_PROVEN_TIME = auto()
+    """A certificate needs a signing time, and the proofs are missing, ignored or unusable. The code says which."""
+    LOGGED_KEY = auto()
+    """The value is the SHA-256 (hex) of the key in the unverified log entry of an untrusted signature."""
+    NAMES_REVOKED_KEY = auto()
+    """An untrusted signature names a revoked key. Nothing proves that this key has made it."""
+    NO_LICENSES = auto()
+    """An SBOM passes license rules, but states no license for any package. A Signer signs despite this warning."""
+    MISPLACED_SBOM = auto()
+    """A statement of another predicate type holds an SBOM. The value is its format."""
+    WARNS_UNMATCHED = auto()
+    """The setting `unmatchedImages` is Warn, and would deny the image if it were Deny."""
+    SENT_CREDENTIALS = auto()
+    """A registry has denied a request that had credentials."""
+    NEEDS_TOKEN_REALM = auto()
+    """A login was withheld from a token service, so waiting for credentials would not help."""
+    FORBIDDEN = auto()
+    """The API server has accepted the credentials, but a permission is missing."""
+    NEEDS_PERMITTED_USER = auto()
+    """The user of a command may not read an object. The value describes a user who may."""
+    UNUSABLE_ROOT = auto()
+    """A policy names a trusted root that cannot be used. The value is its name."""
+    FORBIDDEN_KEY = auto()
+    """A KMS has denied access to a public key."""
+    FORBIDDEN_REVOCATION_STATUS = auto()
+    """AWS Signer has denied access to the revocation status of a signature."""
+
+
+class Clue(Enum):
+    """A circumstance that advice or wording must know, and that the code of a reason does not tell.
+
+    No decision reads it: `test_clues_stay_out_of_decisions.py` lists the functions that do, and each only words something.
     Some clues have a value, such as a host. The messages of a reason are for people, so no code searches them.
     """
 
@@ -199,7 +236,6 @@ class Clue(Enum):
     # Facts for the sentence of a cause
     HOST = auto()
     """The value is the host that has failed."""
-    SENT_CREDENTIALS = auto()
     REPOSITORY = auto()
     """The value is the repository that has denied access, by its name at the registry or mirror."""
     TIME = auto()
@@ -221,10 +257,6 @@ class Clue(Enum):
     """The values are the untrusted issuer of a keyless signer, and an untrusted subject or signing profile."""
     CLAIM = auto()
     """The value says what a certificate has in place of a required claim."""
-    EXPIRED = auto()
-    """The value names a key, certificate or log, and when it expired. The signature has no proven time."""
-    NO_PROVEN_TIME = auto()
-    """A certificate needs a signing time, and the proofs are missing, ignored or unusable. The code says which."""
     NOT_YET_VALID = auto()
     """The signing time, or else the current time, is before the validity of a key or certificate."""
     BUILT = auto()
@@ -241,8 +273,6 @@ class Clue(Enum):
     CONNECTION_REFUSED = auto()
     DENIES_UNMATCHED = auto()
     """The setting `unmatchedImages` denies the image, whatever the results of its policies are."""
-    WARNS_UNMATCHED = auto()
-    """The setting `unmatchedImages` is Warn, and would deny the image if it were Deny."""
     MATCH_UNKNOWN = auto()
     """A cluster policy was applied because it might match the image, which `unmatchedImages` does not count as a match."""
     NEEDS_CLUSTER_POLICY = auto()
@@ -260,19 +290,12 @@ class Clue(Enum):
     NEEDS_CA_FILE = auto()
     NEEDS_PRIVATE_ADDRESS = auto()
     NEEDS_PROXY_SETTING = auto()
-    NEEDS_TOKEN_REALM = auto()
     # Other sources
     CERTIFICATE_STATUS = auto()
     """The server that did not respond has the revocation status of a certificate."""
     API_SERVER_FAILED = auto()
-    FORBIDDEN = auto()
-    """The API server has accepted the credentials, but a permission is missing."""
     NEEDS_CHART_VALUE = auto()
     """Sigward may not read an object. The value is the chart value that gives the right."""
-    NEEDS_PERMITTED_USER = auto()
-    """The user of a command may not read an object. The value describes a user who may."""
-    UNUSABLE_ROOT = auto()
-    """A policy names a trusted root that cannot be used. The value is its name."""
     OTHER_INSTANCE = auto()
     """The certificate is from another known Sigstore instance, which the value describes."""
     # Input that a command was not given
@@ -282,10 +305,6 @@ class Clue(Enum):
     UNKNOWN_VARIABLE = auto()
     """An expression reads a variable without a value. The value is the first part of its name."""
     # Evidence
-    LOGGED_KEY = auto()
-    """The value is the SHA-256 (hex) of the key in the unverified log entry of an untrusted signature."""
-    NAMES_REVOKED_KEY = auto()
-    """An untrusted signature names a revoked key. Nothing proves that this key has made it."""
     NEEDS_STORED_AS = auto()
     """The value is the entry of `storedAs` with which an existing document would count."""
     UNSIGNED_HOLDER = auto()
@@ -299,21 +318,18 @@ class Clue(Enum):
     """A license is objected to only because it is not recognized."""
     MISSING_LICENSE = auto()
     """An `allow` list refuses a package only because the SBOM states no license for it."""
-    NO_LICENSES = auto()
-    """An SBOM passes license rules, but states no license for any package."""
     ONLY_EXEMPT_LICENSES = auto()
     """Beside `NO_LICENSES`: packages that the requirement exempts do state licenses. The value counts the others."""
     UNCERTAIN_PACKAGE = auto()
     """Packages have a denied name, and the SBOM does not show whether any of them has a denied version."""
     OR_READ_AS_AND = auto()
     """A package is refused only because all its licenses apply, although the generator has joined them with `OR`."""
-    MISPLACED_SBOM = auto()
-    """A statement of another predicate type holds an SBOM. The value is its format."""
     UNREAD_SBOM_FORMAT = auto()
     """The SBOM can be converted to a supported format."""
 
 
-Clues = tuple[tuple[Clue | Remedy, str], ...]
+AnyClue = DecidingClue | Clue | Remedy
+Clues = tuple[tuple[AnyClue, str], ...]
 """Clues and remedies with their values."""
 MAX_ITEMS: Final = 250
 """The packages or vulnerabilities that a reason keeps. Reasons are cached, and a document may have any number of them."""
@@ -328,8 +344,8 @@ class Reason(Struct, frozen=True, gc=False):
     `advice` is only for a command's own flags and input. Any other rare cause notes a `Remedy` among its `clues`.
 
     If the reason is a summary, `cause` is the underlying reason. `items` are the first of the `item_count` things that were
-    found, such as packages, and `also` has the other problems of the same document. No outcome depends on these fields, or
-    on `clues`.
+    found, such as packages, and `also` has the other problems of the same document. No outcome depends on these fields.
+    Among the `clues`, only a `DecidingClue` can change one.
     """
 
     code: Code
@@ -349,15 +365,15 @@ class Reason(Struct, frozen=True, gc=False):
         distinct = tuple(dict.fromkeys(items))
         return replace(self, items=distinct[:MAX_ITEMS], item_count=len(distinct))
 
-    def noting(self, clue: Clue | Remedy, value: str = "") -> "Reason":
+    def noting(self, clue: AnyClue, value: str = "") -> "Reason":
         """Return the reason with another clue."""
         return replace(self, clues=(*self.clues, (clue, value)))
 
-    def has(self, clue: Clue | Remedy) -> bool:
+    def has(self, clue: AnyClue) -> bool:
         """Whether the reason has this clue."""
         return any(each is clue for each, _ in self.clues)
 
-    def value_of(self, clue: Clue | Remedy) -> str:
+    def value_of(self, clue: AnyClue) -> str:
         """Return the value of a clue; empty if the reason does not have the clue."""
         return next((value for each, value in self.clues if each is clue), "")
 
@@ -404,7 +420,7 @@ class SigwardError(Exception):
         self.reason = replace(self.reason, trait=trait)
         return self
 
-    def noting(self, clue: Clue | Remedy, value: str = "") -> Self:
+    def noting(self, clue: AnyClue, value: str = "") -> Self:
         """Add a clue to the reason, and return this error."""
         self.reason = self.reason.noting(clue, value)
         return self

@@ -13,7 +13,7 @@ import msgspec
 from aiohttp import ClientHttpProxyError, ClientResponse, SocketTimeoutError
 from msgspec import Struct
 
-from controller.base.errors import API_SERVER, Clue, Code, Refused, Undecided
+from controller.base.errors import API_SERVER, Code, DecidingClue, Refused, Undecided
 from controller.base.parsing.strict_json import MAX_DEPTH, check_depth
 
 OK: Final = 200
@@ -154,7 +154,7 @@ def status_error(what: str, status: int, message: str = "") -> Undecided:
     """Return the error for a response with an error status."""
     found = f"{status} {message}".rstrip()
     error = Undecided(_CODES.get(status, Code.CLUSTER_ERROR), f"{what} failed", source=API_SERVER, found=found)
-    return error.noting(Clue.FORBIDDEN) if status == FORBIDDEN else error
+    return error.noting(DecidingClue.FORBIDDEN) if status == FORBIDDEN else error
 
 
 def unreachable(what: str, found: str) -> Undecided:

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Clue, Code, DecidingClue, Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.base.wording import joined, quoted
@@ -330,7 +330,7 @@ def _name_of_other_authority(check: Check, accepting: _AcceptingAuthorities) -> 
     reason = check.reason
     if check.evidence not in accepting or reason is None or reason.code not in _OF_OTHER_AUTHORITY:
         return ""
-    if reason.has(Clue.SAME_WORKFLOW) or reason.has(Clue.NAMES_REVOKED_KEY):
+    if reason.has(Clue.SAME_WORKFLOW) or reason.has(DecidingClue.NAMES_REVOKED_KEY):
         return ""
     policy, authority = accepting[check.evidence]
     return f"{policy}/{authority}" if authority == check.authority else authority

@@ -9,10 +9,10 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Reason, Trait
+from controller.base.errors import AnyClue, Clue, Code, DecidingClue, Reason, Trait
 from controller.base.remedy import Remedy
 
-Sign = Code | Clue | Remedy | Trait | str
+Sign = Code | AnyClue | Trait | str
 """Something that a reason has. A string is the field of its requirement, such as `signature`."""
 Pattern = Sign | tuple[Sign, ...]
 """A reason matches a tuple if it has all of its signs."""
@@ -96,7 +96,7 @@ class Kind(Enum):
         Fix.NEW_IMAGE_UNLESS_SIGNED,
         step=_REBUILD,
         is_shared=True,
-        when_failed=(Clue.NAMES_REVOKED_KEY,),
+        when_failed=(DecidingClue.NAMES_REVOKED_KEY,),
     )
     REVOKED_KEY = Definition(
         "it is {signed} with a key of {signed_by} that {revoked_by} has revoked",
@@ -320,7 +320,7 @@ class Kind(Enum):
         Fix.NEW_EVIDENCE,
         addition=", instead of cyclonedx or spdxjson",
         needed="a valid {}",
-        when_failed=(Clue.MISPLACED_SBOM,),
+        when_failed=(DecidingClue.MISPLACED_SBOM,),
     )
     NO_SUPPLIER = Definition(
         "its SBOM names no supplier for {items}",
@@ -333,7 +333,7 @@ class Kind(Enum):
         Fix.NEW_EVIDENCE_WITHOUT_COMMAND,
         step=_ASK_FOR_SETUP,
         needed="a valid {}",
-        when_failed=((Clue.EXPIRED, Code.OUTSIDE_VALIDITY),),
+        when_failed=((DecidingClue.EXPIRED, Code.OUTSIDE_VALIDITY),),
     )
     WRONG_SETUP = Definition(
         _NOT_ACCEPTED,
@@ -412,14 +412,14 @@ class Kind(Enum):
         addition=", so the license rules had nothing to check",
         step="have your SBOM generator collect licenses, and build a new image; if it cannot, tell the platform team",
         owner_hint="licenses.onUnrecognized: Ignore turns this warning off, but a denied license can then pass unnoticed",
-        when_passed=(Clue.NO_LICENSES,),
+        when_passed=(DecidingClue.NO_LICENSES,),
     )
     ONLY_EXEMPT_LICENSES = Definition(
         "its SBOM states licenses only for exempt packages, and none for {only_exempt_licenses}",
         Fix.CORRECTION,
         step="ask the platform team to review the licenses of the packages that are not exempt",
         owner_hint="licenses.onUnrecognized: Ignore turns this warning off; beside allow, unknown licenses stay refused",
-        when_passed=((Clue.NO_LICENSES, Clue.ONLY_EXEMPT_LICENSES),),
+        when_passed=((DecidingClue.NO_LICENSES, Clue.ONLY_EXEMPT_LICENSES),),
     )
     TOLERATED_LICENSE = Definition(
         "it contains {items}, whose license Sigward does not recognize",
@@ -544,7 +544,7 @@ class Kind(Enum):
         "it could not be checked, because {host} rejected the credentials",
         Fix.CORRECTION,
         addition="{details}{secrets}",
-        when_unknown=((Clue.SENT_CREDENTIALS, Code.UNAUTHORIZED),),
+        when_unknown=((DecidingClue.SENT_CREDENTIALS, Code.UNAUTHORIZED),),
     )
     NO_ACCESS = Definition(
         "it could not be checked, because {host} requires credentials",
@@ -611,7 +611,7 @@ class Kind(Enum):
 
 REVOKED_SIGNER: Final = frozenset(kind for kind in Kind if kind.definition.fix is Fix.NEW_IMAGE_UNLESS_SIGNED)
 DENIED_CONTENT: Final = frozenset(kind for kind in Kind if kind.definition.denies_content)
-_NO_VALUES: Final = {clue.name.lower(): "" for clue in Clue}
+_NO_VALUES: Final = {clue.name.lower(): "" for clue in (*Clue, *DecidingClue)}
 _Patterns = Literal["when_failed", "when_passed", "when_unknown", "when_bare"]
 
 

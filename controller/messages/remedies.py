@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import AnyClue, Clue, Code, DecidingClue, Reason
 from controller.base.remedy import Remedy
 from controller.messages.kinds import clue_values
 
@@ -64,12 +64,12 @@ BY_CODE: Final[Mapping[Code, str]] = {
 }
 _OF_SETUP: Final = frozenset({Code.UNAUTHORIZED, Code.ADDRESS_NOT_ALLOWED, Code.UNREACHABLE, Code.KEY_UNAVAILABLE})
 """With these codes, `expected` is a permission or a setting, as for a cloud identity or a proxy."""
-_BY_CLUE: Final[Mapping[Clue, str]] = {
+_BY_CLUE: Final[Mapping[AnyClue, str]] = {
     Clue.CERTIFICATE_STATUS: BY_CODE[Code.REVOCATION_UNKNOWN],
     Clue.NEEDS_PLAIN_HTTP: "if {0} has no TLS, ask the platform team to set insecure: true for it in the settings",
     Clue.NEEDS_CA_FILE: "ask the platform team to set caFile for {0} in the settings",
     Clue.NEEDS_PROXY_SETTING: "ask the platform team to add this registry to the setting proxy.trustedRegistries",
-    Clue.NEEDS_TOKEN_REALM: "if it is the registry's token service, have it added to tokenRealms{need}",
+    DecidingClue.NEEDS_TOKEN_REALM: "if it is the registry's token service, have it added to tokenRealms{need}",
     Clue.API_SERVER_FAILED: BY_CODE[Code.CLUSTER_ERROR],
     Clue.NEEDS_CHART_VALUE: "ask the platform team to let Sigward read it (chart value {0})",
     Clue.NEEDS_CLUSTER_POLICY: (
@@ -208,7 +208,7 @@ _COMMAND_BY_CODE: Final[Mapping[Code, str]] = {
     Code.FEED_UNAVAILABLE: "create or correct this feed; with --policy, add its AdvisoryFeed to the policy files",
 }
 """The user of a command can correct flags and policy files, and reads registries with their own credentials."""
-_COMMAND_BY_CLUE: Final[Mapping[Clue, str]] = {
+_COMMAND_BY_CLUE: Final[Mapping[AnyClue, str]] = {
     Clue.NEEDS_PLAIN_HTTP: "if {0} has no TLS, add --insecure-registry {0}",
     Clue.NEEDS_CA_FILE: (
         "set the CA that issued its certificate: caFile for {0} in the settings file (--config). A settings file "
@@ -222,7 +222,7 @@ _COMMAND_BY_CLUE: Final[Mapping[Clue, str]] = {
         "the cluster's policies, add --unmatched allow"
     ),
     Clue.MATCH_FIELD: f"correct match.images or the other match fields of the policy, or {COVER_IMAGE}",
-    Clue.NEEDS_PERMITTED_USER: (
+    DecidingClue.NEEDS_PERMITTED_USER: (
         "ask {0} to run this command, ask for this permission ('Access' in the manual), or pass policies that contain "
         "the key itself with --policy"
     ),
@@ -299,6 +299,6 @@ def _need(reason: Reason) -> str:
 
 def cluster_remedy(reason: Reason) -> str:
     """Return what to do if the Kubernetes API server did not respond to a command, or rejected it."""
-    if reason.has(Clue.FORBIDDEN):
+    if reason.has(DecidingClue.FORBIDDEN):
         return "ask an administrator of the cluster for the missing permission ('Access' in the manual)"
     return _CLUSTER_BY_CODE.get(reason.code, BY_CODE[Code.CLUSTER_ERROR])

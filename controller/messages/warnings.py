@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final
 
-from controller.base.errors import Clue, Code
+from controller.base.errors import Code, DecidingClue
 from controller.gate.admission.review import MAX_WARNING, MAX_WARNINGS
 from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import (
@@ -80,7 +80,7 @@ def _step_lines(report: Report) -> Iterator[str]:
 
 
 def _consequence(report: Report, cause: Cause) -> str:
-    if cause.reason.has(Clue.WARNS_UNMATCHED):
+    if cause.reason.has(DecidingClue.WARNS_UNMATCHED):
         return "It will be refused once unmatchedImages is Deny."
     if cause.denies:
         return (

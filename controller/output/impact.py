@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code
+from controller.base.errors import Clue, Code, DecidingClue
 from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.gate.decision.report import Report, Verdict
@@ -263,7 +263,9 @@ class ClusterImpact(Struct, frozen=True):
             workloads_are = "workload is" if len(titles) == 1 else "workloads are"
             yield f"{len(titles)} {workloads_are} admitted only with a warning: {first_few(titles, _MAX_NAMED)}"
         reasons = (report.reason for workload in (*self.workloads, *self.idle) for report in workload.reports)
-        if any(reason and (reason.has(Clue.WARNS_UNMATCHED) or reason.has(Clue.DENIES_UNMATCHED)) for reason in reasons):
+        if any(
+            reason and (reason.has(DecidingClue.WARNS_UNMATCHED) or reason.has(Clue.DENIES_UNMATCHED)) for reason in reasons
+        ):
             yield f"For the images without a cluster policy, {FOR_REPORT[Code.UNMATCHED]}"
 
     def _headline(self) -> str:

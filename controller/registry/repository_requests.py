@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.errors import Clue, Code, Invalid, Undecided
+from controller.base.errors import Clue, Code, DecidingClue, Invalid, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import UNCHANGED, Descriptor, Manifest
@@ -339,7 +339,7 @@ class RepositoryRequests(Struct, frozen=True):
         error = undecided(response, what, hint=hint).noting(Clue.REMARK, self.note if hint else "")
         if hint:
             error = error.noting(Clue.REPOSITORY, str(self.repository))
-        raise error.noting(Clue.SENT_CREDENTIALS) if self.login else error
+        raise error.noting(DecidingClue.SENT_CREDENTIALS) if self.login else error
 
     def url_of(self, path: str) -> URL:
         """Return the address of a path below the repository."""

@@ -8,7 +8,7 @@ Pods get the verdict. The gate and its caches know nothing of this: their result
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
-from controller.base.errors import Clue, Code, Invalid, Reason
+from controller.base.errors import Code, DecidingClue, Invalid, Reason
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
@@ -117,7 +117,7 @@ def _is_about_credentials(reason: Reason | None) -> bool:
     if reason is None or reason.code is not Code.UNAUTHORIZED:
         return False
     # No pull secret helps if the settings forbid the token service. The refusal stays, so that its advice is shown.
-    return not (reason.cause or reason).has(Clue.NEEDS_TOKEN_REALM)
+    return not (reason.cause or reason).has(DecidingClue.NEEDS_TOKEN_REALM)
 
 
 def _denying_repositories(

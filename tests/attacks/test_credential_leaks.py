@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from controller.base.errors import Clue, Code, Refused, Undecided
+from controller.base.errors import Code, DecidingClue, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor
 from controller.registry.auth.credentials import Anonymous
@@ -178,7 +178,7 @@ async def test_a_realm_in_another_domain_gets_no_credential(realm_host: str, *, 
         assert caught.value.reason.code is Code.UNAUTHORIZED
         assert caught.value.source == f"{realm_host}:{_port(realm.host)}"
         assert "tokenRealms" in caught.value.reason.expected
-        assert caught.value.reason.has(Clue.NEEDS_TOKEN_REALM)
+        assert caught.value.reason.has(DecidingClue.NEEDS_TOKEN_REALM)
         assert realm.requests.authorized == []
 
 

@@ -11,7 +11,7 @@ controller/verify/authorities/identity.py:
     reason: A name of another kind is parsed with an empty value, which the same condition refuses.
 controller/verify/authorities/keyless.py:
   - function: KeylessAuthority.verify
-    checks: ["refusal.reason.code is not Code.REVOKED and (not refusal.reason.has(Clue.NO_PROVEN_TIME))"]
+    checks: ["refusal.reason.code is not Code.REVOKED and (not refusal.reason.has(DecidingClue.NO_PROVEN_TIME))"]
     reason: It only avoids a second verification that would fail again. The evidence is refused in any case.
 controller/verify/authorities/keyring.py:
   - function: KeyRing.parse

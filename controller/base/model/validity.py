@@ -12,7 +12,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Clues, Code, Refused
+from controller.base.errors import Clue, Clues, Code, DecidingClue, Refused
 
 
 class Window(Struct, frozen=True):
@@ -111,7 +111,7 @@ def _outside_validity_error(period: Period, time: Time, until: float) -> Refused
         message = f"it was signed at {format_time(time.seconds)}, outside the validity of {owner} ({period})"
     error = Refused(Code.OUTSIDE_VALIDITY, message, expected=str(period), found=str(time), until=until).keeping(time.clues)
     if time.is_now and end is not None and time.seconds > end:
-        error.noting(Clue.EXPIRED, f"{owner}, which expired at {format_time(end)}")
+        error.noting(DecidingClue.EXPIRED, f"{owner}, which expired at {format_time(end)}")
     if period.window.start is not None and time.seconds < period.window.start:
         error.noting(Clue.NOT_YET_VALID)
     return error

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import API_SERVER, Clue, Code, Invalid, Undecided
+from controller.base.errors import API_SERVER, Code, DecidingClue, Invalid, Undecided
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits
 from controller.cli.cluster import connection as live_cluster
@@ -128,7 +128,7 @@ async def _annotate(client: "ClusterClient", lease_path: str, annotations: Mappi
         reason = error.reason
         expected = "a running operator, and the right to patch its Lease"
         failure = Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
-        if reason.has(Clue.FORBIDDEN):
+        if reason.has(DecidingClue.FORBIDDEN):
             raise failure.advising("ask for the permission to patch the operator's Lease") from None
         raise failure.advising(_CHECK_OPERATOR if reason.code is Code.NOT_FOUND else "") from None
 

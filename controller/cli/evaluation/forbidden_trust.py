@@ -8,8 +8,7 @@ have a broken login service, and one that responds with 404 may not have the con
 
 from collections.abc import Iterator
 
-from controller.base.errors import Clue, Code, Reason
-from controller.base.remedy import Remedy
+from controller.base.errors import Clue, Code, DecidingClue, Reason
 from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult
 from controller.inspection.evaluation.inventory import Inventory
 from controller.inspection.inputs import left_out
@@ -43,7 +42,7 @@ def missing_for_requirement(policy: CompiledPolicy, result: RequirementResult) -
     # The result has only one reason, which may be that of another failure. So look at every piece of evidence, too.
     summary = result.reason and (result.reason.cause or result.reason)
     for reason in filter(None, (summary, *(check.reason for check in result.checks))):
-        if is_forbidden(reason) or reason.has(Remedy.ALLOW_AWS_SIGNER):
+        if is_forbidden(reason) or reason.has(DecidingClue.FORBIDDEN_REVOCATION_STATUS):
             yield _describe(reason)
         elif _needs_login(reason):
             yield _describe_login(reason)
@@ -64,7 +63,7 @@ def feeds_of(policy: CompiledPolicy, result: RequirementResult) -> Iterator[Comp
 
 
 def _needs_login(reason: Reason) -> bool:
-    return reason.code is Code.UNAUTHORIZED and not reason.has(Clue.SENT_CREDENTIALS)
+    return reason.code is Code.UNAUTHORIZED and not reason.has(DecidingClue.SENT_CREDENTIALS)
 
 
 def _describe_login(reason: Reason) -> str:
@@ -84,5 +83,5 @@ def _feed_permission(feed: CompiledFeed) -> str:
 
 
 def _describe(reason: Reason) -> str:
-    user = reason.value_of(Clue.NEEDS_PERMITTED_USER)
+    user = reason.value_of(DecidingClue.NEEDS_PERMITTED_USER)
     return f"it needs {user}" if user else str(reason)

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from controller.base.errors import Clue, Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, DecidingClue, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Claim, Evidence
@@ -330,13 +330,13 @@ def _mention_revoked_key(refusal: Refused, evidence: Evidence, revoked: RevokedS
     reason = refusal.reason
     if reason.code not in _UNKNOWN_SIGNER or refusal.signer_ids or refusal.predicate_type is not None:
         return refusal
-    for key in (*hinted_keys(evidence), reason.value_of(Clue.LOGGED_KEY)):
+    for key in (*hinted_keys(evidence), reason.value_of(DecidingClue.LOGGED_KEY)):
         if (signer_id := f"key:sha256:{key}") in revoked:
             claim = f"names a signer that is revoked by {revoking_policy(revoked, signer_id)}"
             found = f"key {fingerprint(key)}"
             error = Refused(reason.code, f"the signature {claim}", found=found, until=refusal.until)
             error.noting(Clue.REVOKED_BY, revoking_policy(revoked, signer_id))
-            return error.noting(Clue.NAMES_REVOKED_KEY).noting(Clue.SHORT_PHRASE, f"that {claim} ({found})")
+            return error.noting(DecidingClue.NAMES_REVOKED_KEY).noting(Clue.SHORT_PHRASE, f"that {claim} ({found})")
     return refusal
 
 

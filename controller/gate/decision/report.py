@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Code, DecidingClue, Reason
 from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import MirrorFacts
@@ -116,7 +116,7 @@ class Check(Struct, frozen=True, gc=False):
     @property
     def names_revoked_key(self) -> bool:
         """Whether the evidence is untrusted, and claims to be signed by a revoked key."""
-        return self.reason is not None and self.reason.has(Clue.NAMES_REVOKED_KEY)
+        return self.reason is not None and self.reason.has(DecidingClue.NAMES_REVOKED_KEY)
 
     @property
     def verifiers(self) -> str:
@@ -511,7 +511,7 @@ class Report(Struct, frozen=True, gc=False):
     @property
     def warns_unmatched(self) -> bool:
         """Whether `unmatchedImages: Warn` admits the image, and `Deny` would refuse it."""
-        return self.verdict is Verdict.WARN and self.reason is not None and self.reason.has(Clue.WARNS_UNMATCHED)
+        return self.verdict is Verdict.WARN and self.reason is not None and self.reason.has(DecidingClue.WARNS_UNMATCHED)
 
     @property
     def undecided(self) -> bool:

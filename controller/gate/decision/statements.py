@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from controller.base import on_demand
-from controller.base.errors import Clue, Code, Reason, Refused, Trait, Undecided
+from controller.base.errors import Clue, Code, DecidingClue, Reason, Refused, Trait, Undecided
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim
 from controller.base.model.verified import Signer, Verified
@@ -497,7 +497,7 @@ def _missing_reason(
     attestations = [fact for result in results for fact in result.facts if fact.claim is Claim.ATTESTATION]
     # An SBOM under another predicate type is named even beside rejected evidence, whose code then remains.
     for fact in attestations:
-        if fact.problem and (sbom_format := fact.problem.value_of(Clue.MISPLACED_SBOM)):
+        if fact.problem and (sbom_format := fact.problem.value_of(DecidingClue.MISPLACED_SBOM)):
             if reason.code is not Code.NO_EVIDENCE:
                 return replace(reason, found=f"{reason.found}; {fact.problem.message}").noting(
                     Clue.REMARK, fact.problem.message

@@ -12,7 +12,7 @@ A policy *fails without evaluation* (`policies.failed`) if it is invalid, or if 
 from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Final
 
-from controller.base.errors import Clue, Code, Reason, Refused, Undecided
+from controller.base.errors import AnyClue, Clue, Code, DecidingClue, Reason, Refused, Undecided
 from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
@@ -34,7 +34,10 @@ _UNMATCHED_EFFECTS: Final[Mapping[Unmatched, Effect]] = {
     Unmatched.WARN: Effect.WARN,
     Unmatched.DENY: Effect.DENY,
 }
-_UNMATCHED_CLUES: Final = {Unmatched.WARN: Clue.WARNS_UNMATCHED, Unmatched.DENY: Clue.DENIES_UNMATCHED}
+_UNMATCHED_CLUES: Final[Mapping[Unmatched, AnyClue]] = {
+    Unmatched.WARN: DecidingClue.WARNS_UNMATCHED,
+    Unmatched.DENY: Clue.DENIES_UNMATCHED,
+}
 _NEVER_CACHED: Final = 0.0
 """The value of `Report.cached_until` for a report that must not be reused."""
 

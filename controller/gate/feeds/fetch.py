@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, cast
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Reason, Refused, Undecided
+from controller.base.errors import Code, DecidingClue, Reason, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, Source
 from controller.base.model.validity import format_time
@@ -163,7 +163,7 @@ async def verify_signature(
         message = f"the signature of {artifact} could not be verified"
         raise Undecided(reason.code, message, found=reason.found or reason.message).keeping((reason.cause or reason).clues)
     revocation = report.policies[0].revoked_evidence if report.policies else None
-    if revocation and not revocation.has(Clue.NAMES_REVOKED_KEY):  # an unverified hint must not choose the code
+    if revocation and not revocation.has(DecidingClue.NAMES_REVOKED_KEY):  # an unverified hint must not choose the code
         raise Refused(
             revocation.code, f"the signature of {artifact} does not count: {revocation.message}", found=revocation.found
         )

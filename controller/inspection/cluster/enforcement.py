@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, SigwardError
+from controller.base.errors import DecidingClue, SigwardError
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.match_conditions import NAME_LABEL
@@ -114,7 +114,7 @@ async def read_enforcement(
     try:
         configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
     except SigwardError as error:
-        return Enforcement(None, "" if error.reason.has(Clue.FORBIDDEN) else str(error.reason), namespace_labels)
+        return Enforcement(None, "" if error.reason.has(DecidingClue.FORBIDDEN) else str(error.reason), namespace_labels)
     hooks = [hook for configuration in configurations for hook in configuration.get("webhooks") or ()]
     webhooks = []
     problem = f"no ValidatingWebhookConfiguration has {drift.VALIDATING_WEBHOOK}"
@@ -134,7 +134,7 @@ async def read_enforcement(
                     problem = "the first installation has not passed its check"
                     continue
             except SigwardError as error:
-                if not error.reason.has(Clue.FORBIDDEN):
+                if not error.reason.has(DecidingClue.FORBIDDEN):
                     doubt = f"it is unknown whether the first installation has passed its check: {error.reason}"
                 elif not doubt:
                     doubt, is_forbidden = "the role bindings that can turn it off could not be checked", True

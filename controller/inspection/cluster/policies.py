@@ -13,7 +13,7 @@ from typing import Any, Final
 from msgspec import Struct
 from pydantic import ValidationError
 
-from controller.base.errors import API_SERVER, Clue, Code, Invalid, Reason, Undecided
+from controller.base.errors import API_SERVER, Code, DecidingClue, Invalid, Reason, Undecided
 from controller.base.settings import Limits
 from controller.inspection.cluster.installation import find_installation
 from controller.inspection.inputs import left_out
@@ -100,7 +100,7 @@ async def _tenant_policies(client: ClusterClient, namespaces: Collection[str], l
             policies += await list_documents(client, resources.TRUST_POLICIES, name, limits)
         except Undecided as error:
             # The usual cause is a kubeconfig whose namespace is `default`. Any other namespace was chosen on purpose.
-            if error.reason.has(Clue.FORBIDDEN) and name == client.namespace:
+            if error.reason.has(DecidingClue.FORBIDDEN) and name == client.namespace:
                 error.advising(
                     f"if {name} is not your namespace, name yours with -n; otherwise {cluster_remedy(error.reason)}"
                 )
@@ -180,7 +180,9 @@ async def _feeds(client: ClusterClient, names: Collection[str], limits: Limits, 
         if error.reason.code is not Code.UNAUTHORIZED:
             return []
     user = f"a user who may list {resources.ADVISORY_FEEDS.plural}"
-    problem = Reason(Code.FEED_UNAVAILABLE, "it may not be read by you", user).noting(Clue.NEEDS_PERMITTED_USER, user)
+    problem = Reason(Code.FEED_UNAVAILABLE, "it may not be read by you", user).noting(
+        DecidingClue.NEEDS_PERMITTED_USER, user
+    )
     return feed_documents(dict.fromkeys(names, problem))
 
 
@@ -325,7 +327,7 @@ async def _read_object(client: ClusterClient, ref: ObjectRef, keys: MaxBytesByKe
     if reason.code is Code.UNAUTHORIZED:
         user = f"a user who may get {ref.kind} {ref.name} in namespace {ref.namespace}"
         problem = Reason(Code.KEY_UNAVAILABLE, "may not be read by you", f"{user}, as Sigward itself may", reason.found)
-        problem = problem.noting(Clue.NEEDS_PERMITTED_USER, user)
+        problem = problem.noting(DecidingClue.NEEDS_PERMITTED_USER, user)
     else:
         problem = Reason(Code.KEY_UNAVAILABLE, "could not be read", found=reason.found or reason.message)
     return document_of(ref, {"data": dict.fromkeys(keys, problem)})

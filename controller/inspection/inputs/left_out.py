@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Code, DecidingClue, Reason
 from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.json_models.output_models import LeftOut, LeftOutKind
@@ -86,7 +86,7 @@ def custom_kinds_in_cluster(kinds: Collection[str]) -> LeftOut:
 def unreadable(what: LeftOutKind, part: str, reason: Reason) -> LeftOut:
     """Describe objects of a cluster that policies depend on."""
     message = f"the cluster may decide differently, because this could not be read: {part}"
-    return forbidden(what, message) if reason.has(Clue.FORBIDDEN) else entry(what, f"{message}: {reason}")
+    return forbidden(what, message) if reason.has(DecidingClue.FORBIDDEN) else entry(what, f"{message}: {reason}")
 
 
 def forbidden(what: LeftOutKind, message: str) -> LeftOut:

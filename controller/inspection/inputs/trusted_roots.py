@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
-from controller.base.errors import Clue, Code, Invalid, Reason, Undecided
+from controller.base.errors import Code, DecidingClue, Invalid, Reason, Undecided
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.root_refresh import saved
@@ -77,7 +77,7 @@ class CommandRoots:
     def cause_of(self, error: Invalid) -> Undecided | None:
         """If a policy did not compile because its root could not be fetched, return that failure. Otherwise return None."""
         for source, root in self._loaded.items():
-            if isinstance(root, Reason) and (Clue.UNUSABLE_ROOT, source.name) in error.reason.clues:
+            if isinstance(root, Reason) and (DecidingClue.UNUSABLE_ROOT, source.name) in error.reason.clues:
                 return _as_error(source.name, root)
         return None
 

@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 from pydantic import ValidationError
 
-from controller.base.errors import Clue, Code, Invalid, Reason
+from controller.base.errors import Code, DecidingClue, Invalid, Reason
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Reference
 from controller.base.parsing import field_errors
@@ -72,7 +72,7 @@ def compile_feeds(
         feeds[document.name] = CompiledFeed(document.name, invalid_reason=reason)
     for name, answer in answers.items():
         # The user of a command may not list AdvisoryFeeds, so the feed must not be reported as absent.
-        if name not in feeds and isinstance(answer, Reason) and answer.has(Clue.NEEDS_PERMITTED_USER):
+        if name not in feeds and isinstance(answer, Reason) and answer.has(DecidingClue.NEEDS_PERMITTED_USER):
             feeds[name] = CompiledFeed(name, invalid_reason=answer)
     return feeds, signers
 

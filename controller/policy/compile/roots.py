@@ -19,7 +19,7 @@ from typing import Final
 
 from pydantic import ValidationError
 
-from controller.base.errors import Clue, Code, Invalid, Reason
+from controller.base.errors import Clue, Code, DecidingClue, Invalid, Reason
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problem, Problems
 from controller.base.remedy import Remedy
@@ -282,7 +282,7 @@ def root_problems(policy_authorities: Sequence[authorities.Authority], roots: Ro
             # For an author, a missing root is a mistake in the policy and not an outage.
             code = Code.INVALID_POLICY if root.code is Code.ROOT_UNAVAILABLE else root.code
             problems.append(
-                Problem(root_field, root.message, root.expected, root.found, code, ((Clue.UNUSABLE_ROOT, name),))
+                Problem(root_field, root.message, root.expected, root.found, code, ((DecidingClue.UNUSABLE_ROOT, name),))
             )
         elif authority.log_required and not root.logs:
             message = f"trusted root {name} has no transparency log"

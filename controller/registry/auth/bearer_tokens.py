@@ -22,7 +22,7 @@ from yarl import URL
 from controller.base.concurrency.load import lag_error
 from controller.base.concurrency.lookup import begin_shared_lookup, current_lookup
 from controller.base.concurrency.requesters import Requesters
-from controller.base.errors import Clue, Code, Refused, Undecided
+from controller.base.errors import Code, DecidingClue, Refused, Undecided
 from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.parsing import strict_json
 from controller.base.settings import Limits
@@ -166,7 +166,7 @@ class BearerTokens:
                 f"{call.what}: the credentials for {registry} are not sent to {host}",
                 source=host,
                 expected=f"a token service in the registry's domain, or in {hosts_setting(endpoint, host)} or .tokenRealms",
-            ).noting(Clue.NEEDS_TOKEN_REALM)
+            ).noting(DecidingClue.NEEDS_TOKEN_REALM)
         try:
             response = await self._fetch(call)
             if response.good:
@@ -179,7 +179,7 @@ class BearerTokens:
         hint = "Sigward sent its credentials" if credential else "without credentials"
         is_invalid_grant = credential is not None and response.status == _INVALID_GRANT
         failure = undecided(response, call.what, hint=hint, refused=is_invalid_grant)
-        raise failure.noting(Clue.SENT_CREDENTIALS) if credential else failure
+        raise failure.noting(DecidingClue.SENT_CREDENTIALS) if credential else failure
 
 
 def is_trusted(realm: URL, endpoint: Endpoint) -> bool:

@@ -6,7 +6,7 @@ from typing import Final
 
 from cryptography.exceptions import UnsupportedAlgorithm
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Code, DecidingClue, Undecided
 from controller.base.model.kms import KmsAnswer, KmsKeyName
 from controller.base.remedy import Remedy
 from controller.base.settings import Settings
@@ -54,9 +54,9 @@ class KmsClient:
             if reason.code is Code.LIMIT_EXCEEDED:
                 raise
             failure = Undecided(Code.KEY_UNAVAILABLE, reason.message, expected=reason.expected, found=reason.found)
-            raise failure.noting(
-                Remedy.ALLOW_READING_KEY if reason.code is Code.UNAUTHORIZED else Remedy.REACH_KEY_SERVICE
-            ) from None
+            if reason.code is Code.UNAUTHORIZED:
+                raise failure.noting(DecidingClue.FORBIDDEN_KEY).noting(Remedy.ALLOW_READING_KEY) from None
+            raise failure.noting(Remedy.REACH_KEY_SERVICE) from None
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError, UnsupportedAlgorithm):
             # The functions in `_FETCHERS_BY_SCHEME` read the JSON of a response without checking its form.
             failure = Undecided(Code.KEY_UNAVAILABLE, "the response of its service has no valid key")

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Code, DecidingClue, Reason
 from controller.base.model.evidence import Evidence
 from controller.base.model.source import Source
 from controller.base.model.verified import Verified
@@ -169,7 +169,7 @@ def _without_harmless_warnings(requirement: CompiledRequirement) -> CompiledRequ
 
 
 def _prevents_signature(warning: Reason) -> bool:
-    return not warning.has(Clue.NO_LICENSES) and warning.code is not Code.SCAN_INCOMPLETE
+    return not warning.has(DecidingClue.NO_LICENSES) and warning.code is not Code.SCAN_INCOMPLETE
 
 
 def _why_unusable(fact: Verified, request: ParsedRequest, signer: ValidSigner) -> str:

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Invalid, Reason, Refused, Trait, Undecided, merge_refusals
+from controller.base.errors import Clue, Code, DecidingClue, Invalid, Reason, Refused, Trait, Undecided, merge_refusals
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Content, Envelope, Evidence, Format, MessageSignature, SimpleSigning
@@ -143,7 +143,7 @@ class KeylessAuthority:
         try:
             return self._verify(evidence, digest, now)
         except Refused as refusal:
-            if refusal.reason.code is not Code.REVOKED and not refusal.reason.has(Clue.NO_PROVEN_TIME):
+            if refusal.reason.code is not Code.REVOKED and not refusal.reason.has(DecidingClue.NO_PROVEN_TIME):
                 raise
             raise distrusted(refusal, partial(self._verify, evidence, digest, now, is_distrusted=True)) from None
 
@@ -347,7 +347,7 @@ def _check_validity(verified_proofs: Proofs, now: float, periods: Sequence[Perio
         # proven, so report that. An error's `until` is when verifying again may succeed; keep the earlier of the two.
         no_time_error = verified_proofs.ignored_proof_error or proofs.not_proven()
         no_time_error.until = min(no_time_error.until, error.until)
-        raise no_time_error.noting(Clue.NO_PROVEN_TIME) from error
+        raise no_time_error.noting(DecidingClue.NO_PROVEN_TIME) from error
 
 
 def _note_other_instance(error: Refused, leaf: Certificate, root: TrustedRoot) -> None:

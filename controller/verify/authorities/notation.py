@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Clue, Code, Refused, Undecided
+from controller.base.errors import Code, DecidingClue, Refused, Undecided
 from controller.base.model import validity
 from controller.base.model.evidence import Claim, NotationEnvelope, Target
 from controller.base.model.reference import Digest
@@ -209,7 +209,7 @@ def _check_time(parsed: ParsedEnvelope, chain: Chain, now: float, trust: X509Tru
         try:
             proven_time = _verify_timestamp(parsed, trust)
         except Refused as error:
-            error.noting(Clue.NO_PROVEN_TIME)
+            error.noting(DecidingClue.NO_PROVEN_TIME)
             raise
     else:
         proven_time = _ProvenTime()

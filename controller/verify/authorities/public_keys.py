@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from msgspec import Struct
 
 from controller.base import on_demand
-from controller.base.errors import Clue, Code, Invalid, Refused, SigwardError, merge_refusals
+from controller.base.errors import Clue, Code, DecidingClue, Invalid, Refused, SigwardError, merge_refusals
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage, UnreadableLogEntry
@@ -310,7 +310,7 @@ class KeyedAuthority:
             found = f"a signature {phrase}"
         error = Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=found)
         if logged := _logged_key(evidence):
-            error.noting(Clue.LOGGED_KEY, logged)
+            error.noting(DecidingClue.LOGGED_KEY, logged)
         return error.noting(Clue.SHORT_PHRASE, phrase)
 
     def _find_signer_of_halves(self, evidence: Evidence, message: Message) -> NamedKey | None:

@@ -9,7 +9,7 @@ Like all authorities, they have a `description` for messages, and a `fingerprint
 
 from collections.abc import Sequence
 
-from controller.base.errors import Clue, Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, DecidingClue, Reason, Refused, Undecided
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
@@ -19,7 +19,7 @@ from controller.base.remedy import Remedy
 
 def is_forbidden(reason: Reason) -> bool:
     """Whether a key, trusted root or feed is unavailable because of a missing permission."""
-    return reason.has(Clue.NEEDS_PERMITTED_USER) or reason.has(Remedy.ALLOW_READING_KEY)
+    return reason.has(DecidingClue.NEEDS_PERMITTED_USER) or reason.has(DecidingClue.FORBIDDEN_KEY)
 
 
 class UnavailableAuthority:

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from controller.base.errors import Clue, Code, Invalid, Reason, Refused, Undecided
+from controller.base.errors import Code, DecidingClue, Invalid, Reason, Refused, Undecided
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model.evidence import Evidence, Format, NotationEnvelope
 from controller.base.model.reference import Digest
@@ -188,7 +188,9 @@ class X509Authority:
     def _has_expired(self, refusal: Refused) -> bool:
         """Whether a certificate has expired, and nothing proves an earlier signing time."""
         needs_time_after_expiry = self._trust.verify_timestamp is VerifyTimestamp.AFTER_CERT_EXPIRY
-        return refusal.reason.has(Clue.EXPIRED) or (needs_time_after_expiry and refusal.reason.has(Clue.NO_PROVEN_TIME))
+        return refusal.reason.has(DecidingClue.EXPIRED) or (
+            needs_time_after_expiry and refusal.reason.has(DecidingClue.NO_PROVEN_TIME)
+        )
 
     def _verify_distrusted(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
         """Verify the evidence as if no certificate were revoked or had expired."""

@@ -2,7 +2,7 @@
 
 import pytest
 
-from controller.base.errors import Clue, Code, Invalid, Refused
+from controller.base.errors import Code, DecidingClue, Invalid, Refused
 from controller.base.model.evidence import Claim, Envelope, Evidence, Format
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Window
@@ -196,7 +196,7 @@ def test_refusal_names_the_key_in_the_log_entry() -> None:
     tag_style = log.annotation(bodies[0])
     evidence = signature(foreign, hints={"dev.sigstore.cosign/bundle": tag_style})
     reason = refusal(keyed_verifier(signing_key()), evidence).reason
-    assert (reason.found, reason.value_of(Clue.LOGGED_KEY)) == (told, named_key(foreign).key.spki_sha256)
+    assert (reason.found, reason.value_of(DecidingClue.LOGGED_KEY)) == (told, named_key(foreign).key.spki_sha256)
 
 
 @pytest.mark.parametrize(

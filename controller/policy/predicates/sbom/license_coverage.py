@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from controller.base.errors import Clue, Code, Reason, Trait
+from controller.base.errors import Clue, Code, DecidingClue, Reason, Trait
 from controller.base.wording import counted
 from controller.policy.predicates.licenses.stated import is_stated
 from controller.policy.predicates.sbom.components import Component
@@ -81,11 +81,11 @@ class LicenseCoverage:
             return None
         if not self._has_exempt_licensed:
             message = "the SBOM states no license for any package"
-            return Reason(Code.SBOM_INCOMPLETE, message, trait=Trait.REPLACEABLE).noting(Clue.NO_LICENSES)
+            return Reason(Code.SBOM_INCOMPLETE, message, trait=Trait.REPLACEABLE).noting(DecidingClue.NO_LICENSES)
         rest = "the only other package" if self.unlicensed == 1 else f"the other {self.unlicensed:,} packages"
         message = f"the SBOM states licenses only for exempt packages, and none for {rest}"
         reason = Reason(Code.SBOM_INCOMPLETE, message, trait=Trait.REPLACEABLE)
-        return reason.noting(Clue.NO_LICENSES).noting(Clue.ONLY_EXEMPT_LICENSES, rest)
+        return reason.noting(DecidingClue.NO_LICENSES).noting(Clue.ONLY_EXEMPT_LICENSES, rest)
 
     @property
     def note(self) -> str:

@@ -7,7 +7,7 @@
 import re
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Code, DecidingClue, Reason
 from controller.policy.predicates.fields import unwrapped
 
 _FORMATS_BY_FIELD: Final = {
@@ -28,7 +28,7 @@ def misplaced_sbom_reason(predicate: Any) -> Reason | None:
     if not name:
         return None
     return Reason(Code.WRONG_PREDICATE_TYPE, f"an SBOM in {name} under another predicate type").noting(
-        Clue.MISPLACED_SBOM, name
+        DecidingClue.MISPLACED_SBOM, name
     )
 
 

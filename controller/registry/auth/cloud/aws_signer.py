@@ -5,7 +5,7 @@ from typing import Final
 
 from yarl import URL
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Code, DecidingClue, Undecided
 from controller.base.model.verified import AwsSignerRequest
 from controller.base.remedy import Remedy
 from controller.base.settings import Settings
@@ -57,9 +57,9 @@ class AwsSignerClient:
             unknown = Undecided(
                 Code.REVOCATION_UNKNOWN, reason.message, source="AWS Signer", expected=reason.expected, found=reason.found
             )
-            raise unknown.noting(
-                Remedy.ALLOW_AWS_SIGNER if reason.code is Code.UNAUTHORIZED else Remedy.REACH_AWS_SIGNER
-            ) from None
+            if reason.code is Code.UNAUTHORIZED:
+                raise unknown.noting(DecidingClue.FORBIDDEN_REVOCATION_STATUS).noting(Remedy.ALLOW_AWS_SIGNER) from None
+            raise unknown.noting(Remedy.REACH_AWS_SIGNER) from None
 
     async def close(self) -> None:
         """Cancel all logins, and close the connections."""

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Final
 
-from controller.base.errors import Clue, Code, Undecided
+from controller.base.errors import Clue, Code, DecidingClue, Undecided
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.registry.auth.cloud.aws import Aws
@@ -135,7 +135,7 @@ class _Login:
         if not belongs_to_cloud and not is_listed:
             expected = f"the registry's own token service, or one in the setting registries.{self.registry}.tokenRealms"
             raise misconfigured(f"the token for {self.registry} is not sent to {host}", expected).noting(
-                Clue.NEEDS_TOKEN_REALM
+                DecidingClue.NEEDS_TOKEN_REALM
             )
 
     async def _current_credential(self) -> Credential:
