@@ -197,6 +197,8 @@ class DecidingClue(Enum):
     """The setting `unmatchedImages` is Warn, and would deny the image if it were Deny."""
     SENT_CREDENTIALS = auto()
     """A registry has denied a request that had credentials."""
+    DENIED_AFTER_REDIRECT = auto()
+    """The host to which a registry has redirected has denied the request. No credentials are ever sent to that host."""
     NEEDS_TOKEN_REALM = auto()
     """A login was withheld from a token service, so waiting for credentials would not help."""
     FORBIDDEN = auto()
@@ -372,6 +374,12 @@ class Reason(Struct, frozen=True, gc=False):
     def has(self, clue: AnyClue) -> bool:
         """Whether the reason has this clue."""
         return any(each is clue for each, _ in self.clues)
+
+    @property
+    def needs_login(self) -> bool:
+        """Whether access was denied to a request without credentials, which credentials could change."""
+        rules_it_out = self.has(DecidingClue.SENT_CREDENTIALS) or self.has(DecidingClue.DENIED_AFTER_REDIRECT)
+        return self.code is Code.UNAUTHORIZED and not rules_it_out
 
     def value_of(self, clue: AnyClue) -> str:
         """Return the value of a clue; empty if the reason does not have the clue."""

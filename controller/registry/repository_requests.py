@@ -329,16 +329,19 @@ class RepositoryRequests(Struct, frozen=True):
         if response.good:
             return
         hint = ""
-        if response.status == _UNAUTHORIZED and response.host != response.sent_as.host:  # the 401 came after a redirect
+        is_redirected = response.host != response.sent_as.host
+        if response.status == _UNAUTHORIZED and is_redirected:
             mirrors = f"registries.{self.endpoint.name}.mirrors"
             hint = f"credentials are not sent after a redirect: name this host in the image, or in {mirrors}"
-            raise undecided(response, what, hint=hint).noting(Clue.REMARK, hint)
+            raise undecided(response, what, hint=hint).noting(Clue.REMARK, hint).noting(DecidingClue.DENIED_AFTER_REDIRECT)
         if response.status in {_UNAUTHORIZED, _FORBIDDEN}:
             hint = f"sent {'with' if self.login else 'without'} credentials"
             hint += f"; {self.note}" if self.note else ""
         error = undecided(response, what, hint=hint).noting(Clue.REMARK, self.note if hint else "")
         if hint:
             error = error.noting(Clue.REPOSITORY, str(self.repository))
+        if response.status == _FORBIDDEN and is_redirected:
+            error = error.noting(DecidingClue.DENIED_AFTER_REDIRECT)
         raise error.noting(DecidingClue.SENT_CREDENTIALS) if self.login else error
 
     def url_of(self, path: str) -> URL:

@@ -3,7 +3,8 @@
 The cluster reads these with Sigward's own permissions, so it may know of a violation that the user cannot see.
 
 A registry that denies a request without credentials shows that access is missing. One that rejects credentials may as well
-have a broken login service, and one that responds with 404 may not have the content. `unread_waivers.py` reports these.
+have a broken login service, one that responds with 404 may not have the content, and the storage to which it redirects
+gets no credentials from anybody. `unread_waivers.py` reports these.
 """
 
 from collections.abc import Iterator
@@ -28,7 +29,7 @@ def missing_for_policy(policy: CompiledPolicy, result: PolicyResult, report: Rep
     reads_namespace = is_match_unknown or "namespace" in policy.cel_variables
     if reads_namespace and left_out.has_forbidden(inventory.left_out, "Namespaces"):
         yield f"it needs a user who may get namespace {report.container_image.namespace}"
-    if result.reason and _needs_login(result.reason):
+    if result.reason and result.reason.needs_login:
         yield _describe_login(result.reason)
     for host in sorted(report.mirrors.needing_login) if report.mirrors else ():
         yield f"it needs credentials for {host} (docker login {host.partition('/')[0]})"
@@ -44,7 +45,7 @@ def missing_for_requirement(policy: CompiledPolicy, result: RequirementResult) -
     for reason in filter(None, (summary, *(check.reason for check in result.checks))):
         if is_forbidden(reason) or reason.has(DecidingClue.FORBIDDEN_REVOCATION_STATUS):
             yield _describe(reason)
-        elif _needs_login(reason):
+        elif reason.needs_login:
             yield _describe_login(reason)
     is_undecided_by_feed = (
         result.outcome is Outcome.UNDECIDED
@@ -60,10 +61,6 @@ def feeds_of(policy: CompiledPolicy, result: RequirementResult) -> Iterator[Comp
     for requirement in policy.requirements:
         if requirement.name == result.name and isinstance(requirement.rule, CompiledAttestation):
             yield from requirement.rule.feeds
-
-
-def _needs_login(reason: Reason) -> bool:
-    return reason.code is Code.UNAUTHORIZED and not reason.has(DecidingClue.SENT_CREDENTIALS)
 
 
 def _describe_login(reason: Reason) -> str:

@@ -75,8 +75,8 @@ class Site:
     other: FaultyRegistry
     folder: Path
 
-    def install(self, **of_registry: Any) -> None:
-        reach = {"insecure": True, "privateAddress": True}
+    def install(self, *hosts: str, **of_registry: Any) -> None:
+        reach = {"insecure": True, "privateAddress": True, "hosts": list(hosts)}
         registries = {self.registry.host: reach | of_registry, self.other.host: reach}
         data = {"config.yaml": yaml.safe_dump({"registries": registries, "limits": {"retries": 0}})}
         self.api.put("configmaps", {"metadata": {"name": "sigward", "namespace": NAMESPACE}, "data": data})
@@ -145,6 +145,21 @@ async def test_without_access_to_a_registry(site: Site, source: str, response: s
     can_tell = not is_logged_in and response != "503"
     check_rule(full, less, can_tell=can_tell)
     assert not can_tell or f"docker login {registry.host}" in less.err
+
+
+@pytest.mark.parametrize("status", [401, 403])
+@pytest.mark.parametrize("source", ["image", "complete mirror"])
+async def test_storage_that_denies_a_redirected_request_is_an_outage(site: Site, source: str, status: int) -> None:
+    """The registry has granted the request, and no login is sent to its storage."""
+    registry = site.arrange(source)
+    full = await site.print_exception()
+    async with FaultyRegistry() as storage:
+        storage.inject(faults.status(status))
+        registry.inject(faults.redirect(f"http://{storage.host}"), path="/blobs/")
+        site.install(storage.host, **({"mirrors": [site.other.host], "mirrorsComplete": True} if "mirror" in source else {}))
+        less = await site.print_exception()
+        assert storage.requests
+    check_rule(full, less, can_tell=False)
 
 
 @pytest.mark.parametrize("kind", ["configmaps", "namespaces", "trustexceptions"])
