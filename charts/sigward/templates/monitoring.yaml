@@ -10,8 +10,8 @@ metadata:
 spec:
   selector:
     matchLabels:
-      app.kubernetes.io/name: {{ .Chart.Name }}
-      app.kubernetes.io/instance: {{ .Release.Name }}
+      app.kubernetes.io/name: {{ quote .Chart.Name }}
+      app.kubernetes.io/instance: {{ quote .Release.Name }}
       sigward.dev/metrics: "true"
   endpoints:
     - port: metrics

@@ -26,9 +26,15 @@ def policy_name_of(source: ImageSource, taken: Collection[str] = ()) -> str:
 
 
 def is_suggested_name(name: str, repositories: Iterable[str]) -> bool:
-    """Whether any version of `suggest` may have given this name to a policy for one of these repositories or patterns."""
+    """Whether any version of `suggest` may have given this name to a policy for one of these repositories or patterns.
+
+    A user may have widened the policy to all directories below a pattern such as `registry.example.com/**`.
+    """
     match = _NAME.fullmatch(name)
-    return match is not None and any(match[1] == _prefix(repository.rpartition("/")[0]) for repository in repositories)
+    if match is None:
+        return False
+    prefixes = ((_prefix(each.rpartition("/")[0]), each.endswith("/**")) for each in repositories)
+    return any(match[1] == prefix or (is_wide and match[1].startswith(f"{prefix}-")) for prefix, is_wide in prefixes)
 
 
 def _prefix(folder: str) -> str:

@@ -80,6 +80,17 @@ async def test_an_edited_policy_with_the_same_name_is_not_replaced(site: Adoptio
     assert len(site.api.all(CTP)) == 2
 
 
+async def test_a_suggestion_that_was_widened_to_the_registry_covers_other_directories(site: Adoption) -> None:
+    deploy(site, "cart")
+    (first,) = printed(await site.suggest("-n", "cart"))
+    first["spec"]["match"]["images"] = [f"{site.registry.host}/**"]
+    site.api.put(CTP, first)
+    other = site.push("other/pay")
+    Signer(site.registry).sign(other, RELEASE)
+    site.deploy("pay", other.pinned)
+    assert [each["spec"] for each in printed(await site.suggest("-n", "pay"))] == [first["spec"]]
+
+
 async def test_a_second_team_shares_the_trust_root(site: Adoption) -> None:
     for team in ("cart", "pay"):
         deploy(site, team, is_keyless=True)
