@@ -47,7 +47,10 @@ _COLUMNS: Final = re.compile(
 )
 _IN_PARENTHESES: Final = re.compile(r"\(\s*(v?\d[\w.+-]*\s*,\s*v?\d[\w.+-]*)\s*\)")
 _SCOPE: Final = re.compile(r"@[a-z][\w.-]*/?")
-_TABLE_RULE: Final = re.compile(r"[-|:,;\s]+")
+_DECORATION: Final = re.compile(r'[-|:,;\s]*|\s*```\w*|"?sep=.?"?')
+"""An empty row, a rule or a code fence of Markdown, or the line that tells Excel the separator."""
+_BOLD: Final = re.compile(r"(?<![^\s|,;])\*\*([^*|]+)\*\*(?![^\s|,;])")
+_MAX_TITLE_LINES: Final = 10
 _OPEN_END: Final = re.compile(r"(.+@)\s*(v?\d[\w.-]*)\+")
 _ARCHIVE: Final = re.compile(
     r"(.+?)[-_@](\d+\.[\w.+-]*?)(?:-(?:py|cp)\d.*)?\.(?:[jwe]ar|tgz|tar\.gz|zip|whl|gem|crate|nupkg)"
@@ -137,30 +140,49 @@ def read_values(flags: Iterable[str], files: Iterable[Path]) -> list[PackageValu
     values = [parse_value(flag.strip()) for flag in flags]
     for path in files:
         raw = read_file(path, "list of packages", limit=_MAX_FILE_BYTES, field="--package-file")
-        lines = [_COMMENT.sub("", line).rstrip() for line in text_files.decode(raw, str(path), len(raw)).splitlines()]
-        rows = [(number, line) for number, line in enumerate(lines, start=1) if line]
-        table = None
-        if rows and is_header(rows[0][1].strip()):
-            number, header = rows.pop(0)
-            try:
-                table = PackageTable.of_header(header)
-            except Invalid as error:
-                raise with_origin(error, f"{path}:{number}") from None
-        rows = [(number, line) for number, line in rows if not _TABLE_RULE.fullmatch(line)]
-        if not rows:
-            raise Invalid(Code.INVALID_USAGE, f"{path} names no package", field="--package-file", expected=_FORMS)
-        for number, line in rows:
-            try:
-                values.append(parse_value(_joined_columns(table.name_and_versions(line) if table else line.strip())))
-            except Invalid as error:
-                raise with_origin(error, f"{path}:{number}") from None
+        values += _read_list(text_files.decode(raw, str(path), len(raw)), path)
     return list({value.text: value for value in values}.values())
+
+
+def _read_list(content: str, path: Path) -> list[PackageValue]:
+    lines = [_COMMENT.sub("", line).rstrip() for line in content.splitlines()]
+    rows = [(number, line) for number, line in enumerate(lines, start=1) if not _DECORATION.fullmatch(line)]
+    table = None
+    has_header = bool(rows) and is_header(rows[0][1].strip())
+    if has_header:
+        number, header = rows.pop(0)
+        try:
+            table = PackageTable.of_header(header)
+        except Invalid as error:
+            raise with_origin(error, f"{path}:{number}") from None
+    if not rows:
+        raise Invalid(Code.INVALID_USAGE, f"{path} names no package", field="--package-file", expected=_FORMS)
+    values = []
+    for number, line in rows:
+        try:
+            values.append(parse_value(_joined_columns(table.name_and_versions(line) if table else line.strip())))
+        except Invalid as error:
+            if not has_header:
+                _refuse_title(rows, number, path)
+            raise with_origin(error, f"{path}:{number}") from None
+    return values
+
+
+def _refuse_title(rows: list[tuple[int, str]], invalid_line: int, path: Path) -> None:
+    """Raise an error if a header follows. The lines above it are not skipped, because they may name packages."""
+    for number, line in rows[:_MAX_TITLE_LINES]:
+        if number >= invalid_line and is_header(line.strip()):
+            problem = f"the header in line {number} is not the first line"
+            expected = "one table, and # before each line above its header"
+            error = Invalid(Code.INVALID_USAGE, problem, field="--package-file", expected=expected, found=rows[0][1][:200])
+            raise with_origin(error, f"{path}:{rows[0][0]}") from None
 
 
 def _joined_columns(line: str) -> str:
     """Return `NAME@VERSIONS` for a row of a table, or a line of `pip freeze`. Other lines stay as they are."""
     row = re.sub(r'["`]', "", line).strip(" \t|,;")
-    columns = _COLUMNS.fullmatch(row) if len(row) <= _MAX_VALUE_LENGTH else None
+    # In a row, `**chalk**` is bold text. As a pattern, it would also find and deny other packages.
+    columns = _COLUMNS.fullmatch(_BOLD.sub(r"\1", row)) if len(row) <= _MAX_VALUE_LENGTH else None
     # Advisories list versions like this. Read as an open interval, `(1.0.1, 1.0.2)` would exclude both.
     if columns and (listed := _IN_PARENTHESES.fullmatch(columns["versions"])):
         raise _invalid("may be a list or an open interval", f"a list such as {columns['name']}@{listed[1]}", line)

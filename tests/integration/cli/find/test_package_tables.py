@@ -87,6 +87,32 @@ def test_an_unclear_table_is_an_error(tmp_path: Path, content: str, message: str
         values(tmp_path, content)
 
 
+@pytest.mark.parametrize(
+    "content",
+    [
+        "| Package | Version |\n|---|---|\n| **chalk** | 5.6.1 |",
+        "| Type | Package | Version |\n|---|---|---|\n| npm | **chalk** | **5.6.1** |",
+        "```csv\nPackage,Version\nchalk,5.6.1\n```",
+        "sep=;\nType;Package;Version\nnpm;chalk;5.6.1",
+        ",,\nType,Package,Version\nnpm,chalk,5.6.1",
+    ],
+)
+def test_markdown_and_spreadsheets_do_not_change_the_list(tmp_path: Path, content: str) -> None:
+    assert values(tmp_path, content) == ["chalk@5.6.1"]
+
+
+def test_a_pattern_keeps_its_asterisks(tmp_path: Path) -> None:
+    assert values(tmp_path, "**chalk**\n*debug* 4.4.2\nleft-pad *") == ["**chalk**", "*debug*@4.4.2", "left-pad@*"]
+
+
+@pytest.mark.parametrize("title", ["Affected packages", "IOCs"])
+def test_a_title_above_the_header_is_named_with_its_fix(tmp_path: Path, title: str) -> None:
+    table = "\n\nType,Package,Version\nnpm,chalk,5.6.1"
+    with pytest.raises(Invalid, match=r":1: .*the header in line 3 is not the first line.*# before each line"):
+        values(tmp_path, title + table)
+    assert values(tmp_path, f"# {title}{table}") == ["chalk@5.6.1"]
+
+
 async def test_find_searches_for_the_name_and_not_for_the_type(scene: SearchScene) -> None:
     scene.image("web", DemoComponent("pm2", "7.0.4"))
     (scene.folder / "list.csv").write_text("Package Type,Package Name,Version\nnpm,pm2,7.0.4", encoding="utf-8")
