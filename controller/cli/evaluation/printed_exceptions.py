@@ -33,6 +33,7 @@ from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.inspection.evaluation.inventory import Inventory
+from controller.messages import deadlines
 from controller.messages.causes import Cause, causes_without_exceptions, complete_causes, refusal_causes
 from controller.messages.enforcement import describe, enforced_refusal
 from controller.messages.kinds import DENIED_CONTENT
@@ -122,7 +123,9 @@ def _print_exceptions(
         policies = replace(request.policies, exceptions=(*request.policies.exceptions, *compiled))
         evaluation = evaluate.evaluate_again(replace(request, policies=policies), arguments)
     admitted: list[Report] = []
-    notes = [] if denied else ["no image is refused, so no exception is needed"]
+    notes = list(_refusals_ahead(reports))
+    if not denied and not notes:
+        notes.append("no image is refused, so no exception is needed")
     for before, after in zip(reports, evaluation.reports, strict=True):
         image = before.container_image.image
         if before in violating:
@@ -139,6 +142,18 @@ def _print_exceptions(
         note(text)
     evaluation.print_notes()
     return exit_codes.REFUSED if violating else evaluation.document().exit_code
+
+
+def _refusals_ahead(reports: Iterable[Report]) -> Iterator[str]:
+    """Name the admitted images that have a deadline. They get no exception, because what it would waive may still change."""
+    for report in reports:
+        if report.enforced is not Verdict.DENY and report.forecast.deadline:
+            deadline = deadlines.as_json(report.forecast.deadline)
+            yield (
+                f"no exception is printed for {report.container_image.image}, which is admitted today. It will be refused "
+                f"from {deadline.at}, because {deadlines.with_place(deadline)}. "
+                "To grant an exception before then, see 'Postpone a deadline' ('Exceptions' in the manual)"
+            )
 
 
 def _unread_by_user(report: Report, inventory: Inventory) -> Iterator[str]:

@@ -1,12 +1,14 @@
 """The commands for exceptions and for modes by namespace: `verify --print-exception`, `lint` and `report`."""
 
 import re
+import time
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
+from controller.base.model.validity import format_time
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -63,7 +65,26 @@ async def test_the_printed_exceptions_admit_only_what_was_refused(
     for image, namespace in ((first, "pay"), (second, "shop"), (later, "shop")):
         assert (await sigward("verify", image.reference, "-n", namespace, *flags)).code == 1
     again = await sigward("verify", "-f", manifests, *flags, *PRINT)
-    assert (again.code, again.out, "no exception is needed" in again.err) == (0, "", True)
+    assert (again.code, again.out, "no exception is needed" in again.err) == (0, "", False)
+    assert f"It will be refused from {specs[0]['expiresAt']}, because the exception legacy-" in again.err
+
+
+async def test_an_image_with_a_deadline_is_not_said_to_need_no_exception(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
+) -> None:
+    image = images.image("shop/web", "1")
+    signer.sign(image, RELEASE)
+    document, end = corp(registry.host), format_time(time.time() + 2 * 86400)
+    command = ("verify", image.reference, "-n", "shop", "--insecure-registry", registry.host, *PRINT, "--policy")
+    lasting = await sigward(*command, write(tmp_path / "corp.yaml", document))
+    assert (lasting.code, lasting.out, "no exception is needed" in lasting.err) == (0, "", True)
+
+    document["spec"]["authorities"][0]["keys"][0]["notAfter"] = end
+    ending = await sigward(*command, write(tmp_path / "corp.yaml", document))
+    assert (ending.code, ending.out, "no exception is needed" in ending.err) == (0, "", False)
+    assert f"It will be refused from {end}" in ending.err
+    assert "'Postpone a deadline'" in ending.err
+    assert "## Postpone a deadline\n" in GUIDE.read_text(encoding="utf-8")
 
 
 async def test_no_exception_is_printed_for_an_image_that_it_would_not_admit(
