@@ -20,8 +20,8 @@ _LONGEST_NAME: Final = 512
 _LONGEST_FINDING: Final = 120
 _DOCUMENTS: Final = {"sbom": "SBOM", "vulnerabilities": "vulnerability scan", "provenance": "provenance"}
 _REPLACE_OR_WAIVE: Final = (
-    "deploy a build without this vulnerability. If it does not affect the image, attest an OpenVEX statement, "
-    "or ask the platform team for an `ignore` entry"
+    "deploy a build without this vulnerability. If it does not affect the image, "
+    "ask the platform team for an `ignore` entry or an OpenVEX statement"
 )
 
 
@@ -164,7 +164,7 @@ def why(deadline: Deadline) -> str:  # noqa: PLR0911 - a sentence for each cause
         case DeadlineCause.FEED_MAX_AGE:
             return f"the feed {name} becomes older than its maxAge"
         case DeadlineCause.SIGNER_EXPIRY:
-            return f'a key or certificate of "{name}" expires, and its signature does not outlast it'
+            return f'a key or certificate of "{name}" expires, and the signature is not accepted after that'
         case DeadlineCause.SIGNATURE_EXPIRY:
             return f'the signature by "{name}" expires'
         case DeadlineCause.EXCEPTION:
