@@ -233,13 +233,10 @@ _COMMAND_BY_VARIABLE: Final = {
     "request": "the rule reads the admission request: check the workload with kubectl apply --dry-run=server",
 }
 FOR_REPORT: Final[Mapping[str, str]] = {
-    Code.UNMATCHED: (
-        "the command 'sigward suggest' drafts policies for the repositories that have signed images. Only for the others, "
-        f"see {UNSIGNED_VENDORS}"
-    ),
+    Code.UNMATCHED: f"run 'sigward suggest' to draft policies for signed images. For the others, see {UNSIGNED_VENDORS}",
     Code.EXCEPTED: "correct these images before their exceptions expire",
     Code.UNSIGNED_ALLOWED: f"use signed images, then remove unsafeAllowUnsigned; see {UNSIGNED_VENDORS}",
-    Code.OUTVOTED: "rebuild these images. For SBOMs, set select: All; for scans, set maxAge if it is missing",
+    Code.OUTVOTED: "rebuild these images. To refuse them, SBOMs need select: All, and scans need a maxAge",
 }
 """What the platform team can do about all images that are admitted with one of these codes."""
 _CLUSTER_BY_CODE: Final = {

@@ -6,36 +6,20 @@ from typing import Any, Final
 import pytest
 
 from controller.base.errors import Clue, Code
-from controller.gate.decision.report import Report, Verdict
+from controller.gate.decision.report import Verdict
 from controller.messages.causes import deciding_causes
-from controller.messages.sentences import sentence
-from controller.messages.steps import in_words, steps_for
+from controller.messages.steps import steps_for
 from controller.output.text import branch
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.predicates.licenses.check import LicenseLists
 from tests.support.builders import scans
 from tests.support.builders.evidence import IMAGE, bill
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
+from tests.support.scenes.sbom_rules import report, result, words
 
 NO_AGPL: Final = {"deny": ["AGPL-*"]}
 SCOUT: Final = ["Organization: Docker, Inc", "Tool: docker-scout-1.18.1", "Tool: buildkit-0.16.0-tianon"]
 APT: Final = "BSD-3-Clause OR GPL-2.0-only OR GPL-2.0-or-later OR curl"
-
-
-def report(*documents: dict[str, Any], **rule: Any) -> Report:
-    written = policy_document(spec(require=[{"name": "bill", "onMissing": "Deny", "sbom": rule}]))
-    return verdict(written, *(scans.signed_document(CYCLONEDX if "bomFormat" in each else SPDX, each) for each in documents))
-
-
-def result(*documents: dict[str, Any], **rule: Any) -> str:
-    """Return the verdict with its reason codes."""
-    found = report(*documents, **rule)
-    return " ".join((found.verdict.value, *reason_codes(found)))
-
-
-def words(found: Report) -> str:
-    """Return the causes and the steps."""
-    return f"{'; '.join(map(sentence, deciding_causes(found)))}. Next: {in_words(steps_for(found))}"
 
 
 def component(purl: str, license_name: str = "", **fields: Any) -> dict[str, Any]:

@@ -5,8 +5,8 @@ from typing import Any, Final
 
 import pytest
 
-from tests.attacks.test_license_passes_unseen import report, result, words
 from tests.support.builders.wolfi_sboms import COMMIT, GPL, LGPL, WolfiSbom
+from tests.support.scenes.sbom_rules import report, result, words
 
 DENIED: Final = "Deny PackageDenied"
 REFUSED: Final = "Deny LicenseDenied"

@@ -17,7 +17,7 @@ from tests.interop import grype_database, tools, trivy_database
 from tests.interop.conftest import missing
 from tests.interop.cosign import Cosign, Storage
 from tests.interop.grype_database import DebianAdvisory
-from tests.interop.test_scanner_documents import OFFLINE, pushed
+from tests.interop.scanned_images import OFFLINE, pushed
 from tests.interop.tools import Product, RunningRegistry
 from tests.support.drivers.gates import RunningGate, codes, local, policy, snapshot
 

@@ -70,8 +70,7 @@ async def test_a_workflow_of_github_must_push_its_attestation(
     scene.policies = [policy("built", authorities=[{"name": "release", "keyless": keyless}], require=require)]
     scene.image("web")
     ran = await sigward("verify", *scene.flags())
-    assert "cosign attest" in ran.out
-    assert ("push-to-registry" in ran.out) == ("github" in issuer)
+    assert ("push-to-registry" in ran.out, "cosign attest" in ran.out) == ("github" in issuer, "gitlab" in issuer), ran.out
 
 
 def test_an_rsa_signature_in_halves_is_refused_with_its_cause() -> None:
