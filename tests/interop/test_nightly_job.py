@@ -274,8 +274,8 @@ def test_each_platform_keeps_its_last_passing_scan(night: Night) -> None:
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
 def test_a_mistyped_image_keeps_no_other_from_its_scan(night: Night) -> None:
     night.publish("unrelated")
-    output = night.job(1, lines=f"shop {night.repository.host}/shop/mis typed:1\nshop {night.image}\n")
-    assert ("mis typed:1: not scanned" in output, f"{night.image}: passed" in output) == (True, True), output
+    output = night.job(1, lines=f"shop {night.repository.host}/shop/wrong name:1\nshop {night.image}\n")
+    assert ("wrong name:1: not scanned" in output, f"{night.image}: passed" in output) == (True, True), output
 
 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
