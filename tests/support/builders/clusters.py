@@ -141,8 +141,9 @@ class GeneratedCluster:
     def documents_policy(self, mode: str, scan_rule: Document | None = None) -> Document:
         """Return the policy for SBOMs and scans."""
         denying = {"onMissing": "Deny", "onFailure": "Deny"}
+        sbom_rule = {"advisories": ["daily"], "licenses": {"allow": ["MIT", "ISC", "Apache-2.0", "BSD-*"]}}
         require = [
-            {"name": "sbom", "platforms": "Each", "sbom": {"advisories": ["daily"]}, **denying},
+            {"name": "sbom", "platforms": "Each", "sbom": sbom_rule, **denying},
             {"name": "scan", "vulnerabilities": scan_rule or {"select": "Newest", "failOn": "High"}, **denying},
         ]
         match = {"images": [f"{self._registry.host}/documented/**"]}
