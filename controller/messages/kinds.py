@@ -5,7 +5,7 @@ Each kind has one `Definition`: which reasons are of this kind, its sentence, an
 
 from enum import Enum, auto, unique
 from functools import lru_cache
-from typing import Final, Literal
+from typing import Final, Literal, get_args
 
 from msgspec import Struct
 
@@ -664,4 +664,4 @@ def _best_match(patterns: _Patterns, signs: frozenset[Sign | None]) -> Kind | No
 
 def _specificity(pattern: tuple[Sign, ...]) -> tuple[bool, bool, int]:
     types = set(map(type, pattern))
-    return Clue in types or Remedy in types, Trait in types, len(pattern)
+    return not types.isdisjoint(get_args(AnyClue)), Trait in types, len(pattern)

@@ -9,7 +9,6 @@ from functools import cache
 from pathlib import Path
 
 import msgspec
-import yaml
 from msgspec import Struct
 
 from controller.base.wording import first_few
@@ -41,6 +40,8 @@ class ComparingOperator(Struct, frozen=True, forbid_unknown_fields=True):
 @cache
 def read_operators() -> tuple[ComparingOperator, ...]:
     """Return the built-in list."""
+    import yaml  # noqa: PLC0415 - `verify IMAGE` needs neither the list nor this slow import
+
     text = Path(__file__).with_name("operators.yaml").read_text(encoding="utf-8")
     return msgspec.convert(yaml.safe_load(text), tuple[ComparingOperator, ...])
 

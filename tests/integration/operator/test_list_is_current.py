@@ -91,7 +91,7 @@ async def test_there_is_no_all_clear_without_an_operator_or_a_namespace(api: Api
         assert (await sigward("status", "--failing", "shpo")).code == 2
     done = await sigward("status", "--failing")
     assert (done.code, done.lines[-1]) == (3, "unknown: no operator is running: its Lease is free or has expired")
-    assert done.lines[-2] == f"As of {format_time(stored(api).written_at or 0)}"
+    assert done.lines[-2].startswith(f"As of {format_time(stored(api).written_at or 0)}, with evidence as of ")
     for times, code in (({"renewed_ago": 700}, 3), ({"acquired_ago": -2}, 3), ({}, 0)):
         put_lease(api, **times)
         assert (await sigward("status", "--failing")).code == code, times

@@ -174,7 +174,7 @@ class GeneratedCluster:
                 sbom = long_documents.sbom(platform.digest.hex, size)
                 if number in self._package_numbers:
                     package = {"name": RARE_PACKAGE, "version": "1.3.0", "purl": f"pkg:npm/{RARE_PACKAGE}@1.3.0"}
-                    sbom["components"].append({"type": "library", **package})
+                    sbom["components"].append({"type": "library", "licenses": [{"license": {"id": "MIT"}}], **package})
                 self.documents.add(self._attest(platform, CYCLONEDX, sbom, at))
             self.documented.append(image)
 

@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-6a492e29
+  name: gate-check-9584736f
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check

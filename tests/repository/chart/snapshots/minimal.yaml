@@ -100,7 +100,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-56d22fb2
+  name: sigward-check-7c9d80e4
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check
