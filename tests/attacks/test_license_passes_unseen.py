@@ -353,6 +353,7 @@ _TRIVY_UNKNOWN: Final = {"name": "UNKNOWN", "extractedText": 'This component is 
         ("LicenseRef-UNKNOWN", [], "Deny LicenseDenied"),
         ("LicenseRef-UNKNOWN", [{"name": "UNKNOWN", "extractedText": "Do not use."}], "Deny LicenseDenied"),
         ("LicenseRef-UNKNOWN", [{"name": "UNKNOWN", "seeAlsos": ["https://acme.example/terms"]}], "Deny LicenseDenied"),
+        ("LicenseRef-UNKNOWN", [{"name": "UNKNOWN", "crossRefs": [{"url": "https://acme.example"}]}], "Deny LicenseDenied"),
         ("LicenseRef-UNKNOWN", [{"name": "Commercial"}, {"name": "UNKNOWN"}], "Deny LicenseDenied"),
         ("LicenseRef-Commercial", [{"name": "NOASSERTION"}], "Deny LicenseDenied"),
         ("LicenseRef-Commercial", [{"name": "UNKNOWN"}], "Deny LicenseDenied"),

@@ -82,6 +82,15 @@ def test_a_published_package_of_the_same_name_is_not_a_record() -> None:
     assert (denying(sbom, "pkg:cargo/openssl@<0.10.70"), exempting(sbom, "pkg:apk/*")) == (DENIED, REFUSED)
 
 
+@pytest.mark.parametrize(
+    ("host", "expected"), [("pkg:apk/wolfi/xz@5.8.1", "Allow"), ("pkg:npm/xz@5.8.1", DENIED), ("", DENIED)]
+)
+def test_only_a_package_of_a_distribution_gives_its_version_to_its_source(host: str, expected: str) -> None:
+    sbom = WolfiSbom()
+    sbom.source(sbom.add("xz", "5.8.1", "APPLICATION", host), f"pkg:github/tukaani/xz@{COMMIT}", "MIT")
+    assert denying(sbom, "pkg:github/tukaani/xz@<5.7") == expected
+
+
 def test_a_source_and_a_directory_are_exempt_with_their_package() -> None:
     sbom = WolfiSbom()
     assert exempting(sbom, "pkg:apk/*", deny=["Apache-2.0"]) == "Allow"

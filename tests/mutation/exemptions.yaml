@@ -159,7 +159,20 @@ controller/policy/predicates/licenses/list_matching.py:
   - function: _denies_joined_words
     checks: ["'-' not in name or not is_identifier(name)", "'-' not in name", "not is_identifier(name)"]
     reason: It saves a search that can only deny more. `denies_any_part` searches the words of all other names.
+controller/policy/predicates/provenance/check.py:
+  - function: ProvenanceRule._level_problem
+    checks: [is_own_runner and self.level <= _HOSTED_LEVEL]
+    reason: It only chooses the step after a refusal.
+  - function: _with_remedy
+    checks: [remedy]
+    reason: It only chooses the step after a refusal.
 controller/policy/predicates/sbom/check.py:
+  - function: SbomRule._denied_package_problem
+    checks: ["hits[0].match.is_uncertain"]
+    reason: It only chooses the message for a package that is refused in any case.
+  - function: _as_uncertain
+    checks: [are_unversioned and generators.is_by_syft(sbom)]
+    reason: It only chooses the step after a refusal.
   - function: SbomRule._with_packages
     checks: [refusal]
     reason: It only adds the names of packages to a warning.
@@ -204,6 +217,10 @@ controller/policy/predicates/validations.py:
     checks: ["problem.code is Code.VALIDATION_FAILED"]
     reason: It chooses the message, and keeps the code.
 
+controller/gate/decision/advisories.py:
+  - function: _was_signed_within_max_age
+    checks: [scan.scan is None or rule.max_age is None, scan.scan is None, rule.max_age is None]
+    reason: It only narrows types. The rule has a window, and every scan whose findings were read has a record.
 controller/gate/decision/findings.py:
   - function: _mention_revoked_key
     checks: ["reason.code not in _UNKNOWN_SIGNER", "refusal.signer_ids", "refusal.predicate_type is not None"]
