@@ -181,7 +181,11 @@ async def test_the_report_leads_the_platform_team_to_the_guide(site: Site) -> No
     problems = [problem for each in report["workloads"] for image in each["images"] for problem in image["problems"]]
     assert (len(problems), report["total"]["states"]["NotCovered"]) == (13, 13)
     for advice in (report["steps"][0]["next"], *(problem["next"] for problem in problems)):
-        assert advice.index("sigward suggest") < advice.index("Only") < advice.index("Images of vendors that do not sign")
+        assert (
+            advice.index("sigward suggest")
+            < advice.index("For the others")
+            < advice.index("Images of vendors that do not sign")
+        )
 
 
 @pytest.mark.slow
