@@ -183,7 +183,7 @@ async def test_the_report_leads_the_platform_team_to_the_guide(site: Site) -> No
     for advice in (report["steps"][0]["next"], *(problem["next"] for problem in problems)):
         assert (
             advice.index("sigward suggest")
-            < advice.index("For the others")
+            < advice.index("signed image")
             < advice.index("Images of vendors that do not sign")
         )
 
