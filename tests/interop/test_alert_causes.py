@@ -130,6 +130,17 @@ async def a_new_replica_may_not_list_the_policies(site: Site) -> None:
     assert not await admits(await site.replica(ready=False), site.image("web"))
 
 
+@cause_of("SigwardRefusalAhead")
+async def the_only_key_of_a_running_image_expires_tomorrow(site: Site) -> None:
+    site.api.put("pods", running_pod("web", str(site.image("web").pinned)))
+    registry = (await site.working_operator()).telemetry.registry
+    expiring = {"name": "release", "keys": [{"pem": KEY.public_pem, "notAfter": format_time(time.time() + DAY)}]}
+    put(site.api, policy(authorities=[expiring]))
+    await until(
+        lambda: registry.get_sample_value("sigward_workloads_with_deadline", {"cause": "SignerExpiry", "urgent": "true"})
+    )
+
+
 @cause_of("SigwardInternalError")
 async def the_gate_has_a_bug(site: Site) -> None:
     webhook = await site.working_replica()
