@@ -188,14 +188,15 @@ interop: dev ## Run the tests with real signers, registries, Sigstore servers an
 e2e: dev ## Run the tests with a real API server
 	$(PYTEST) --durations=10 tests/e2e
 
-# The same tests in three parts, each with an API server of its own, so that .ci/run can run them side by side.
+# The same tests in four parts, each with an API server of its own, so that .ci/run can run them side by side.
 E2E_FILES := $(sort $(wildcard tests/e2e/test_*.py))
 e2e-1_FILES := $(sort $(wildcard tests/e2e/test_[a-h]*.py))
-e2e-3_FILES := $(sort $(wildcard tests/e2e/test_runbook*.py tests/e2e/test_[s-z]*.py))
-e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES),$(E2E_FILES))
-.PHONY: e2e-1 e2e-2 e2e-3
+e2e-4_FILES := tests/e2e/test_upgrade.py
+e2e-3_FILES := $(filter-out $(e2e-4_FILES),$(sort $(wildcard tests/e2e/test_runbook*.py tests/e2e/test_[s-z]*.py)))
+e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES) $(e2e-4_FILES),$(E2E_FILES))
+.PHONY: e2e-1 e2e-2 e2e-3 e2e-4
 
-e2e-1 e2e-2 e2e-3: dev
+e2e-1 e2e-2 e2e-3 e2e-4: dev
 	$(PYTEST) --durations=10 $($@_FILES)
 
 # The files of tests/interop that run cosign 3.
@@ -208,7 +209,7 @@ interop-cosign: dev
 test-newest: dev ## Build the newest Kubernetes and cosign, and run e2e and cosign's interop tests with them (needs `make tools`)
 	$(MAKE) -C tests/tools newest
 	SIGWARD_NEWEST=1 SIGWARD_REQUIRE_E2E=1 SIGWARD_REQUIRE_INTEROP=1 \
-	  $(MAKE) --no-print-directory --keep-going --jobs=4 --output-sync e2e-3 e2e-2 e2e-1 interop-cosign
+	  $(MAKE) --no-print-directory --keep-going --jobs=4 --output-sync e2e-3 e2e-2 e2e-1 e2e-4 interop-cosign
 
 # As root, the suite starts its own nodes and needs the image as an archive. With kind it builds the image itself.
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)
