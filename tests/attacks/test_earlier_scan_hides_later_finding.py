@@ -1,5 +1,6 @@
 """A clean scan hides a failing one: it outvotes an exploited finding, is signed again, or is by another scanner."""
 
+import json
 from collections.abc import AsyncIterator
 from typing import Any, Final
 
@@ -8,7 +9,7 @@ import pytest
 from controller.base.settings import Limits
 from controller.messages.denial import message
 from controller.messages.warnings import warnings
-from controller.policy.api.predicate_types import CYCLONEDX
+from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from tests.support.builders import scans
 from tests.support.scenes.rescans import EXPLOITED, Rescans, day, ignore, rescans
 
@@ -19,11 +20,19 @@ VULNERABLE: Final = ("Deny", ["Vulnerable"])
 MANY: Final = tuple(f"CVE-2026-{number}" for number in range(1, 5))
 """More findings than `site` compares with OpenVEX."""
 MINOR: Final = scans.trivy_vulnerability(EXPLOITED, "LOW")
+TOO_MANY: Final = tuple(f"CVE-2026-{number}" for number in range(1, 12))
+"""More findings than `site` reads."""
+UNREADABLE: Final = {
+    "too many findings": (TOO_MANY, "LimitExceeded"),
+    "too deep": (({**MINOR, "Custom": json.loads("[" * 200 + "]" * 200)},), "LimitExceeded"),
+    "first is malformed": (({**MINOR, "VulnerabilityID": None},), "Malformed"),
+    "second is malformed": ((MINOR, {**MINOR, "VulnerabilityID": None}), "Malformed"),
+}
 
 
 @pytest.fixture
 async def site() -> AsyncIterator[Rescans]:
-    async with rescans(Limits(vulnerabilities_kept=3)) as scene:
+    async with rescans(Limits(vulnerabilities_kept=3, scan_vulnerabilities=10)) as scene:
         yield scene
 
 
@@ -94,6 +103,45 @@ async def test_an_unread_scan_may_have_an_exploited_finding() -> None:
         assert await site.result(2) == ALLOWED
         site.rule["advisories"] = ["daily"]
         assert await site.result(2) == ("Deny", ["LimitExceeded"])
+
+
+@pytest.mark.parametrize(("hiding", "code"), UNREADABLE.values(), ids=UNREADABLE)
+@pytest.mark.parametrize("signed", [1, None], ids=["dated", "unproven"])
+async def test_an_unread_finding_may_be_exploited(
+    site: Rescans, hiding: tuple[Any, ...], code: str, signed: float | None
+) -> None:
+    site.scan(0)
+    site.scan(signed, *hiding, EXPLOITED, made=day(1))
+    assert await site.result(2) == ALLOWED
+    site.rule["advisories"] = ["daily"]
+    assert await site.result(2) == ("Deny", [code])
+    site.scan(3)
+    assert await site.result(4) == (ALLOWED if signed else ("Deny", [code]))
+
+
+@pytest.mark.parametrize("signed", [1, None], ids=["dated", "unproven"])
+async def test_an_unread_finding_ends_with_max_age_and_not_with_an_old_report(site: Rescans, signed: float | None) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(signed, *TOO_MANY, made=day(1))
+    site.scan(2, made=day(0.5))
+    assert await site.result(3) == ("Deny", ["LimitExceeded"])
+    site.scan(10, scanner="grype")
+    assert await site.result(15.1) == ALLOWED
+
+
+async def test_unread_findings_in_another_image_refuse_nothing(site: Rescans) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(0)
+    site.scan(1, *TOO_MANY, about=site.images.image("shop/api", "1"))
+    assert await site.result(2) == ALLOWED
+
+
+@pytest.mark.parametrize("predicate", [{}, {"scanner": {"result": None}}, {"scanner": {"result": "exit status 1"}}])
+async def test_a_failed_scan_job_refuses_nothing(site: Rescans, predicate: dict[str, Any]) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(0)
+    site.attest(1, VULN, predicate)
+    assert await site.result(2) == ALLOWED
 
 
 @pytest.mark.parametrize(("select", "expected"), [("Newest", VULNERABLE), ("Any", OUTVOTED)])

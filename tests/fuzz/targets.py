@@ -427,7 +427,8 @@ def read_scan(data: bytes) -> None:
         openvex.read(document, max_statements=100)
         return
     with suppress(NoScanError):
-        (reports.read_in_toto if "scanner" in document else reports.read_cyclonedx)(document)
+        scan = (reports.read_in_toto if "scanner" in document else reports.read_cyclonedx)(document)
+        assert all(finding.id for finding in scan.findings)  # the findings are read only here
 
 
 def scan_seeds() -> list[bytes]:

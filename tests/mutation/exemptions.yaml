@@ -217,10 +217,6 @@ controller/policy/predicates/validations.py:
     checks: ["problem.code is Code.VALIDATION_FAILED"]
     reason: It chooses the message, and keeps the code.
 
-controller/gate/decision/advisories.py:
-  - function: _was_signed_within_max_age
-    checks: [scan.scan is None or rule.max_age is None, scan.scan is None, rule.max_age is None]
-    reason: It only narrows types. The rule has a window, and every scan whose findings were read has a record.
 controller/gate/decision/findings.py:
   - function: _mention_revoked_key
     checks: ["reason.code not in _UNKNOWN_SIGNER", "refusal.signer_ids", "refusal.predicate_type is not None"]

@@ -155,8 +155,9 @@ class Verified(Struct, frozen=True, gc=False):
         signer_expires: When its key or a certificate expires, if that will end the fact (POSIX seconds).
         signature_expires: The same for an expiry that the signature states.
         fresh: For a requirement with `maxAge`, the statement's time and when it becomes too old; None without a proven time.
-        scan: Set for a vulnerability scan that could be read.
-        is_exploited: Whether a scan has an exploited finding that no earlier scan may outvote. Only the decision sets it.
+        scan: Set for the report of a vulnerability scanner, even if not all its findings could be read.
+        is_exploited: Whether a scan has an exploited finding, or may have one that is unread. No earlier scan outvotes it.
+            Only the decision sets it.
     """
 
     digest: Digest

@@ -9,7 +9,7 @@ The cached result of a verification depends on no feed. It has a compact list of
 
 import math
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import Code, Reason, Trait
 from controller.base.model.verified import Verified
@@ -24,6 +24,8 @@ from controller.policy.predicates.scans.model import ScanFinding
 
 if TYPE_CHECKING:  # every replica imports this module, and only one with a feed needs the reader of its file
     from controller.policy.advisories.feed import Match
+
+_UNREADABLE: Final = frozenset({Code.MALFORMED, Code.AMBIGUOUS})
 
 
 def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
@@ -96,13 +98,14 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
     """Also mark a scan with exploited findings, which no earlier scan outvotes.
 
     That includes a scan with too many findings, or without a time. Such a scan fails anyway, so only its exploited findings
-    are left in `content`, for the comparison with OpenVEX.
+    are left in `content`, for the comparison with OpenVEX. A finding that could not be read may be exploited, too.
     """
     problem = scan.problem
     if problem:  # in a forecast, a scan without a problem may be older than `maxAge`: it stands for its renewal
-        has_findings = problem.code is Code.VULNERABLE or is_about_age(problem)
-        if not has_findings or not _was_signed_within_max_age(rule, scan, now):
+        if not _was_signed_within_max_age(rule, scan, now):
             return scan
+        if problem.code is not Code.VULNERABLE and not is_about_age(problem):
+            return replace(scan, is_exploited=_has_unread_findings(scan, problem))
     judged = _judge_scan(rule, feeds, replace(scan, problem=None), now)
     if judged.problem:  # a feed cannot look up all findings, and any of them may be exploited
         return replace(judged, is_exploited=True)
@@ -115,11 +118,16 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
     return replace(scan, is_exploited=True)
 
 
+def _has_unread_findings(scan: Verified, problem: Reason) -> bool:
+    """A malformed document without a record has no findings, as after a failed job."""
+    return problem.code is Code.LIMIT_EXCEEDED or (problem.code in _UNREADABLE and scan.scan is not None)
+
+
 def _was_signed_within_max_age(rule: ScanRule, scan: Verified, now: float) -> bool:
     """The time in a report is not proven, so it makes a failing scan older only if there is no other time."""
-    if scan.scan is None or rule.max_age is None:
-        return False
-    return now <= (scan.scan.too_old_after if scan.signed_at is None else scan.signed_at + rule.max_age)
+    if scan.signed_at is None:
+        return scan.scan is None or now <= scan.scan.too_old_after
+    return now <= scan.signed_at + (rule.max_age or 0)
 
 
 def _within_limit(rule: ScanRule, scan: Verified) -> Verified:

@@ -150,7 +150,7 @@ def _supersedes(passing: Verified, other: Verified) -> bool:
     if passing.signed_at is None or other.signed_at is None:
         return False
     time = passing.signed_at
-    has_findings = _is_violation(other) or _warns_about_finding(other)
+    has_findings = _is_violation(other) or other.is_exploited or _warns_about_finding(other)
     if has_findings and passing.scan and passing.scan.created is not None and _has_same_scanner(passing, other):
         time = min(time, passing.scan.created)
     return other.signed_at < time

@@ -111,7 +111,7 @@ class ScanRule(Fingerprinted, frozen=True):
             blocking, minor, ignored = self._sort_findings(scan, context.now)
         except Refused as error:
             # Return the error with the digests of the scanned image, so that only that platform of an index fails.
-            return ReadResult(error.reason, subject_digests=scan.subject_digests)
+            return ReadResult(error.reason, subject_digests=scan.subject_digests, scan=self._record(scan, ()))
         until = min(map(self.ignored_until, ignored), default=math.inf)
         problem = None
         if len(blocking) > self.max_blocking_findings:

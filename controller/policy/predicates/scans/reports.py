@@ -5,7 +5,7 @@ of cosign and in-toto wrap the scanner's own *report*, whose format is recognize
 may also be the predicate itself: cosign signs it unchanged if the type is given as a URI.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from itertools import chain
 from typing import Any, Final
 
@@ -24,6 +24,7 @@ from controller.policy.predicates.scans.model import (
     TRIVY,
     NoScanError,
     Scan,
+    ScanFinding,
     earliest,
     optional_value,
     scanner_name,
@@ -165,12 +166,22 @@ def _require_vulnerability_scan(scan: Scan, predicate: Mapping[str, Any], report
         NoScanError: The scanner looked only for something else, such as licenses or secrets.
     """
     findings = iter(scan.findings)  # an iterator: the first finding is taken out here, and must be put back
-    if first := next(findings, None):
+    try:
+        first = next(findings, None)
+    except Refused as error:
+        return replace(scan, findings=_raising(error))
+    if first:
         return replace(scan, findings=chain((first,), findings))
     other_scans.check_invocation(predicate)
     if "SchemaVersion" in report:
         other_scans.check_trivy(report, predicate)
     return replace(scan, findings=())
+
+
+def _raising(error: Refused) -> Iterator[ScanFinding]:
+    """Raise the error of the first finding like that of any other: when the findings are iterated."""
+    yield from ()
+    raise error
 
 
 def _holds_scan(wrapper: Mapping[str, Any]) -> bool:
