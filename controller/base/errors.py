@@ -193,6 +193,8 @@ class DecidingClue(Enum):
     """An SBOM passes license rules, but states no license for any package. A Signer signs despite this warning."""
     MISPLACED_SBOM = auto()
     """A statement of another predicate type holds an SBOM. The value is its format."""
+    UNPARSED_STATEMENT = auto()
+    """A statement about the image cannot be parsed, so nothing is known of its document."""
     WARNS_UNMATCHED = auto()
     """The setting `unmatchedImages` is Warn, and would deny the image if it were Deny."""
     SENT_CREDENTIALS = auto()

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Code, DecidingClue, Reason, Refused
 from controller.base.model.evidence import (
     COSIGN_SIGN_PREDICATE,
     Claim,
@@ -268,6 +268,7 @@ def _read_malformed_statement(payload: bytes, digest: Digest, problem: Reason) -
     if head.predicate_type in {"", COSIGN_SIGN_PREDICATE} or not head.is_about(digest):
         raise _refusal(problem, head.predicate_type)
     sha256 = hashlib.sha256(payload).hexdigest()
+    problem = problem.noting(DecidingClue.UNPARSED_STATEMENT)
     return SignedContent(Claim.ATTESTATION, head.predicate_type, payload_sha256=sha256, problem=problem)
 
 

@@ -11,7 +11,11 @@ from controller.messages.denial import message
 from controller.messages.warnings import warnings
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from tests.support.builders import scans
-from tests.support.scenes.rescans import EXPLOITED, Rescans, day, ignore, rescans
+from tests.support.builders.evidence import statement
+from tests.support.scenes.rescans import EXPLOITED, KEY, SIGSTORE, Rescans, day, ignore, rescans
+from tests.support.signers.authorities import T0
+from tests.support.signers.logged import SigningParties, attach
+from tests.support.signers.pki import DAY
 
 CVE: Final = "CVE-2026-1"
 ALLOWED: Final[tuple[str, list[str]]] = ("Allow", [])
@@ -127,6 +131,33 @@ async def test_an_unread_finding_ends_with_max_age_and_not_with_an_old_report(si
     assert await site.result(3) == ("Deny", ["LimitExceeded"])
     site.scan(10, scanner="grype")
     assert await site.result(15.1) == ALLOWED
+
+
+@pytest.mark.parametrize(
+    ("field", "code"),
+    [
+        (b'"Title": 1, "Title": 2', "Ambiguous"),
+        (b'"Title": "\xff"', "Malformed"),
+        (b'"Title": "\\ud800"', "Malformed"),
+        (b'"Title": 1e999', "Malformed"),
+    ],
+)
+async def test_a_statement_with_invalid_json_may_have_an_exploited_finding(site: Rescans, field: bytes, code: str) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(0)
+    signed = statement(VULN, {"scanner": {"result": scans.trivy(MINOR, CreatedAt=day(1))}}, site.image.digest)
+    signed = signed.replace(b'"VulnerabilityID"', field + b', "VulnerabilityID"')
+    attach(site.signer, site.image, SigningParties(KEY, T0 + DAY, SIGSTORE.rekor1), signed)
+    assert await site.result(2) == ("Deny", [code])
+    site.scan(3)
+    assert await site.result(4) == ALLOWED
+
+
+async def test_an_ambiguous_report_may_have_an_exploited_finding(site: Rescans) -> None:
+    site.rule["advisories"] = ["daily"]
+    site.scan(0)
+    site.attest(1, VULN, {"scanner": {"result": scans.trivy(MINOR, CreatedAt=day(1), results=[])}})
+    assert await site.result(2) == ("Deny", ["Ambiguous"])
 
 
 async def test_unread_findings_in_another_image_refuse_nothing(site: Rescans) -> None:

@@ -12,21 +12,28 @@ from controller.base import settings
 from controller.base.model.reference import Digest
 from controller.base.settings import SecondOpinion
 from controller.base.settings.operator import ReverificationSettings
+from controller.policy.api.files import Document
+from controller.policy.api.predicate_types import VULN
+from controller.policy.compile import compile_policies
 from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE, SPDX
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.verify.second_opinion import library
+from tests.support.advisories import osv_record
+from tests.support.builders import scans
 from tests.support.builders.evidence import statement
+from tests.support.builders.feeds import loaded_feed
 from tests.support.builders.reviews import pod_spec, review, workload
 from tests.support.drivers.cluster import QUICK, operating, running_pod
 from tests.support.drivers.commandline import sigward
-from tests.support.drivers.gates import local, policy
+from tests.support.drivers.gates import Clock, RunningGate, local, policy
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
+from tests.support.scenes.rescans import EXPLOITED, WINDOW, day
 from tests.support.servers.apiserver import ApiServer
-from tests.support.signers.authorities import ISSUER, SUBJECT
+from tests.support.signers.authorities import ISSUER, SUBJECT, T0
 from tests.support.signers.forgery import forged, signatures_unchecked
 from tests.support.signers.keyless import ATTESTATIONS, SHAPES, trust_root_of, trusting
 from tests.support.signers.sigstore import PrivateSigstore
@@ -182,6 +189,22 @@ async def test_a_forgery_does_not_turn_a_missing_attestation_into_a_tolerated_fa
     assert (await sigward("verify", shop.valid.reference, *flags)).code == 1
     shop.push(shop.valid, SIGSTORE.sign_statement(content=signed))
     assert (await sigward("verify", shop.valid.reference, *flags)).code == 0
+
+
+@pytest.mark.parametrize(("found", "verdict"), [(EXPLOITED, "Deny"), ("CVE-2026-1", "Allow")])
+async def test_an_earlier_scan_does_not_outvote_an_unconfirmed_exploited_finding(
+    shop: Images, found: str, verdict: str
+) -> None:
+    for findings in ((), (scans.trivy_vulnerability(found, "LOW"),)):
+        signed = statement(VULN, {"scanner": {"result": scans.trivy(*findings, CreatedAt=day(0))}}, shop.valid.digest)
+        shop.push(shop.valid, forged(SIGSTORE, signed) if findings else SIGSTORE.sign_statement(content=signed))
+    require = [{"name": "cves", "vulnerabilities": {**WINDOW, "advisories": ["daily"]}}]
+    feed = loaded_feed(osv_record("MAL-2026-1", "npm", "worm"), exploited=[EXPLOITED], built_at=T0, maxAge="365d")
+    documents = [Document(policy(authorities=[trusting()], require=require)), Document(trust_root_of(SIGSTORE)), *feed]
+    given = local(shop.registry.host, second_opinion=SecondOpinion.REQUIRE)
+    async with RunningGate(given, Clock(T0 + 3600)) as gate:
+        report = await gate.evaluate(shop.valid.pinned, compile_policies(documents, 1, given.limits))
+    assert report.verdict.value == verdict
 
 
 async def test_suggest_names_only_signers_that_the_library_confirms(shop: Images) -> None:

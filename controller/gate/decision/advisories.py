@@ -11,7 +11,7 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Code, Reason, Trait
+from controller.base.errors import Code, DecidingClue, Reason, Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.base.wording import first_few
@@ -25,7 +25,9 @@ from controller.policy.predicates.scans.model import ScanFinding
 if TYPE_CHECKING:  # every replica imports this module, and only one with a feed needs the reader of its file
     from controller.policy.advisories.feed import Match
 
-_UNREADABLE: Final = frozenset({Code.MALFORMED, Code.AMBIGUOUS})
+_UNREAD: Final = frozenset({Code.LIMIT_EXCEEDED, Code.AMBIGUOUS, Code.INTERNAL})
+_READ: Final = frozenset({Code.VULNERABLE, Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})
+"""Apart from its age, the problems of a scan whose findings were all read."""
 
 
 def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
@@ -97,14 +99,14 @@ def _describe(match: "Match", feed: CompiledFeed) -> str:
 def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, now: float) -> Verified:
     """Also mark a scan with exploited findings, which no earlier scan outvotes.
 
-    That includes a scan with too many findings, or without a time. Such a scan fails anyway, so only its exploited findings
-    are left in `content`, for the comparison with OpenVEX. A finding that could not be read may be exploited, too.
+    That includes a scan with too many findings, without a time, or unconfirmed. Such a scan fails anyway, so only its
+    exploited findings are left in `content`, for the comparison with OpenVEX. An unread finding may be exploited, too.
     """
     problem = scan.problem
     if problem:  # in a forecast, a scan without a problem may be older than `maxAge`: it stands for its renewal
         if not _was_signed_within_max_age(rule, scan, now):
             return scan
-        if problem.code is not Code.VULNERABLE and not is_about_age(problem):
+        if problem.code not in _READ and not is_about_age(problem):
             return replace(scan, is_exploited=_has_unread_findings(scan, problem))
     judged = _judge_scan(rule, feeds, replace(scan, problem=None), now)
     if judged.problem:  # a feed cannot look up all findings, and any of them may be exploited
@@ -119,8 +121,10 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
 
 
 def _has_unread_findings(scan: Verified, problem: Reason) -> bool:
-    """A malformed document without a record has no findings, as after a failed job."""
-    return problem.code is Code.LIMIT_EXCEEDED or (problem.code in _UNREADABLE and scan.scan is not None)
+    """A malformed document that was parsed and has no record has no findings, as after a failed job."""
+    if problem.code is Code.MALFORMED:
+        return scan.scan is not None or problem.has(DecidingClue.UNPARSED_STATEMENT)
+    return problem.code in _UNREAD
 
 
 def _was_signed_within_max_age(rule: ScanRule, scan: Verified, now: float) -> bool:

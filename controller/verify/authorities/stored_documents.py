@@ -23,7 +23,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Reason, Refused
+from controller.base.errors import Clue, Code, DecidingClue, Reason, Refused
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model import media_types
 from controller.base.model.document_places import StoredAs
@@ -219,7 +219,7 @@ def _read_malformed_statement(payload: bytes, holder: Holder, problem: Reason) -
     else:  # only the manifest can name the image; `_check_manifest_subject` compares that digest
         is_about_image = holder.manifest_subject is not None
     if predicate_type and is_about_image:
-        return SignedContent(Claim.ATTESTATION, predicate_type, problem=problem)
+        return SignedContent(Claim.ATTESTATION, predicate_type, problem=problem.noting(DecidingClue.UNPARSED_STATEMENT))
     raise Refused(
         problem.code, problem.message, expected=problem.expected, found=problem.found, predicate_type=predicate_type
     ).keeping(problem.clues)
