@@ -354,10 +354,11 @@ def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], s
     """Name the first outvoted document and its finding."""
     fact = outvoted[0]
     problem = fact.problem or NO_PROVEN_TIME  # it always has a problem
-    document = f"the {'SBOM' if isinstance(rule, CompiledSbom) else 'scan'} in {short_name(fact.origin)}"
+    noun = "SBOM" if isinstance(rule, CompiledSbom) else "scan"
+    document = f"the {noun} in {short_name(fact.origin)}"
     remark = f"{stricter_setting} {document}" if stricter_setting else f"{document} fails"
     message = f"passed, but {remark} ({problem.code}: {problem.found})"
-    found = f"it in {registry_name(fact.origin, fact).removeprefix('only ')}"
+    found = f"the failing {noun} in {registry_name(fact.origin, fact).removeprefix('only ')}"
     if further_count := len({(other.origin.manifest, other.payload_sha256) for other in outvoted}) - 1:
         found += f", and {further_count} more"
     reason = Reason(

@@ -123,7 +123,13 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
     )
     allowed_licenses = _parse_licenses(rule.licenses.allow, f"{field}.licenses.allow", parse_allowed_entry)
     denied_licenses = _parse_licenses(rule.licenses.deny, f"{field}.licenses.deny", parse_list_entry)
-    license_lists = LicenseLists(allowed_licenses, denied_licenses, rule.licenses.on_unrecognized)
+    license_lists = LicenseLists(
+        allowed_licenses,
+        denied_licenses,
+        rule.licenses.on_unrecognized,
+        written_allow=tuple(rule.licenses.allow),
+        written_deny=tuple(rule.licenses.deny),
+    )
     license_exemptions = tuple(
         parse_exemption(entry.package, f"{field}.licenses.ignore[{index}].package")
         for index, entry in enumerate(rule.licenses.ignore or ())

@@ -221,7 +221,7 @@ class ContentAuthority:
         """
         if self._max_age is None:
             return None, math.inf
-        expected = f"at most {_format_hours(self._max_age)} old"
+        expected = f"at most {_format_age(self._max_age)} old"
         if created_at is None:
             unproven = Reason(
                 Code.TIME_NOT_PROVEN, "nothing proves when it was signed", expected, "no timestamp or log entry"
@@ -229,7 +229,7 @@ class ContentAuthority:
             return unproven.noting(Clue.AGE_UNPROVEN), math.inf
         if now > created_at + self._max_age:
             clues = ((Clue.AGE, f"{now - created_at:.0f}"), (Clue.MAX_AGE, f"{self._max_age:.0f}"))
-            return Reason(Code.TOO_OLD, "it is too old", expected, _format_hours(now - created_at), clues=clues), math.inf
+            return Reason(Code.TOO_OLD, "it is too old", expected, _format_age(now - created_at), clues=clues), math.inf
         return None, created_at + self._max_age
 
 
@@ -259,5 +259,10 @@ def _read(reader: ContentReader | None, rules: Sequence[ContentRule], context: R
     return replace(result, platform_digests=result.platform_digests | further_digests)
 
 
-def _format_hours(seconds: float) -> str:
-    return f"{round(seconds / 3600, 1):.10g}h"
+def _format_age(seconds: float) -> str:
+    """Return a duration in the notation of policies, with days from two days on: `36h`, `14d`, `20d12.5h`."""
+    hours = round(seconds / 3600, 1)
+    days, rest = divmod(hours, 24)
+    if days <= 1:
+        return f"{hours:g}h"
+    return f"{days:.0f}d{rest:g}h" if rest else f"{days:.0f}d"

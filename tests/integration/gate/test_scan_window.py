@@ -107,3 +107,22 @@ async def test_the_image_is_admitted_just_before_the_date_and_refused_just_after
     end = (datetime.fromisoformat(date).timestamp() - T0) / DAY
     assert (await site.report(end - SECOND)).verdict is Verdict.WARN
     assert (await site.report(end + SECOND)).verdict is Verdict.DENY
+
+
+async def test_the_warning_locates_the_failing_scan(site: Rescans) -> None:
+    site.scan(0)
+    site.scan(1, CVE)
+    (result,) = requirement_results(await site.report(2))
+    assert result.reason
+    assert result.reason.found.startswith(f"the failing scan in {site.image.repository}@sha256:")
+
+
+@pytest.mark.parametrize(
+    ("max_age", "days", "age"), [("14d", 20, "20d"), ("14d", 14 + 0.1 / 24, "14d0.1h"), ("24h", 1.5, "36h")]
+)
+async def test_an_age_is_written_as_in_a_policy(site: Rescans, max_age: str, days: float, age: str) -> None:
+    site.rule["maxAge"] = max_age
+    site.scan(0)
+    (result,) = requirement_results(await site.report(days))
+    assert result.reason
+    assert (result.reason.expected, result.reason.found) == (f"at most {max_age} old", age)

@@ -63,22 +63,26 @@ class LicenseLists(Struct, frozen=True):
         deny: The denied licenses.
         unrecognized: The policy's action for a stated license that is not recognized; None if the policy does not set it.
         reads_or_as_and: Whether all licenses of `A OR B` must be accepted. It depends on the document's generator.
+        written_allow: `allow` as the policy writes it, for messages.
+        written_deny: `deny` as the policy writes it, for messages.
     """
 
     allow: tuple[str, ...] = ()
     deny: tuple[str, ...] = ()
     unrecognized: OnFinding | None = None
     reads_or_as_and: bool = False
+    written_allow: tuple[str, ...] = ()
+    written_deny: tuple[str, ...] = ()
 
     def __bool__(self) -> bool:
         return bool(self.allow or self.deny or self.unrecognized)
 
     def __str__(self) -> str:
         if self.allow:
-            return f"only {first_few(self.allow)}"
+            return f"only {first_few(self.written_allow or self.allow)}"
         requirements = []
         if self.deny:
-            requirements.append(f"none of {first_few(self.deny)}")
+            requirements.append(f"none of {first_few(self.written_deny or self.deny)}")
         if self._denies_unrecognized:
             requirements.append(ONLY_RECOGNIZED)
         return ", ".join(requirements)

@@ -358,7 +358,7 @@ def test_a_refusal_distinguishes_unrecognized_from_denied_licenses() -> None:
         reason = report.policies[0].requirements[0].reason
         assert reason
         assert reason.message == f"a license in the image is {message}"
-        assert ("agpl-*" in reason.expected) is (name != "permissive")
+        assert ("none of AGPL-*" in reason.expected) is (name != "permissive")
 
 
 def test_a_name_without_version_may_be_a_denied_license() -> None:
@@ -439,3 +439,11 @@ def test_cryptography_beside_software_needs_no_license() -> None:
     assert evaluated(document, CYCLONEDX, {"allow": ["MIT"]}) == "Allow"
     document["components"].append({"type": "machine-learning-model", "name": "bert", "licenses": [named("AGPL-3.0-only")]})
     assert evaluated(document, CYCLONEDX, AGPL_DENIED) == "Deny LicenseDenied"
+
+
+def test_a_refusal_shows_the_allow_list_as_the_policy_writes_it() -> None:
+    checked = policy_document(spec(require=[{"name": "bill", "sbom": {"licenses": {"allow": ["MIT", "BSD-*"]}}}]))
+    report = verdict(checked, attestation(statement(CYCLONEDX, stated(named("AGPL-3.0-only"))), signing_key()))
+    reason = report.policies[0].requirements[0].reason
+    assert reason
+    assert reason.expected == "only MIT, BSD-*"
