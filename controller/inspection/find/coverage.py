@@ -21,7 +21,7 @@ from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.gate.pipeline.memory.resolved import PlatformManifest, Resolved
 from controller.inspection.find.documents import SearchedDocument
-from controller.inspection.find.queries import inconclusive_reason
+from controller.inspection.find.queries import inconclusive_reason, is_inconclusive
 
 WHOLE_IMAGE: Final = ""
 """Replaces the name of a platform if the image is not an index, or if the whole index is meant."""
@@ -156,7 +156,12 @@ def _assess_platform(
         # For a partly unread document (`may_hide_hits`), `_assign_document` has already listed the platform as unknown.
         is_already_unknown = any(document.may_hide_hits for document in documents)
         if not is_already_unknown:
-            found = f"one that is not accepted: {problems[0].message}" if problems else missing_reason.found
+            found = missing_reason.found
+            if problems:
+                fault = (
+                    "inconclusive" if is_inconclusive(problems[0]) and problems[0] is not _OTHER_IMAGE else "not accepted"
+                )
+                found = f"one that is {fault}: {problems[0].message}"
             result.unknown.append(UnknownPart(platform, replace(missing_reason, found=found)))
         return
     has_trusted_document = any(document.trust for document in usable)

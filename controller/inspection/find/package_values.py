@@ -164,8 +164,16 @@ def _read_list(content: str, path: Path) -> list[PackageValue]:
         except Invalid as error:
             if not has_header:
                 _refuse_title(rows, number, path)
-            raise with_origin(error, f"{path}:{number}") from None
+            raise with_origin(_about_file(error), f"{path}:{number}") from None
     return values
+
+
+def _about_file(error: Invalid) -> Invalid:
+    """Return the error of a value with the flag `--package-file` in place of `--package`."""
+    reason = error.reason
+    problem = reason.message.removeprefix(f"{error.field}: ")
+    renamed = Invalid(reason.code, problem, field="--package-file", expected=reason.expected, found=reason.found)
+    return renamed.keeping(reason.clues)
 
 
 def _refuse_title(rows: list[tuple[int, str]], invalid_line: int, path: Path) -> None:

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from controller.base.model.reference import Digest
-from controller.policy.api.predicate_types import CYCLONEDX, SPDX
+from controller.policy.api.predicate_types import CYCLONEDX, SPDX, VULN
 from controller.tools.demo import predicates
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style, cosign_tag
-from tests.support.builders import indexes
+from tests.support.builders import indexes, scans
 from tests.support.builders.reviews import pod
 from tests.support.drivers.cluster import running_pod
 from tests.support.drivers.commandline import sigward
@@ -200,3 +200,9 @@ async def test_a_cluster_is_searched_by_the_digests_that_run(scene: SearchScene,
     # An invalid policy may trust the signer of an additional document.
     api.put("clustertrustpolicies", policy_trusting("release", name="broken", require=[{"name": "empty"}]))
     assert "current" in found_and_unknown(await sigward("find", *OLD_LOG4J, *flags, "-o", "json"))[2]
+
+
+async def test_a_scan_that_leaves_out_the_system_is_inconclusive(scene: SearchScene) -> None:
+    scene.attest(scene.image("web"), VULN, scans.predicate(scans.trivy(Metadata=scans.END_OF_LIFE)))
+    ran = await scene.find("--vulnerability", "CVE-2020-1234")
+    assert "one that is inconclusive: the support of debian 10.13 has ended" in " ".join(ran.out.split())

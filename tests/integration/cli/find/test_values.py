@@ -163,6 +163,8 @@ async def test_fixed_versions_are_not_affected(scene: SearchScene, row: str, hea
         ("Package,Old version,New version\nwidget,4.1.0,4.1.1", ":1: --package-file: the header does not show"),
         ("Package,Affected versions,Fixed\nwidget,4.1.0,4.1.1,4.1.2", ":2: --package-file: the row does not fit"),
         ("Package,Affected versions,Fixed\nwidget,,4.1.2", ":2: --package-file: the row does not fit"),
+        ("widget@4.1.0\nCVE-2026-1", ":2: --package-file: names a vulnerability"),
+        ("Package,Version\nwidget,1.0-2.0.0", ":2: --package-file: has unclear versions"),
     ],
 )
 async def test_an_unclear_table_is_an_error(scene: SearchScene, text: str, message: str) -> None:
