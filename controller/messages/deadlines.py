@@ -146,7 +146,10 @@ def of_image(report: Report) -> str:
     if report.forecast.deadline is None:
         return ""
     deadline = as_json(report.forecast.deadline)
-    return f"it will be refused from {deadline.at}, because {with_place(deadline)}. To avoid that, {deadline.next}"
+    # A match condition on the request may exempt the controller that creates the Pods.
+    is_open = any(each.matches_by_request for each in report.policies if each.policy == report.forecast.deadline.policy)
+    verb = "may" if is_open else "will"
+    return f"it {verb} be refused from {deadline.at}, because {with_place(deadline)}. To avoid that, {deadline.next}"
 
 
 def why(deadline: Deadline) -> str:  # noqa: PLR0911 - a sentence for each cause

@@ -316,3 +316,10 @@ async def test_generated_images_are_admitted_just_before_their_deadline_and_refu
         else:
             assert deadline is None, seed
     assert len({each.cause for each in exact}) >= 6, "the generator must reach most causes"
+
+
+@pytest.mark.parametrize(("expression", "verb"), [("request.userInfo.username != 'restore'", "may"), ("true", "will")])
+async def test_a_condition_on_the_request_makes_the_refusal_uncertain(world: World, expression: str, verb: str) -> None:
+    world.require_signature(3)
+    world.documents[-1].value["spec"]["match"]["matchConditions"] = [{"name": "people", "expression": expression}]
+    assert deadlines.of_image(await world.report()).startswith(f"it {verb} be refused from")
