@@ -119,6 +119,7 @@ async def test_an_unread_finding_may_be_exploited(
     assert await site.result(2) == ALLOWED
     site.rule["advisories"] = ["daily"]
     assert await site.result(2) == ("Deny", [code])
+    assert "it may have an exploited vulnerability" in message([await site.report(2)])
     site.scan(3)
     assert await site.result(4) == (ALLOWED if signed else ("Deny", [code]))
 

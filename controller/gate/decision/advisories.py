@@ -11,7 +11,7 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Code, DecidingClue, Reason, Trait
+from controller.base.errors import Clue, Code, DecidingClue, Reason, Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.base.wording import first_few
@@ -25,6 +25,7 @@ from controller.policy.predicates.scans.model import ScanFinding
 if TYPE_CHECKING:  # every replica imports this module, and only one with a feed needs the reader of its file
     from controller.policy.advisories.feed import Match
 
+_MAY_BE_EXPLOITED: Final = "it may have an exploited vulnerability, so earlier scans do not count"
 _UNREAD: Final = frozenset({Code.LIMIT_EXCEEDED, Code.AMBIGUOUS, Code.INTERNAL})
 _READ: Final = frozenset({Code.VULNERABLE, Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})
 """Apart from its age, the problems of a scan whose findings were all read."""
@@ -107,7 +108,9 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
         if not _was_signed_within_max_age(rule, scan, now):
             return scan
         if problem.code not in _READ and not is_about_age(problem):
-            return replace(scan, is_exploited=_has_unread_findings(scan, problem))
+            if not _has_unread_findings(scan, problem):
+                return scan
+            return replace(scan, problem=problem.noting(Clue.REMARK, _MAY_BE_EXPLOITED), is_exploited=True)
     judged = _judge_scan(rule, feeds, replace(scan, problem=None), now)
     if judged.problem:  # a feed cannot look up all findings, and any of them may be exploited
         return replace(judged, is_exploited=True)
