@@ -184,7 +184,8 @@ def test_a_new_finding_refuses_running_images_only_at_the_announced_time(tmp_pat
         assert format_time(announced)[:10] in warning
         day.check("kubectl -n shop get events --field-selector reason=RefusalAhead,involvedObject.name=db", f"…{CVE}…")
 
-        # Instead of waiting for two weeks, let the same scan expire in a few seconds.
+        # Instead of waiting for two weeks, let the same scan expire in a few seconds. The last failing one must outlast it.
+        assert run_nightly_job(day).count(CVE) == 2
         scanned = announced - WINDOW
         shorter = int(time.time() - scanned) + NOTICE
         rule["maxAge"] = f"{shorter}s"
@@ -194,7 +195,7 @@ def test_a_new_finding_refuses_running_images_only_at_the_announced_time(tmp_pat
 
         rule["maxAge"] = "14d"
         rule["ignore"] = [{"id": CVE, "until": format_time(time.time() + 86400), "reason": "rebuilds are under way"}]
-        shop.settles(vulnerable, admitted=False, saying=CVE, at_once=True)
+        shop.settles(vulnerable, admitted=False, saying="recent-scan", at_once=True)  # its only scan may be too old
         day.edits.append(lambda: save(day, policy))
         day.follow(section_of(BREAK_GLASS, "Ignore one vulnerability"))
         shop.settles(vulnerable, admitted=True)
