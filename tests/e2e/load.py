@@ -9,6 +9,7 @@ from typing import Any
 from aiohttp import ClientError, ClientSession, TCPConnector
 
 from tests.e2e.cluster import Own
+from tests.support.drivers.pace import stretched
 
 
 @dataclass
@@ -16,7 +17,7 @@ class Load:
     """Workers that create the same Pod again and again.
 
     Attributes:
-        pause: Seconds that a worker waits before each Pod.
+        pause: Seconds that a worker waits before each Pod, on an idle machine.
         turn: If loads share this lock, only one of their requests is open at a time.
         admitted: The number of admitted Pods.
         failed: The error messages of the remaining Pods.
@@ -46,7 +47,7 @@ class Load:
         url = f"{self.own.server}/api/v1/namespaces/{self.pod['metadata']['namespace']}/pods?dryRun=All"
         document = {**self.pod, "metadata": {**self.pod["metadata"], "name": f"load-{worker}"}}
         while True:
-            await asyncio.sleep(self.pause)
+            await asyncio.sleep(stretched(self.pause))
             try:
                 async with self.turn or nullcontext(), session.post(url, json=document) as response:
                     status = await response.json()

@@ -3,7 +3,7 @@
     with following("guides/operations/PAGE.md", tmp_path, loop) as day:
         ...                                                  # the state before the bad day
         day.expect(starting=[good], refused=[unsigned])
-        day.step(1)                                          # no result may change; each image gets two Pods a second
+        day.step(1)                                          # no result may change; each image keeps getting Pods
         day.step(2, refused=[good])                          # only the result of `good` may change
 
 The form of a page:

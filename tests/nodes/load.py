@@ -14,6 +14,7 @@ from tests.nodes.cluster import Cluster
 from tests.nodes.commands import PATIENCE, wait_until
 from tests.nodes.publisher import Image
 from tests.nodes.quickstart import DENIED, SHOP
+from tests.support.drivers.pace import stretched
 
 _PAUSE: Final = 0.1
 
@@ -58,7 +59,7 @@ def steady(cluster: Cluster, signed: Image, unsigned: Image) -> Iterator[Load]:
     load, stop, path = Load(Answers(signed), Answers(unsigned)), threading.Event(), cluster.folder / "api"
 
     def send() -> None:
-        while not stop.wait(_PAUSE):
+        while not stop.wait(stretched(_PAUSE)):
             _create(path, load.signed)
             _create(path, load.unsigned)
 
