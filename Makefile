@@ -86,6 +86,10 @@ test-image-python: ## Run `make test test-slow` on the image's version of Python
 	.ci/with-python $(IMAGE_PYTHON) test
 	.ci/with-python $(IMAGE_PYTHON) test-slow
 
+# `make e2e-on-image-python` is `make e2e` on the image's version of Python.
+%-on-image-python:
+	.ci/with-python $(IMAGE_PYTHON) $*
+
 # The order of sets must be the same in every run, so that a seed can be repeated.
 simulate: dev ## Check the laws on new generated histories (options: MINUTES=10, ARGS=--help)
 	PYTHONHASHSEED=0 $(BIN)/python -m tests.simulation --seconds $$((60 * $(or $(MINUTES),10))) $(ARGS)
@@ -196,7 +200,13 @@ e2e-3_FILES := $(filter-out $(e2e-4_FILES),$(sort $(wildcard tests/e2e/test_runb
 e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES) $(e2e-4_FILES),$(E2E_FILES))
 .PHONY: e2e-1 e2e-2 e2e-3 e2e-4
 
-e2e-1 e2e-2 e2e-3 e2e-4: dev
+# And the tests of `make interop` in two parts.
+INTEROP_FILES = $(sort $(shell find tests/interop -name 'test_*.py'))
+interop-1_FILES := $(sort $(wildcard tests/interop/*/test_*.py tests/interop/test_a*.py))
+interop-2_FILES = $(filter-out $(interop-1_FILES),$(INTEROP_FILES))
+.PHONY: interop-1 interop-2
+
+e2e-1 e2e-2 e2e-3 e2e-4 interop-1 interop-2: dev
 	$(PYTEST) --durations=10 $($@_FILES)
 
 # The files of tests/interop that run cosign 3.
