@@ -10,6 +10,7 @@ from controller.base.settings import Limits
 from controller.messages.denial import message
 from controller.messages.warnings import warnings
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
+from controller.policy.predicates.scans.check import ScanRule
 from tests.support.builders import scans
 from tests.support.builders.evidence import statement
 from tests.support.scenes.rescans import EXPLOITED, KEY, SIGSTORE, Rescans, day, ignore, rescans
@@ -122,6 +123,22 @@ async def test_an_unread_finding_may_be_exploited(
     assert "it may have an exploited vulnerability" in message([await site.report(2)])
     site.scan(3)
     assert await site.result(4) == (ALLOWED if signed else ("Deny", [code]))
+
+
+async def test_a_bug_in_the_reader_may_hide_an_exploited_finding(site: Rescans, monkeypatch: pytest.MonkeyPatch) -> None:
+    read = ScanRule.read
+
+    def failing_read(rule: ScanRule, predicate: Any, context: Any) -> Any:
+        if EXPLOITED in str(predicate):
+            raise RuntimeError
+        return read(rule, predicate, context)
+
+    monkeypatch.setattr(ScanRule, "read", failing_read)
+    site.scan(0)
+    site.scan(1, EXPLOITED)
+    assert await site.result(2) == ALLOWED
+    site.rule["advisories"] = ["daily"]
+    assert await site.result(2) == ("Deny", ["Internal"])
 
 
 @pytest.mark.parametrize("signed", [1, None], ids=["dated", "unproven"])
