@@ -53,7 +53,7 @@ _AUTHORITIES: Final[Mapping[str, str]] = {
     **_reference("authorities[].keys[]"),
     "authorities[].keys[].kms": "awskms:///alias/release",
     "authorities[].keys[].notBefore": "2026-07-01T00:00:00Z",
-    "authorities[].keys[].notAfter": "2026-12-31T23:59:59Z",
+    "authorities[].keys[].notAfter": "2027-12-31T23:59:59Z",
     "authorities[].keyless.trustRoot": "public-good",
     **_patterns(
         "authorities[].keyless.identities[].issuer",
