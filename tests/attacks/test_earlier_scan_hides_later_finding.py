@@ -120,7 +120,8 @@ async def test_an_unread_finding_may_be_exploited(
     assert await site.result(2) == ALLOWED
     site.rule["advisories"] = ["daily"]
     assert await site.result(2) == ("Deny", [code])
-    assert "it may have an exploited vulnerability" in message([await site.report(2)])
+    way_out = "so only a newer scan replaces it" if signed else "and without a proven time no other scan replaces it"
+    assert f"known to be exploited, {way_out}" in message([await site.report(2)])
     site.scan(3)
     assert await site.result(4) == (ALLOWED if signed else ("Deny", [code]))
 

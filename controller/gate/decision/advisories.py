@@ -25,7 +25,7 @@ from controller.policy.predicates.scans.model import ScanFinding
 if TYPE_CHECKING:  # every replica imports this module, and only one with a feed needs the reader of its file
     from controller.policy.advisories.feed import Match
 
-_MAY_BE_EXPLOITED: Final = "it may have an exploited vulnerability, so earlier scans do not count"
+_MAY_BE_EXPLOITED: Final = "it may list a vulnerability that is known to be exploited"
 _UNREAD: Final = frozenset({Code.LIMIT_EXCEEDED, Code.AMBIGUOUS, Code.INTERNAL})
 _READ: Final = frozenset({Code.VULNERABLE, Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})
 """Apart from its age, the problems of a scan whose findings were all read."""
@@ -110,7 +110,7 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
         if problem.code not in _READ and not is_about_age(problem):
             if not _has_unread_findings(scan, problem):
                 return scan
-            return replace(scan, problem=problem.noting(Clue.REMARK, _MAY_BE_EXPLOITED), is_exploited=True)
+            return replace(scan, problem=problem.noting(Clue.REMARK, _remark_on_unread(scan)), is_exploited=True)
     judged = _judge_scan(rule, feeds, replace(scan, problem=None), now)
     if judged.problem:  # a feed cannot look up all findings, and any of them may be exploited
         return replace(judged, is_exploited=True)
@@ -128,6 +128,12 @@ def _has_unread_findings(scan: Verified, problem: Reason) -> bool:
     if problem.code is Code.MALFORMED:
         return scan.scan is not None or problem.has(DecidingClue.UNPARSED_STATEMENT)
     return problem.code in _UNREAD
+
+
+def _remark_on_unread(scan: Verified) -> str:
+    if scan.signed_at is None:
+        return f"{_MAY_BE_EXPLOITED}, and without a proven time no other scan replaces it"
+    return f"{_MAY_BE_EXPLOITED}, so only a newer scan replaces it"
 
 
 def _was_signed_within_max_age(rule: ScanRule, scan: Verified, now: float) -> bool:
