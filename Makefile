@@ -86,7 +86,7 @@ test-image-python: ## Run `make test test-slow` on the image's version of Python
 	.ci/with-python $(IMAGE_PYTHON) test
 	.ci/with-python $(IMAGE_PYTHON) test-slow
 
-# `make e2e-on-image-python` is `make e2e` on the image's version of Python.
+# `make interop-on-image-python` is `make interop` on the image's version of Python.
 %-on-image-python:
 	.ci/with-python $(IMAGE_PYTHON) $*
 
