@@ -47,7 +47,10 @@ $(VENV)/.runtime: requirements.lock pyproject.toml | $(BIN)/python
 $(VENV)/.dev: requirements-dev.lock $(VENV)/.runtime
 	@echo "Installing what the tests need, this once: another minute or two."
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r requirements-dev.lock
-	@# Compile the tests once, instead of in every worker. `make test` reports their errors.
+	@touch $@
+
+# Compile the tests once, instead of in every worker. `make test` reports their errors.
+$(VENV)/.compiled-tests: $(VENV)/.dev
 	@echo $(LOCAL_SUITES) | xargs -n 1 -P $(WORKERS) $(PYTEST) --collect-only -p no:cacheprovider > /dev/null 2>&1 || true
 	@touch $@
 
@@ -57,7 +60,7 @@ demo: env ## Send signed and unsigned images through the real webhook, and expla
 # The tests write about 17,000 files. On a disk, deleting them can take longer than 15 seconds.
 test test-slow test-long test-unit test-package mutate: export SIGWARD_FILES_IN_MEMORY := 1
 
-test: dev ## Run the quick tests that need no other program
+test: $(VENV)/.compiled-tests ## Run the quick tests that need no other program
 	@$(MAKE) --no-print-directory --keep-going --jobs=2 test-short-suites test-other-suites
 
 # The output appears at the end, so that the two runs do not write into each other's lines.
@@ -69,10 +72,10 @@ test-short-suites:
 test-other-suites:
 	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) -m 'not slow' $(OTHER_SUITES)
 
-test-slow: dev ## Run the slow tests that need no other program
+test-slow: $(VENV)/.compiled-tests ## Run the slow tests that need no other program
 	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) -m slow $(LOCAL_SUITES)
 
-test-long: dev ## Run the quick and the slow tests, with longer searches
+test-long: $(VENV)/.compiled-tests ## Run the quick and the slow tests, with longer searches
 	SIGWARD_LONG=1 $(PYTEST) $(PARALLEL) $(LOCAL_SUITES)
 
 test-unit: dev
