@@ -205,7 +205,7 @@ e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES) $(e2e-4_FILES),$(E2E_F
 
 # And the tests of `make interop` in two parts.
 INTEROP_FILES = $(sort $(shell find tests/interop -name 'test_*.py'))
-interop-1_FILES := $(sort $(wildcard tests/interop/*/test_*.py tests/interop/test_[ans]*.py))
+interop-1_FILES := $(sort $(wildcard tests/interop/*/test_*.py tests/interop/test_a*.py tests/interop/test_n*.py tests/interop/test_s*.py))
 interop-2_FILES = $(filter-out $(interop-1_FILES),$(INTEROP_FILES))
 .PHONY: interop-1 interop-2
 
