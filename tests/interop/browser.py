@@ -130,7 +130,7 @@ async def tab(proxy: str) -> AsyncIterator[Page]:
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.kill()
-        await process.wait()
+        await process.communicate()  # its child processes end later, and hold the pipe until then
         shutil.rmtree(folder, ignore_errors=True)
 
 

@@ -199,11 +199,12 @@ async def test_with_keep_the_printed_commands_work_until_a_signal_stops_the_demo
             answered = await _sent(authority=curl[2], data=curl[4], url=curl[5])
             (folder,) = _inside(tmp_path)
             process.send_signal(signal.SIGINT)
-            assert await process.wait() == 0
+            await process.communicate()
+            assert process.returncode == 0
     finally:
         if process.returncode is None:
             process.kill()
-            await process.wait()
+            await process.communicate()
     good, bad = (next(image for _, image, _ in ran if image.endswith(tag)) for tag in (":1.0", ":3.0"))
     seen = [("explain", bad, 1), ("verify", good, 0), ("tree", good, 0), ("verify", good, 0), ("verify", bad, 1)]
     assert ran == [*seen, ("lint", f"{folder}/policies", 0)]
