@@ -34,6 +34,7 @@ _NOT_FOUND: Final = "credentials not found"
 """Every helper starts its response with this text if it has no credentials."""
 _TIMEOUT: Final = 30.0
 """Seconds: a helper may ask the user for a password."""
+_STOP_SECONDS: Final = 2.0
 _MAX_ANSWER_BYTES: Final = 64 * KIB
 _MAX_MESSAGE_CHARACTERS: Final = 120
 
@@ -177,15 +178,21 @@ async def _run_helper(path: str, server: str, time_limit: float) -> tuple[int, b
     try:
         async with asyncio.timeout(time_limit):
             answer, _ = await process.communicate(f"{server}\n".encode())
-    finally:
-        if process.returncode is None:
-            with suppress(ProcessLookupError):
-                if hasattr(os, "killpg"):
-                    os.killpg(process.pid, signal.SIGKILL)
-                else:  # Windows
-                    process.kill()
-            await process.wait()
+    except BaseException:
+        await _stop_helper(process)
+        raise
     return process.returncode or 0, answer
+
+
+async def _stop_helper(process: asyncio.subprocess.Process) -> None:
+    """Kill the helper's process group. The helper may have ended, and left a program that holds its output open."""
+    with suppress(ProcessLookupError, PermissionError):  # macOS refuses a group whose processes have all ended
+        if hasattr(os, "killpg"):
+            os.killpg(process.pid, signal.SIGKILL)
+        else:  # Windows
+            process.kill()
+    with suppress(TimeoutError):  # a program that has left the group may keep the pipe
+        await asyncio.wait_for(process.communicate(), _STOP_SECONDS)
 
 
 def _parse_answer(answer: bytes, program: str) -> Credential | str:

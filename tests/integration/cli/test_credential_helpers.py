@@ -129,9 +129,10 @@ async def test_after_a_failure_of_the_helper_the_login_of_the_file_is_used_and_t
         assert logins.note(repository) == f"docker-credential-drawer {note}"
 
 
-async def test_a_hanging_helper_is_stopped_with_its_child_processes(home: Home) -> None:
+@pytest.mark.parametrize("then", ["wait", "exit"])
+async def test_a_hanging_helper_is_stopped_with_its_child_processes(home: Home, then: str) -> None:
     logins = DockerLogins(home.config(credsStore="drawer"), timeout=0.5)
-    home.helper(f"cd {home.folder}; (for _ in $(seq 600); do [ -e stopped ] && touch outlived; sleep 0.1; done) & wait")
+    home.helper(f"cd {home.folder}; (for _ in $(seq 600); do [ -e stopped ] && touch outlived; sleep 0.1; done) & {then}")
     assert await logins.find(Repository("a.io", "x")) is None
     assert "did not respond within 0.5s" in logins.note(Repository("a.io", "x"))
     (home.folder / "stopped").touch()
