@@ -130,7 +130,8 @@ async def tab(proxy: str) -> AsyncIterator[Page]:
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.kill()
-        await process.communicate()  # its child processes end later, and hold the pipe until then
+        async with asyncio.timeout(_SECONDS):
+            await process.communicate()  # its child processes end later, and hold the pipe until then
         shutil.rmtree(folder, ignore_errors=True)
 
 
