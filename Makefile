@@ -93,6 +93,11 @@ test-image-python: ## Run `make test test-slow` on the image's version of Python
 %-on-image-python:
 	.ci/with-python $(IMAGE_PYTHON) $*
 
+# Installs both environments at once. If VENV has the image's version of Python, there is only one.
+.PHONY: dev-on-both-pythons
+dev-on-both-pythons: | $(BIN)/python
+	$(MAKE) --no-print-directory --jobs=2 dev $$([ -d $(VENV)/lib/python$(IMAGE_PYTHON) ] || echo dev-on-image-python)
+
 # The order of sets must be the same in every run, so that a seed can be repeated.
 simulate: dev ## Check the laws on new generated histories (options: MINUTES=10, ARGS=--help)
 	PYTHONHASHSEED=0 $(BIN)/python -m tests.simulation --seconds $$((60 * $(or $(MINUTES),10))) $(ARGS)
