@@ -34,7 +34,6 @@ _NOT_FOUND: Final = "credentials not found"
 """Every helper starts its response with this text if it has no credentials."""
 _TIMEOUT: Final = 30.0
 """Seconds: a helper may ask the user for a password."""
-_STOP_SECONDS: Final = 2.0
 _MAX_ANSWER_BYTES: Final = 64 * KIB
 _MAX_MESSAGE_CHARACTERS: Final = 120
 
@@ -191,8 +190,9 @@ async def _stop_helper(process: asyncio.subprocess.Process) -> None:
             os.killpg(process.pid, signal.SIGKILL)
         else:  # Windows
             process.kill()
-    with suppress(TimeoutError):  # a program that has left the group may keep the pipe
-        await asyncio.wait_for(process.communicate(), _STOP_SECONDS)
+    # A program that has left the group may keep the pipe, and `Process` has no public way to close our end.
+    process._transport.get_pipe_transport(1).close()  # type: ignore[attr-defined]  # noqa: SLF001 - see above
+    await process.communicate()
 
 
 def _parse_answer(answer: bytes, program: str) -> Credential | str:

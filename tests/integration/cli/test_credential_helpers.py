@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import shlex
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +19,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.drivers.commandline import CommandResult, sigward
+from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers.authentication import Account, BasicAuthentication
 from tests.support.signers.keys import signing_key
 
@@ -138,6 +140,22 @@ async def test_a_hanging_helper_is_stopped_with_its_child_processes(home: Home, 
     (home.folder / "stopped").touch()
     await asyncio.sleep(1)
     assert not (home.folder / "outlived").exists()
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize("then", ["wait", "exit"])
+async def test_no_pipe_stays_open_for_a_program_that_left_the_helpers_process_group(home: Home, then: str) -> None:
+    logins = DockerLogins(home.config(credsStore="drawer"))
+    program = (
+        "touch left; for _ in $(seq 600); do [ -e stopped ] && break; sleep 0.1; done; trap '' PIPE; echo || touch closed"
+    )
+    home.helper(f"cd {home.folder}; setsid sh -c {shlex.quote(program)} & {then}")
+    finding = asyncio.create_task(logins.find(Repository("a.io", "x")))
+    await until((home.folder / "left").exists)
+    finding.cancel()
+    await asyncio.wait([finding])
+    (home.folder / "stopped").touch()
+    await until((home.folder / "closed").exists)
 
 
 async def test_docker_hub_is_looked_up_under_the_name_that_docker_uses(home: Home) -> None:
