@@ -41,6 +41,7 @@ RELEASES: Final = (
     Release("0.6.0", "513699b1c7dbf6c2434aa2d54f44fcaa23690e4d"),
     Release("0.7.0", "594373d2a9d0fd8a256bdfb43369ec6524a972d5"),
     Release("0.8.0", "07130b2d781dd4b36a227d1054473cb547d2f10b"),
+    Release("0.9.0", "2a44c86c93e9fe0260f6f4b5453c6238cadbbc44"),
 )
 
 
@@ -58,6 +59,8 @@ STORING: Final = since("0.1.0b")
 """The releases that store evidence, histories and signing requests."""
 LISTING: Final = since("0.4.0")
 """The releases whose recordings also have the list of failing workloads, and evidence for outages in Valkey."""
+ANNOUNCING: Final = since("0.9.0")
+"""The releases whose recordings also have deadlines."""
 
 
 @cache

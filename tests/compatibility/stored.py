@@ -1,4 +1,4 @@
-"""Record the stored data: evidence for outages, a SignerHistory, failing workloads, the shared cache, signing requests.
+"""Record the stored data: evidence for outages, a SignerHistory, workloads, the shared cache, signing requests.
 
 The registry listens on port 1, where nothing listens during tests. So a later version admits the image only from this data.
 """
@@ -13,6 +13,7 @@ from typing import Any, Final
 from controller.base.settings import CacheSettings, Limits, Settings, SharedCacheSettings
 from controller.base.settings.operator import ReverificationSettings
 from controller.base.units import KIB
+from controller.operator.reverification import deadlines
 from controller.operator.reverification.failing_workloads import decode
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
@@ -20,6 +21,7 @@ from controller.tools.demo.signer import Signer, Style
 from tests.interop.cache_server import CacheServer, cache_server
 from tests.interop.shared_cache.fleet import Member
 from tests.support.builders.evidence import bill
+from tests.support.builders.policies import exception
 from tests.support.drivers.cluster import operating, running_pod
 from tests.support.drivers.gates import Clock, authority, local, policy, snapshot
 from tests.support.drivers.signing import PLACE, Release
@@ -63,6 +65,7 @@ async def record(folder: Path) -> dict[str, Any]:
         written = await _by_the_operator(folder, corp, images)
         cache, signing = await _shared_cache(corp, images), await _signing(registry)
         large = await _with_large_evidence(folder / "large", registry, corp)
+        written["deadlines"] = await _deadlines(folder / "deadlines", registry, corp)
     return {"time": time.time(), "policy": corp, "images": images, **written, "cache": cache, "signing": signing, **large}
 
 
@@ -85,6 +88,19 @@ async def _with_large_evidence(folder: Path, registry: EmbeddedRegistry, corp: d
                 (workloads,) = api.all("configmaps")
         content = {"image": str(image.pinned), "evidence": _evidence_secrets(api), **_entries(server)}
     return {"content": content, "workloads": workloads}
+
+
+async def _deadlines(folder: Path, registry: EmbeddedRegistry, corp: dict[str, Any]) -> dict[str, Any]:
+    """The operator's ConfigMap, for a workload whose exception ends in five days."""
+    image = ImageBuilder(registry).image("shop/excepted", "1")
+    match = {"images": [str(image.repository)], "namespaces": ["shop"]}
+    async with ApiServer() as api:
+        put(api, named("shop"), corp, dict(exception(ends=5 * 86400, match=match).value))
+        api.put("pods", running_pod("excepted", str(image.pinned), owner="excepted-1"))
+        async with operating(api, folder, settings()):
+            await until(lambda: any(found and found.entries for found in map(deadlines.decode, api.all("configmaps"))))
+            (config_map,) = api.all("configmaps")
+    return config_map
 
 
 def _evidence_secrets(api: ApiServer) -> list[dict[str, Any]]:

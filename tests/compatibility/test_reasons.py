@@ -9,10 +9,10 @@ _RELEASED = """
     Active AuthorityUnavailable CanSign CertificateExpiring ExceptionUsed Expired Fetching ImageFailsPolicy ImageRefused
     ImageWouldBeRefused InForce Incomplete InstallationCheckFailed KeyExpired KeyExpires KeyUnavailable LimitExceeded Loaded
     NoAnswer NoEffect NoImages NoMistakes NotChecked NotCompiled NotFetched NotUsed NothingExpires OutageStoreFull
-    RefusalsRising RegistrySecretUnavailable SignerChanged SignerSpreading SigningApprovalIgnored SigningApprovalLost
-    SigningApproved SigningCancelled SigningDelayed SigningExpired SigningExpiresSoon SigningInterrupted SigningRefused
-    SigningRequestDeleted SigningRequested SigningStarted Stale TooFewPeople UnknownNamespace UnknownSigningRequest
-    Verified VerifiersDisagree Void WebhookUnreachable WebhookWeakened
+    RefusalAhead RefusalsRising RegistrySecretUnavailable SignerChanged SignerSpreading SigningApprovalIgnored
+    SigningApprovalLost SigningApproved SigningCancelled SigningDelayed SigningExpired SigningExpiresSoon SigningInterrupted
+    SigningRefused SigningRequestDeleted SigningRequested SigningStarted Stale TooFewPeople UnknownNamespace
+    UnknownSigningRequest Verified VerifiersDisagree Void WebhookUnreachable WebhookWeakened
 """
 """Without reason codes and the names of lint rules, which `test_interface.py` compares."""
 

@@ -4,18 +4,23 @@ The entries of the shared cache need a server: see `tests/interop/shared_cache/t
 """
 
 import asyncio
+import base64
+import gzip
+import json
 import time
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from controller.cli.commands.demo.signing import MemoryCluster
+from controller.operator.reverification import deadlines
 from controller.operator.reverification.failing_workloads import decode
 from controller.tools.signing.keys.base import KeyAccess
 from controller.tools.signing.workflow import Workflow
 from tests.compatibility import stored
-from tests.compatibility.releases import LISTING, STORING, Release
+from tests.compatibility.releases import ANNOUNCING, LISTING, STORING, Release
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.commandline import run
 from tests.support.drivers.signing import PLACE
@@ -55,6 +60,15 @@ def test_the_list_of_failing_workloads_is_read_whole(release: Release) -> None:
     assert [(each.namespace, each.state) for each in workloads.images] == [("shop", "CannotRestart")]
     assert "shop/unsigned" in workloads.images[0].image
     assert workloads.has_all_failures
+
+
+@pytest.mark.parametrize("release", ANNOUNCING, ids=str)
+def test_the_deadlines_are_read_whole(release: Release) -> None:
+    config_map = stored.read(release.folder)["deadlines"]
+    (written,) = json.loads(gzip.decompress(base64.b64decode(config_map["binaryData"]["deadlines.json.gz"])))["entries"]
+    (read,) = msgspec.to_builtins(deadlines.decode(config_map))["entries"]
+    assert "shop/excepted" in read["image"]
+    assert written.items() <= read.items()
 
 
 @pytest.mark.parametrize("phase", ["Waiting", "Signed"])
