@@ -137,12 +137,14 @@ class CommandRoots:
         settings = self.settings
         repository = replace(mirror.Mirror.of(source, settings.roots), proxy=settings.proxy)
         fetched: Future[bytes] = Future()
+        deadline = time.monotonic() + seconds
 
         def fetch(into: Path) -> None:
             try:
                 fetched.set_result(mirror.fetch(repository, into, seconds, settings.limits))
             except Exception as error:  # noqa: BLE001 - raised in the waiting thread
-                fetched.set_exception(error)
+                # Both threads have the same time limit, and either may notice its end first.
+                fetched.set_exception(TimeoutError() if time.monotonic() >= deadline else error)
 
         with ExitStack() as stack:
             if folder is None or not _make_writable(folder):

@@ -3,8 +3,10 @@
 import json
 import os
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from aiohttp import test_utils, web
@@ -116,7 +118,19 @@ async def test_a_built_in_root_is_replaced_only_by_a_verified_one(world: World, 
     assert (await world.run(*IDENTITY)).code == 0
 
 
-async def test_a_silent_repository_does_not_hold_up_the_command(world: World) -> None:
+class WithoutThread:
+    """The download ends before its caller waits for it, as on a busy machine."""
+
+    def __init__(self, target: Callable[[Path], None], args: tuple[Path], **_: object) -> None:
+        self.start = partial(target, *args)
+
+
+@pytest.mark.parametrize("download_ends_first", [False, pytest.param(True, marks=pytest.mark.slow)])
+async def test_a_silent_repository_does_not_hold_up_the_command(
+    world: World, monkeypatch: pytest.MonkeyPatch, *, download_ends_first: bool
+) -> None:
+    if download_ends_first:
+        monkeypatch.setattr("controller.inspection.inputs.trusted_roots.threading", SimpleNamespace(Thread=WithoutThread))
     with socket.create_server(("127.0.0.1", 0)) as silent:
         world.url = f"http://127.0.0.1:{silent.getsockname()[1]}"
         ran = await world.run(*IDENTITY, timeout="100ms")
