@@ -130,6 +130,7 @@ async def test_a_condition_on_an_unavailable_namespace_makes_the_policy_apply(
     async with ApiServer() as api:
         put(api, CEL_PROD)
         async with webhook_in_cluster(api, tmp_path, local(registry.host, limits=QUICK)) as webhook:
+            api.held.add("new")
             put(api, {**named("new"), "metadata": {"name": "new", "labels": {"tier": "dev"}}})
             if fault is not None:
                 api.faults["namespaces"] = fault

@@ -30,6 +30,7 @@ from controller.tools.demo.signer import Signer
 from controller.verify.formats import notation
 from tests.support.builders.lenient_policies import LENIENT, lenient_pki
 from tests.support.builders.reviews import pod, review
+from tests.support.drivers.clocks import PATIENT, set_forward, settled, timed_out
 from tests.support.drivers.gates import Clock, RunningGate, codes, local
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
@@ -106,13 +107,23 @@ async def test_a_status_server_that_is_asked_late_has_no_outage(faulty_registry:
     image = ImageBuilder(faulty_registry).image("shop/web", "1")
     async with Responder() as responder:
         notarize(Signer(faulty_registry), image, notation.JWS, issue_signer(ocsp=(responder.url("/ocsp"),)))
-        responder.answers["/ocsp"] = 60.0
-        settings = local(faulty_registry.host, revocation_hosts=(responder.host,), limits=Limits(ocsp_timeout=30))
+        responder.answers["/ocsp"] = 3600.0
+        settings = local(
+            faulty_registry.host, revocation_hosts=(responder.host,), limits=Limits(ocsp_timeout=3600, **PATIENT)
+        )
         async with RunningGate(settings, Clock(NOW)) as gate:
-            in_time = await gate.evaluate(image.pinned, lenient_pki("Strict"), within=4)
-        faulty_registry.inject(faults.slow(3.1), path="/blobs/")
+            asking = asyncio.create_task(gate.evaluate(image.pinned, lenient_pki("Strict"), within=400))
+            in_time = await timed_out(asking, 400, once=lambda: responder.asked)
+        responder.asked.clear()
+        released = asyncio.Event()
+        held = faulty_registry.inject(faults.held_until(released), path="/blobs/")
         async with RunningGate(settings, Clock(NOW)) as gate:
-            late = await gate.evaluate(image.pinned, lenient_pki("Strict"), within=6)
+            asking = asyncio.create_task(gate.evaluate(image.pinned, lenient_pki("Strict"), within=400))
+            await until(lambda: held.hits)
+            set_forward(201)
+            released.set()
+            await settled()
+            late = await timed_out(asking, 199, once=lambda: responder.asked)
 
     assert (in_time.verdict, codes(in_time)) == (Verdict.WARN, ["Deadline"])
     assert (late.verdict, codes(late)) == (Verdict.DENY, ["Busy"])
