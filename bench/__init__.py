@@ -1,1 +1,6 @@
 """Measurements of performance. `make bench` prints the table of bench/README.md."""
+
+from tests.support.environment import isolate_once
+
+# Many modules here can be run alone, and the commands that they start would read the user's credentials and kubeconfig.
+isolate_once()

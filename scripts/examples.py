@@ -43,6 +43,7 @@ from tests.support.advisories import feed_bytes, osv_record
 from tests.support.builders import scans, stored_documents
 from tests.support.builders.evidence import statement
 from tests.support.drivers.gates import local
+from tests.support.environment import isolate
 from tests.support.scenes.feeds import push_feed
 from tests.support.signers import aws_signer, pki
 from tests.support.signers.authorities import Identity
@@ -680,4 +681,5 @@ async def main(folder: Path, *names: str) -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     asyncio.run(main(Path(sys.argv[1]), *sys.argv[2:]))

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from tests.interop import browser
 from tests.support.drivers.commandline import sigward
+from tests.support.environment import isolate
 
 
 async def first_screen() -> bytes:
@@ -24,4 +25,5 @@ async def first_screen() -> bytes:
 
 
 if __name__ == "__main__":
+    isolate()
     Path(sys.argv[1]).write_bytes(asyncio.run(first_screen()))

@@ -1,10 +1,9 @@
-"""The setup of all tests: the restriction to loopback, the garbage collector, and common fixtures."""
+"""The setup of all tests: isolation from the user and from other machines, the garbage collector, and common fixtures."""
 
 import gc
 import itertools
 import os
 import platform
-import re
 import sys
 import tempfile
 from collections.abc import AsyncIterator, Iterator
@@ -18,6 +17,7 @@ from controller.base.concurrency.load import Load
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
+from tests.support import environment
 from tests.support.guard import sitecustomize as guard
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
@@ -42,21 +42,15 @@ _FOLDER_NUMBERS = itertools.count()
 _MEMORY_DISK = Path("/dev/shm")
 _MEMORY_DISK_FREE_BYTES = 4 * 2**30
 _ROOT = Path(__file__).parent
-_CLOUD_OR_PROXY = re.compile(r"(AWS|AZURE|CLOUDSDK|GCE|IDENTITY|TRANSIT|VAULT)_.*|(HTTPS?|ALL|NO)_PROXY", re.IGNORECASE)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Keep all processes on loopback, and away from the developer's cloud identities and proxies."""
-    for name in filter(_CLOUD_OR_PROXY.fullmatch, list(os.environ)):
-        del os.environ[name]
+    """Keep all processes on loopback, and away from everything that belongs to the user."""
+    environment.isolate()
     descriptor, report = tempfile.mkstemp(prefix="sigward-refusals-")
     os.close(descriptor)
     config.add_cleanup(Path(report).unlink)
     os.environ[guard.REPORT] = report
-    # Commands fetch trusted roots into the user's cache. A test that wants a fetch sets both variables itself.
-    cache = tempfile.TemporaryDirectory(prefix="sigward-cache-")
-    config.add_cleanup(cache.cleanup)
-    os.environ.update(SIGWARD_OFFLINE="1", XDG_CACHE_HOME=cache.name)
     guard.install()
     gc.set_threshold(_GC_THRESHOLD)
     if os.environ.get("SIGWARD_FILES_IN_MEMORY") and _has_memory_disk():

@@ -15,7 +15,9 @@ _REPOSITORY: Final = Path(__file__).parents[2]
 
 def checkout(released: Release, parent: Path) -> Path:
     """Return a directory with the chart and the code of a release."""
-    command = ["git", "-C", str(_REPOSITORY), "archive", released.commit, "charts/sigward", "controller"]
+    # Tests do not read the user's Git configuration, which may allow a clone that belongs to another user.
+    git = ["git", "-c", f"safe.directory={_REPOSITORY}", "-C", str(_REPOSITORY)]
+    command = [*git, "archive", released.commit, "charts/sigward", "controller"]
     done = subprocess.run(command, capture_output=True, check=False)
     if done.returncode != 0:
         reason = done.stderr.decode(errors="replace").strip()

@@ -19,6 +19,7 @@ from tests.compatibility.releases import RELEASES
 from tests.compatibility.running import processes
 from tests.support.drivers import chart
 from tests.support.drivers.webhook_in_cluster import until
+from tests.support.environment import isolate
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.tuf import TufRepository
 from tests.support.signers.sigstore import PrivateSigstore
@@ -99,4 +100,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     main()

@@ -1,5 +1,6 @@
 """Clones the public sources of `sources.yaml`, and copies their test data to .build/conformance."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -53,8 +54,13 @@ def _clone(source: Source, clone: Path) -> None:
         ("fetch", "--depth=1", source.repository, source.commit),
         ("-c", "core.autocrlf=false", "checkout", source.commit),
     )
+    # A Git hook exports variables such as GIT_DIR, which would turn these steps on the user's repository.
+    local = subprocess.run(["git", "rev-parse", "--local-env-vars"], capture_output=True, text=True, check=True).stdout
+    own = {name: value for name, value in os.environ.items() if name not in local.split()}
     for step in steps:
-        done = subprocess.run(["git", *step], cwd=clone, capture_output=True, text=True, check=False, timeout=_SECONDS)
+        done = subprocess.run(
+            ["git", *step], cwd=clone, env=own, capture_output=True, text=True, check=False, timeout=_SECONDS
+        )
         if done.returncode != 0:
             raise FetchError(f"commit {source.commit} of {source.repository} cannot be cloned: {done.stderr.strip()}")
 

@@ -47,6 +47,14 @@ def test_the_named_files_of_the_pinned_commit_replace_earlier_data(tmp_path: Pat
     assert fetched(tmp_path) == {"project/a.txt": "pinned", "project/case/bundle": "{}"}
 
 
+def test_the_repository_of_a_git_hook_stays_as_it_is(tmp_path: Path, pinned: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    commit(tmp_path / "own", {"file": ""})
+    head = (tmp_path / "own/.git/HEAD").read_bytes()
+    monkeypatch.setenv("GIT_DIR", str(tmp_path / "own/.git"))
+    assert run(tmp_path, pinned, "a.txt") == 0
+    assert (tmp_path / "own/.git/HEAD").read_bytes() == head
+
+
 def test_an_error_names_its_cause_and_keeps_earlier_data(
     tmp_path: Path, pinned: str, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -1,6 +1,6 @@
-"""A Kubernetes cluster for tests: the cluster of KUBECONFIG, or an API server started here.
+"""A Kubernetes cluster for tests. The suite starts every cluster that it uses.
 
-A cluster started here has etcd, kube-apiserver and kube-controller-manager on loopback, RBAC and real ServiceAccount tokens.
+A cluster has etcd, kube-apiserver and kube-controller-manager on loopback, RBAC and real ServiceAccount tokens.
 Its ClusterIPs are loopback addresses (from 127.96.0.0), so a webhook configuration that names a Service reaches a process
 that listens there. No kubelet runs: pods stay Pending, which is enough for admission.
 """
@@ -47,11 +47,11 @@ _CONTROLLERS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """An API server with administrator access. `own` has additional access to a server that was started here."""
+    """An API server with administrator access. `own` has its process and its logs."""
 
     kubeconfig: Path
     folder: Path
-    own: "Own | None" = None
+    own: "Own"
 
     def kubectl(self, *arguments: str, stdin: str = "", check: bool = True) -> "subprocess.CompletedProcess[str]":
         """Run kubectl as the administrator."""
@@ -145,13 +145,7 @@ class Own:
 
 @contextmanager
 def running_cluster(folder: Path) -> Iterator[Cluster]:
-    """Yield the cluster of KUBECONFIG, or start a cluster."""
-    named = os.environ.get("KUBECONFIG", "")
-    if named:
-        given = Cluster(Path(named), folder)
-        yield given
-        given.kubectl("delete", markers.CLUSTER_SCOPED, markers.NAME, "--ignore-not-found")
-        return
+    """Start a cluster."""
     with ExitStack() as stack:
         etcd = _start_etcd(stack, folder)
         own = _start_api_server(stack, folder, etcd)

@@ -5,6 +5,7 @@ Without the required programs the tests are skipped, or fail if the suite is req
 
 import itertools
 import os
+import socket
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -39,18 +40,24 @@ def missing(reason: str) -> None:
 
 
 def require(*programs: str) -> None:
-    """Call `missing` if a program is not installed."""
+    """Call `missing` if a program is not installed, or if this user cannot start replicas."""
     for name in programs:
         try:
             tools.find(name)
         except tools.ToolMissingError as error:
             missing(str(error))
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # other suites probe at the same time
+        try:
+            probe.bind(("127.95.0.1", 443))
+        except OSError as error:
+            missing(f"replicas listen on port 443 of loopback, which needs root on Linux: {error.strerror}")
 
 
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """The cluster with the resource definitions of Sigward and of the custom workload kinds."""
-    require(*(("kubectl",) if os.environ.get("KUBECONFIG") else PROGRAMS))
+    require(*PROGRAMS)
     with running_cluster(tmp_path_factory.mktemp("cluster")) as running:
         running.kubectl("apply", "--server-side", "-f", str(_CRDS))
         running.apply(*(definition(kind) for kind in CUSTOM))
@@ -61,9 +68,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def own(cluster: Cluster) -> Own:
-    """The API server started here. Tests that need it are skipped for the cluster of KUBECONFIG."""
-    if cluster.own is None:
-        pytest.skip("the cluster that KUBECONFIG names is not ours to look into")
+    """The process and the logs of the API server."""
     return cluster.own
 
 

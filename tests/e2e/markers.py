@@ -7,9 +7,6 @@ write. A watch keeps the order of writes. So if a marker of each kind is in effe
 from typing import Any, Final
 
 NAME: Final = "e2e-marker"
-CLUSTER_SCOPED: Final = (
-    "validatingwebhookconfiguration,mutatingwebhookconfiguration,clusterrole,clusterrolebinding,namespace"
-)
 _RBAC: Final = "rbac.authorization.k8s.io"
 _PROBED: Final = (("ConfigMap", "ClusterRole", "Validating"), ("Secret", "Role", "Mutating"))
 """The kind of a probe, the kind of role that allows it, and the kind of webhook that refuses it."""

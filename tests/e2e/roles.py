@@ -99,7 +99,6 @@ class Reader:
     def _wait_for_use(self, binding: str, user: str, permission: re.Match[str]) -> None:
         """The audit log names the binding that has allowed a request."""
         own = self._cluster.own
-        assert own
 
         def is_used() -> bool:
             return any(binding in str(request.get("annotations")) for request in own.requests(user))

@@ -32,8 +32,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-import pytest
-
 from controller.tools.demo.images import Image
 from tests.e2e.background import Loop
 from tests.e2e.cluster import PROGRAMS, running_cluster
@@ -159,7 +157,6 @@ class Day:
                 continue
             self.shop.settles(image, admitted=starts, saying="" if starts else DENIED)
             if image not in self._arrivals:
-                assert self.shop.cluster.own
                 load = Load(self.shop.cluster.own, pod("load", self.shop.namespace, image), workers=1, pause=0.5)
                 self._stack.enter_context(self._loop.beside(load.run()))
                 self._arrivals[image] = _Arrivals(load)
@@ -270,8 +267,6 @@ def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iter
 
     The cluster is new, because the commands of a page expect a single installation, and list the whole cluster.
     """
-    if os.environ.get("KUBECONFIG"):
-        pytest.skip("a runbook changes the whole cluster")
     require(*PROGRAMS, "cosign3", "oras", "jq", "helm")
     steps = steps_of(page)
     assert steps, f"{page} has no numbered steps"

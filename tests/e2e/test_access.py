@@ -190,7 +190,6 @@ def test_status_needs_no_other_permission_than_the_secret(empty: Cluster, releas
     run("status", "--kubeconfig", acting_as(release.cluster, "ops", "platform"))
 
     def denied() -> set[str]:
-        assert empty.own is not None
         forbidden = (each for each in empty.own.requests("ops") if "forbid" in each.get("annotations", {}).values())
         return {each["objectRef"]["resource"] for each in forbidden}
 

@@ -11,12 +11,11 @@ import pytest
 
 from tests.e2e.background import Loop
 from tests.e2e.cluster import Cluster, Own
-from tests.e2e.conftest import settings
+from tests.e2e.conftest import require, settings
 from tests.e2e.replicas import VALIDATING, Installation
 from tests.e2e.scenes.helm import uninstall_under_load
 from tests.e2e.scenes.helm3 import Helm3Installation
 from tests.e2e.shop import Shop, namespace_shop
-from tests.interop import tools
 from tests.support.servers.registry import FaultyRegistry
 
 pytestmark = pytest.mark.e2e
@@ -26,10 +25,7 @@ NAME: Final = "sigward-helm3"
 
 @pytest.fixture
 def release(cluster: Cluster, open_registry: FaultyRegistry, tmp_path: Path) -> Installation:
-    try:
-        tools.find("helm3")
-    except tools.ToolMissingError as error:
-        pytest.skip(str(error))
+    require("helm3")
     cluster.kubectl("wait", "--for=delete", f"namespace/{NAME}", "--timeout=90s", check=False)  # of the test before
     made = Helm3Installation(cluster, tmp_path, NAME, settings(open_registry.host))
     made.install()

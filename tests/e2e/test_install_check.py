@@ -25,7 +25,7 @@ from tests.support.drivers import argo_cd, chart
 from tests.support.drivers.commandline import run
 from tests.support.servers.registry import FaultyRegistry
 
-pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("own")]
+pytestmark = pytest.mark.e2e
 
 _NUMBERS = itertools.count(1)
 HELMS = pytest.mark.parametrize("release", [Helm3Installation, Installation], ids=["helm3", "helm4"], indirect=True)

@@ -29,6 +29,6 @@ def test_a_subchart_with_an_alias_works_without_any_ipv4_address(tmp_path: Path)
         "-m",
         "tests.e2e.scenes.ipv6",
     ]
-    environment = {**os.environ, "SIGWARD_LOOPBACK": "::1", "KUBECONFIG": ""}
+    environment = {**os.environ, "SIGWARD_LOOPBACK": "::1"}
     done = subprocess.run([*command, tmp_path], capture_output=True, text=True, check=False, env=environment, cwd=REPOSITORY)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -14,7 +14,7 @@ from tests.e2e.processes import running, until
 from tests.interop import tools
 from tests.support.drivers import chart
 
-pytestmark = [pytest.mark.e2e, pytest.mark.usefixtures("own")]
+pytestmark = pytest.mark.e2e
 
 ZONE = "topology.kubernetes.io/zone"
 ROLLOUTS = 3

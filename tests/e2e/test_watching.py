@@ -44,8 +44,6 @@ _BY_NAME: Final = re.compile(r"fieldSelector=metadata\.name|/(secrets|configmaps
 @pytest.fixture(scope="module")
 def connection(cluster: Cluster, loop: Loop) -> Iterator[Network]:
     """The connection from the replica to the API server. Webhook calls do not use it."""
-    if cluster.own is None:
-        pytest.skip("the cluster that KUBECONFIG names is not ours to cut off")
     port = int(cluster.own.server.rpartition(":")[2])
     with Network(loop, ("127.0.0.1", free_port()), lambda: [("127.0.0.1", port)]) as network:
         yield network

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final, NoReturn
 import atheris
 
 from tests.fuzz.findings import Findings
+from tests.support.environment import isolate
 
 if TYPE_CHECKING:
     from tests.fuzz.targets import Target
@@ -138,4 +139,5 @@ def _say(text: str) -> None:
 
 
 if __name__ == "__main__":
+    isolate()
     sys.exit(main())

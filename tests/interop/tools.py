@@ -15,6 +15,8 @@ from typing import Final
 
 import yaml
 
+from tests.support.environment import WITHOUT_DEFAULTS
+
 BUILT: Final = Path(__file__).parents[2] / ".build" / "tools"
 """The directory with the programs that `make tools` builds."""
 USES_NEWEST: Final = os.environ.get("SIGWARD_NEWEST") == "1"
@@ -52,6 +54,7 @@ def environment(home: Path, **more: str) -> dict[str, str]:
         "TUF_ROOT": str(home / "tuf"),
         "COSIGN_PASSWORD": "",
         "OTEL_TRACES_EXPORTER": "none",  # distribution would send its traces to a collector on this machine
+        **WITHOUT_DEFAULTS,
         **GO_RUNTIME,
         **more,
     }

@@ -22,6 +22,7 @@ import pytest
 from _pytest.runner import runtestprotocol
 
 from tests.mutation.checks import SWITCHES, Check, Switches
+from tests.support import environment
 from tests.support.guard import sitecustomize as guard
 
 _TIMEOUT = 30
@@ -132,9 +133,7 @@ class Trials:
         Without a check of addresses, the product tries to reach whatever a test names, such as a metadata service. So the
         process is restricted to loopback, even for tests outside the reach of `tests/conftest.py`.
         """
-        for name in list(os.environ):
-            if name.lower().endswith("_proxy"):  # a proxy on loopback would pass a request on
-                del os.environ[name]
+        environment.isolate()  # a proxy on loopback would pass a request on
         sys.meta_path.insert(0, self._copies)
         options = ["-q", "--tb=no", "--assert=plain", "-pno:cacheprovider"]
         with tempfile.NamedTemporaryFile(prefix="sigward-refusals-") as report:

@@ -1,4 +1,4 @@
-"""Chooses the cluster: a named context, else the lab (as root), else kind.
+"""Chooses the cluster: a named context, else the lab (as root), else kind if `make nodes` asks for it.
 
 Without the needed programs the suite is skipped. If SIGWARD_REQUIRE_NODES is set, every skip is a failure.
 The loopback guard stays on: only kubectl, Helm, cosign, crane and Syft reach the cluster and its registry.
@@ -69,6 +69,8 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         yield request.getfixturevalue("lab").cluster
         return
     named = bool(os.environ.get(named_context.CONTEXT))
+    if not named and not os.environ.get(kind.REQUEST):
+        pytest.skip("the test needs a cluster: `make nodes` creates one with your Docker and kind")
     _need(*(CLIENTS if named else kind.PROGRAMS))
     provide = named_context.borrowed if named else kind.temporary
     with tempfile.TemporaryDirectory() as folder, provide(Path(folder)) as provided:

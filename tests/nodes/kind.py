@@ -19,7 +19,10 @@ from tests.nodes import quickstart
 from tests.nodes.cluster import CLIENTS, PUBLIC_BUSYBOX, ROOT, Cluster, Registry
 from tests.nodes.commands import CommandError, Shell, program, wait_until
 from tests.nodes.publisher import Publisher, is_cosign_usable
+from tests.support.environment import of_the_user
 
+REQUEST: Final = "SIGWARD_NODES_KIND"
+"""`make nodes` sets this variable. A plain `pytest` does not use the user's Docker."""
 IMAGE: Final = f"docker.io/library/sigward:{__version__}"
 """The chart's default image, as a node completes its name. Podman would complete the short name with `localhost/`."""
 PROGRAMS: Final = ("docker", "kind", "make", *CLIENTS)
@@ -42,7 +45,12 @@ def create(shell: Shell, name: str, config: Path, folder: Path) -> Cluster:
         shell.run("docker", "exec", "--interactive", node, "sh", "-c", write, stdin=f'[host."http://{pull}"]\n')
     wait_until("the registry responds", lambda: responds(push))
     values = {"settings": {"registries": {pull: {"insecure": True}}}}
-    return Cluster(shell, f"kind-{name}", Registry(pull, push, PUBLIC_BUSYBOX), folder, values)
+    # The user's kubeconfig can consist of several files, and another one can have a context or cluster of the same name.
+    kubeconfig = folder / "kind.kubeconfig"
+    kubeconfig.touch(0o600)
+    kubeconfig.write_text(shell.run("kind", "get", "kubeconfig", f"--name={name}"), encoding="utf-8")
+    own = Shell(environment={**shell.environment, "KUBECONFIG": str(kubeconfig)})
+    return Cluster(own, f"kind-{name}", Registry(pull, push, PUBLIC_BUSYBOX), folder, values)
 
 
 def without_proxy_for(host: str, environment: Mapping[str, str]) -> Mapping[str, str]:
@@ -75,7 +83,7 @@ def load(shell: Shell, name: str) -> None:
 def temporary(folder: Path) -> Iterator[Cluster]:
     """Run a cluster for the suite until the block ends. It has its own kubeconfig, and two workers for drains."""
     name = f"sigward-test-{os.getpid()}"
-    shell = Shell(environment={**os.environ, "KUBECONFIG": str(folder / "kubeconfig")})
+    shell = Shell(environment={**of_the_user(), "KUBECONFIG": str(folder / "kubeconfig")})
     config = yaml.safe_load(CONFIG.read_text(encoding="utf-8"))
     config["nodes"] += [{"role": "worker"}, {"role": "worker"}]
     (folder / CONFIG.name).write_text(yaml.safe_dump(config), encoding="utf-8")
@@ -91,7 +99,7 @@ def temporary(folder: Path) -> Iterator[Cluster]:
 
 def main() -> int:
     """Do the quickstart, and leave the cluster running. The Makefile has checked that `PROGRAMS` are installed."""
-    shell, name, folder = Shell(), "sigward", ROOT / ".build" / "cluster"
+    shell, name, folder = Shell(environment=of_the_user()), "sigward", ROOT / ".build" / "cluster"
     delete = f"kind delete cluster --name {name}; docker rm --force --volumes {name}-registry"
     try:
         if not is_cosign_usable(shell):

@@ -11,6 +11,7 @@ import yaml
 from tests.nodes import quickstart
 from tests.nodes.cluster import PUBLIC_BUSYBOX, TIMEOUT, Cluster, Registry
 from tests.nodes.commands import CommandError, Shell
+from tests.support.environment import of_the_user
 
 CONTEXT: Final = "SIGWARD_NODES_CONTEXT"
 REGISTRY: Final = "SIGWARD_NODES_REGISTRY"
@@ -31,7 +32,7 @@ def borrowed(folder: Path) -> Iterator[Cluster]:
     if not values:
         raise CommandError(f"{CONTEXT} needs {VALUES}: a file of chart values that names Sigward's image")
     cluster = Cluster(
-        Shell(),
+        Shell(environment=of_the_user()),
         os.environ[CONTEXT],
         Registry(registry, registry, os.environ.get(BUSYBOX) or PUBLIC_BUSYBOX),
         folder,

@@ -8,6 +8,7 @@ from tests.nodes.cluster import ROOT
 
 PATH: Final = ROOT / "docs/tutorial/quickstart.md"
 REGISTRY: Final = "sigward-registry:5000"
+KUBECTL: Final = "kubectl --context kind-sigward "
 
 
 def blocks(language: str) -> list[str]:
@@ -17,7 +18,7 @@ def blocks(language: str) -> list[str]:
 def kubectl_arguments(registry: str) -> list[list[str]]:
     """Return the arguments of the blocks that are a kubectl command, for a cluster with this registry."""
     commands = (block.replace("\\\n", "").replace(REGISTRY, registry) for block in blocks("sh"))
-    return [shlex.split(command)[1:] for command in commands if command.startswith("kubectl ")]
+    return [shlex.split(command.removeprefix(KUBECTL)) for command in commands if command.startswith(KUBECTL)]
 
 
 def as_shown(output: str, registry: str) -> str:

@@ -9,6 +9,7 @@ import time
 from collections import Counter
 
 from tests.simulation import laws, search
+from tests.support.environment import isolate
 
 
 def main() -> int:
@@ -54,4 +55,5 @@ def main() -> int:
     return 1 if failed_seeds else 0
 
 
+isolate()
 sys.exit(main())

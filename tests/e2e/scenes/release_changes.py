@@ -1,6 +1,5 @@
 """A cluster without Sigward's resource definitions, for tests of the first installation."""
 
-import os
 from collections.abc import Iterator
 
 import pytest
@@ -12,8 +11,6 @@ from tests.e2e.conftest import require
 @pytest.fixture(scope="module")
 def empty(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A cluster without Sigward's resource definitions."""
-    if os.environ.get("KUBECONFIG"):
-        pytest.skip("these tests delete the resource definitions")
     require(*PROGRAMS, "helm3")
     with running_cluster(tmp_path_factory.mktemp("empty")) as running:
         yield running

@@ -93,10 +93,10 @@ async def test_after_a_refused_login_of_the_helper_the_login_of_the_file_is_used
 
 
 async def test_a_missing_helper_is_named(home: Home) -> None:
-    home.config(credsStore="desktop")
+    home.config(credsStore="absent")
     ran = await home.verify()
     assert ran.code == 3
-    assert "the credential helper docker-credential-desktop, which is not on PATH" in " ".join(
+    assert "the credential helper docker-credential-absent, which is not on PATH" in " ".join(
         ran.out.replace("│", "").split()
     )
 

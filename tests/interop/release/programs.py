@@ -14,7 +14,7 @@ def tool(command: str, given: bytes = b"", **variables: str) -> bytes:
     """Return the output of a command that must succeed."""
     name, *arguments = shlex.split(command)
     with refusing_proxy() as proxy:
-        own = environment(Path.cwd(), GIT_CONFIG_NOSYSTEM="1", **variables, **proxy)
+        own = environment(Path.cwd(), **variables, **proxy)
         ran = subprocess.run([find(name), *arguments], input=given, env=own, capture_output=True, check=False)
     assert ran.returncode == 0, ran.stdout + ran.stderr
     return ran.stdout

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import shlex
 import sys
 from collections.abc import Iterator
 from functools import partial
@@ -56,7 +57,7 @@ def pep740(file: str, kind: str = "https://docs.pypi.org/attestations/publish/v1
 def test_python_attestations(index: str, target: str) -> None:
     Path("pyproject.toml").write_text('[project]\nname = "Acme.Shop"\nversion = "1.0"\n')
     Path("acme_shop.py").touch()
-    tool(f"{sys.executable} -m hatchling build -t {target} -d .")
+    tool(f"{shlex.quote(sys.executable)} -m hatchling build -t {target} -d .")
     file = next(Path().glob("acme_shop-*")).name
     publish("attestation", pep740(file))
     publish("scan", pep740(file, "https://example.com/scan"))

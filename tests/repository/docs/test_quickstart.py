@@ -20,12 +20,15 @@ from controller.policy.compile.policy import compile_new_policy
 from controller.policy.compile.roots import Roots
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
+from tests.interop import tools
 from tests.nodes import kind, page, quickstart
+from tests.nodes.commands import Shell
 from tests.support.builders.policies import config_map
 from tests.support.builders.reviews import review, workload
 from tests.support.drivers import chart
 from tests.support.drivers.gates import local
 from tests.support.drivers.webhook import Webhook
+from tests.support.environment import of_the_user
 from tests.support.signers.keys import signing_key
 
 ROOT = Path(__file__).parents[3]
@@ -57,10 +60,14 @@ sys.exit(kind.main())
 """
 
 
-def run_with_programs(directory: Path, **scripts: str) -> subprocess.CompletedProcess[str]:
+def write_programs(directory: Path, scripts: dict[str, str]) -> None:
     for name, script in scripts.items():
         (directory / name).write_text(f"#!/bin/sh\n{script}\n")
         (directory / name).chmod(0o755)
+
+
+def run_with_programs(directory: Path, **scripts: str) -> subprocess.CompletedProcess[str]:
+    write_programs(directory, scripts)
     python = [sys.executable, "-W", "ignore", "-c", _INTERRUPTIBLE, str(directory)]
     return subprocess.run(python, cwd=ROOT, capture_output=True, text=True, check=False)
 
@@ -90,6 +97,29 @@ def test_ctrl_c_prints_the_cleanup_command(tmp_path: Path) -> None:
     done = run_with_programs(tmp_path, cosign="exit 0", kind="kill -INT $PPID")
     (command,) = re.findall(r"`(kind delete .*?)`", GUIDE)
     assert (done.returncode, done.stdout.endswith(f"{command}\n"), done.stderr) == (130, True, "")
+
+
+async def test_the_command_acts_only_on_its_own_cluster(
+    tmp_path: Path, registry: EmbeddedRegistry, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scripts = {
+        "kind": '[ "$2" != kubeconfig ] || echo "the kubeconfig of kind"',
+        "docker": f"echo {registry.host}",
+        "helm": 'echo "$* $(cat "$KUBECONFIG") $HELM_KUBEAPISERVER $COSIGN_REPOSITORY $DOCKER_HOST"',
+    }
+    write_programs(tmp_path, scripts)
+    monkeypatch.setattr(tools, "BUILT", tmp_path)
+    users = dict.fromkeys(("KUBECONFIG", "HELM_KUBEAPISERVER", "COSIGN_REPOSITORY"), "production")
+    shell = Shell(environment=of_the_user({**os.environ, **users, "DOCKER_HOST": "desktop"}))
+    cluster = await asyncio.to_thread(kind.create, shell, "sigward", kind.CONFIG, tmp_path)
+    assert " ".join(cluster.helm("list").split()) == "--kube-context=kind-sigward list the kubeconfig of kind desktop"
+
+
+def test_the_commands_of_the_guide_name_the_context() -> None:
+    """A month later, the current context is another cluster."""
+    commands = re.findall(r"^kubectl .*", GUIDE, flags=re.MULTILINE)
+    assert commands
+    assert [each for each in commands if not each.startswith(page.KUBECTL)] == []
 
 
 @pytest.mark.parametrize(

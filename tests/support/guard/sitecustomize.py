@@ -38,6 +38,7 @@ def install() -> None:
         env = dict(os.environ if env is None else env)
         env["PYTHONPATH"] = os.pathsep.join(filter(None, (_FOLDER, env.get("PYTHONPATH"))))
         env.setdefault("SIGWARD_OFFLINE", "1")  # otherwise commands would fetch trusted roots
+        env.setdefault("HOME", os.environ.get("HOME", os.devnull))  # otherwise programs would look up the user's
         start(*arguments, **{**options, "env": {**env, REPORT: os.environ[REPORT]}})
 
     subprocess.Popen.__init__ = guarded  # type: ignore[method-assign]  # asyncio starts its processes here, too
