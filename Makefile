@@ -6,9 +6,10 @@ BIN    := $(VENV)/bin
 IMAGE_PYTHON = $(shell sed -n 's/^ARG BASE=.*python:\([0-9.]*\)-.*/\1/p' Dockerfile)
 # Keep compiled Python files, whatever the environment sets: tests and benchmarks start many processes.
 unexport PYTHONDONTWRITEBYTECODE
-PYTEST := $(BIN)/python -m pytest
-# Many tests wait for servers and timers, so two more workers than cores keep the cores busy.
-WORKERS ?= $(shell expr $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)
+# The tests' files and names are UTF-8, whatever the locale says.
+PYTEST := $(BIN)/python -X utf8 -m pytest
+# Many tests wait for servers and timers, so two more workers than cores keep the cores busy. Each takes 170 MB or more.
+WORKERS ?= $(shell cores=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); echo $$((cores < 10 ? cores + 2 : 12)))
 # With `worksteal`, a worker runs neighboring tests, which share their fixtures.
 PARALLEL = -n $(WORKERS) --dist worksteal
 # Every worker collects all tests of its run, and sends a report of each. So the many short tests run beside the others
@@ -21,7 +22,7 @@ LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 .DEFAULT_GOAL := help
 # A failed `python -m venv` leaves its bin/python, which the next run would take for a complete environment.
 .DELETE_ON_ERROR:
-.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e test-newest nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-as-stranger test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e test-newest nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -65,21 +66,20 @@ test: $(VENV)/.compiled-tests ## Run the quick tests that need no other program
 
 # The output appears at the end, so that the two runs do not write into each other's lines.
 test-short-suites:
-	@output=$$(MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -n $(SHORT_WORKERS) --dist worksteal -m 'not slow' $(SHORT_SUITES) 2>&1); status=$$?; \
+	@output=$$($(PYTEST) -q -n $(SHORT_WORKERS) --dist worksteal -m 'not slow' $(SHORT_SUITES) 2>&1); status=$$?; \
 	  printf '\n%s\n%s\n' "$(SHORT_SUITES):" "$$output"; exit $$status
 
-# Some tests start `make`, which must not inherit the flags of this one.
 test-other-suites:
-	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) -m 'not slow' $(OTHER_SUITES)
+	$(PYTEST) $(PARALLEL) -m 'not slow' $(OTHER_SUITES)
 
 test-slow: $(VENV)/.compiled-tests ## Run the slow tests that need no other program
-	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) -m slow $(LOCAL_SUITES)
+	$(PYTEST) $(PARALLEL) -m slow $(LOCAL_SUITES)
 
 test-long: $(VENV)/.compiled-tests ## Run the quick and the slow tests, with longer searches
 	SIGWARD_LONG=1 $(PYTEST) $(PARALLEL) $(LOCAL_SUITES)
 
 test-unit: dev
-	MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -p no:cacheprovider -m 'not slow' tests/unit
+	$(PYTEST) -q -p no:cacheprovider -m 'not slow' tests/unit
 
 test-pythons: ## Run the quick unit tests on the oldest and the newest Python (needs micromamba)
 	.ci/with-python 3.11 test-unit
@@ -89,14 +89,22 @@ test-image-python: ## Run `make test test-slow` on the image's version of Python
 	.ci/with-python $(IMAGE_PYTHON) test
 	.ci/with-python $(IMAGE_PYTHON) test-slow
 
+test-as-stranger: ## The same in a copy, as an ordinary user with an unusual path, locale and terminal (needs Linux)
+	@.ci/with-python $(IMAGE_PYTHON) dev
+	.ci/as-stranger $(if $(wildcard $(VENV)/lib/python$(IMAGE_PYTHON)),$(VENV),.build/pythons/$(IMAGE_PYTHON)/venv) test test-slow
+
 # `make interop-on-image-python` is `make interop` on the image's version of Python.
 %-on-image-python:
 	.ci/with-python $(IMAGE_PYTHON) $*
 
 # Installs both environments at once. If VENV has the image's version of Python, there is only one.
-.PHONY: dev-on-both-pythons
+.PHONY: dev-on-both-pythons dev-on-other-pythons
 dev-on-both-pythons: | $(BIN)/python
 	$(MAKE) --no-print-directory --jobs=2 dev $$([ -d $(VENV)/lib/python$(IMAGE_PYTHON) ] || echo dev-on-image-python)
+
+dev-on-other-pythons:
+	.ci/with-python 3.11 dev
+	.ci/with-python 3.14 dev
 
 # The order of sets must be the same in every run, so that a seed can be repeated.
 simulate: dev ## Check the laws on new generated histories (options: MINUTES=10, ARGS=--help)
@@ -201,21 +209,36 @@ e2e: dev ## Run the tests with a real API server
 	$(PYTEST) --durations=10 tests/e2e
 
 # The same tests in four parts, each with an API server of its own, so that .ci/run can run them side by side.
-E2E_FILES := $(sort $(wildcard tests/e2e/test_*.py))
+E2E_FILES = $(sort $(shell find tests/e2e -name 'test_*.py'))
+e2e-upgrades_FILES := tests/e2e/test_upgrade.py
 e2e-1_FILES := $(sort $(wildcard tests/e2e/test_[a-h]*.py))
-e2e-4_FILES := tests/e2e/test_upgrade.py
-e2e-3_FILES := $(filter-out $(e2e-4_FILES),$(sort $(wildcard tests/e2e/test_runbook*.py tests/e2e/test_[s-z]*.py)))
-e2e-2_FILES := $(filter-out $(e2e-1_FILES) $(e2e-3_FILES) $(e2e-4_FILES),$(E2E_FILES))
-.PHONY: e2e-1 e2e-2 e2e-3 e2e-4
+e2e-3_FILES := $(filter-out $(e2e-upgrades_FILES),$(sort $(wildcard tests/e2e/test_runbook*.py tests/e2e/test_re*.py tests/e2e/test_[s-z]*.py)))
+e2e-2_FILES = $(filter-out $(e2e-1_FILES) $(e2e-3_FILES) $(e2e-upgrades_FILES),$(E2E_FILES))
 
 # And the tests of `make interop` in two parts.
 INTEROP_FILES = $(sort $(shell find tests/interop -name 'test_*.py'))
 interop-1_FILES := $(sort $(wildcard tests/interop/*/test_*.py tests/interop/test_a*.py tests/interop/test_n*.py tests/interop/test_s*.py))
 interop-2_FILES = $(filter-out $(interop-1_FILES),$(INTEROP_FILES))
-.PHONY: interop-1 interop-2
 
-e2e-1 e2e-2 e2e-3 e2e-4 interop-1 interop-2: dev
+runbooks_FILES = $(filter-out $(e2e-upgrades_FILES),$(E2E_FILES))
+interop_FILES := tests/interop
+nodes_FILES := tests/nodes
+
+.PHONY: e2e-1 e2e-2 e2e-3 e2e-upgrades
+e2e-1 e2e-2 e2e-3 e2e-upgrades: dev
 	$(PYTEST) --durations=10 $($@_FILES)
+
+# The tiers of .ci/run, for each of these lists of files.
+%.first: dev
+	$(if $($*_FILES),,$(error there is no list of test files named "$*"))
+	$(PYTEST) --durations=10 -m 'not release' $($*_FILES)
+
+%.release: dev
+	$(if $($*_FILES),,$(error there is no list of test files named "$*"))
+	$(PYTEST) --durations=10 -m release $($*_FILES)
+
+# Each of these tests has a cluster of its own, and often waits for it.
+e2e-upgrades.release runbooks.release: PYTEST += -n 2
 
 # The files of tests/interop that run cosign 3.
 COSIGN_FILES = $(shell grep -rlE 'Cosign|cosign3' tests/interop --include='test_*.py' | sort)
@@ -227,11 +250,11 @@ interop-cosign: dev
 test-newest: dev ## Build the newest Kubernetes and cosign, and run e2e and cosign's interop tests with them (needs `make tools`)
 	$(MAKE) -C tests/tools newest
 	SIGWARD_NEWEST=1 SIGWARD_REQUIRE_E2E=1 SIGWARD_REQUIRE_INTEROP=1 \
-	  $(MAKE) --no-print-directory --keep-going --jobs=4 --output-sync e2e-3 e2e-2 e2e-1 e2e-4 interop-cosign
+	  $(MAKE) --no-print-directory --keep-going --jobs=4 --output-sync e2e-3 e2e-2 e2e-1 e2e-upgrades interop-cosign
 
 # As root, the suite starts its own nodes and needs the image as an archive. With kind it builds the image itself.
 nodes: dev $(if $(SIGWARD_NODES_CONTEXT),,$(if $(filter 0,$(shell id -u)),image-archive)) ## Run the image and the chart on real nodes (needs root, or kind, or a named context)
-	$(PYTEST) --durations=10 tests/nodes
+	SIGWARD_NODES_KIND=1 $(PYTEST) --durations=10 tests/nodes
 
 # The programs are checked before anything is installed. Those of `make tools` are accepted too, where cosign is named cosign3.
 cluster: ## Do the quickstart in a new kind cluster (needs Docker, kind, kubectl, Helm and cosign)

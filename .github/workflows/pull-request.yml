@@ -1,5 +1,5 @@
-# Checks every pull request. This workflow has never run on GitHub. `.ci/run` runs the same targets, apart from the real base
-# image, Docker, kind and `test-newest`, and adds the suites `interop` and `e2e`.
+# Checks every pull request. This workflow has never run on GitHub. `.ci/run --release` runs the same targets, apart from the real
+# base image, Docker, kind and `test-newest`, and adds the suites `interop` and `e2e`.
 name: pull-request
 on:
   pull_request:

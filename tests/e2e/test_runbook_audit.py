@@ -10,7 +10,7 @@ from tests.e2e.runbook import following
 from tests.e2e.scenes.runbooks import released, require_sboms
 from tests.support.builders import policies
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 
 def test_an_auditor_asks_why_an_image_ran(tmp_path: Path, loop: Loop) -> None:
@@ -32,7 +32,6 @@ def test_an_auditor_asks_why_an_image_ran(tmp_path: Path, loop: Loop) -> None:
         day.values["9f86d081"] = day.must("grep -v KEY release.pub | base64 -d | sha256sum").split()[0]
 
         day.step(1)
-        assert cluster.own
         day.check(f"grep -c -m1 'validate.sigward.dev/images.*{web.digest}' {cluster.own.audit}", "1")
         keeping_policies = day.steps[2]
         day.step(2)

@@ -11,7 +11,7 @@ from tests.e2e.runbook import following
 from tests.e2e.scenes.runbooks import released, require_sboms, write_sbom
 from tests.support.advisories import kev_catalog, osv_record
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 PUBLIC = (
     osv_record("MAL-2026-1", "npm", "Orchestrator"),

@@ -4,6 +4,7 @@ import json
 from functools import partial
 from pathlib import Path
 
+import pytest
 import yaml
 
 from controller.policy.advisories.file_format import ARTIFACT_TYPE
@@ -32,6 +33,8 @@ from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import at, exception
 from tests.support.drivers.gates import policy
 from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_feed
+
+pytestmark = pytest.mark.release
 
 BREAK_GLASS = "guides/operations/break-glass.md"
 PRINT_EXCEPTION = "-n shop --print-exception --reason r --owner o --duration 1h"

@@ -8,6 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.e2e.background import Loop
 from tests.e2e.conftest import require
 from tests.e2e.runbook import Day, following, section_of
@@ -29,6 +31,8 @@ from tests.interop.vault import running_vault
 from tests.support.advisories import osv_record
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.scenes.feeds import advisory_feed, naming, push_feed
+
+pytestmark = pytest.mark.release
 
 REQUIRE = [{"name": "signed", "signature": {"of": ["vendor", "release"], "threshold": 1}}, SBOM]
 

@@ -53,8 +53,6 @@ SETTINGS: Final = {
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
     """A cluster of its own, without resource definitions: the release installs them."""
-    if os.environ.get("KUBECONFIG"):
-        pytest.skip("the cluster that KUBECONFIG names may have resource definitions already")
     require(*PROGRAMS)
     folder = tmp_path / "cluster"
     folder.mkdir()
@@ -251,7 +249,12 @@ def go_forward(release: Fresh, shop: Shop, processes: Processes, traffic: Traffi
     wait_for_a_round(cluster, processes.operator, images=2)
 
 
-@pytest.mark.parametrize("released", RELEASES, ids=str)
+# The first tier has the oldest and the newest release, so that it gains no cluster with a release.
+@pytest.mark.parametrize(
+    "released",
+    [RELEASES[0], *(pytest.param(each, marks=pytest.mark.release) for each in RELEASES[1:-1]), RELEASES[-1]],
+    ids=str,
+)
 def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
     released: Release, release: Fresh, namespace: str, registry: FaultyRegistry, own: Own, loop: Loop
 ) -> None:

@@ -53,8 +53,9 @@ def registries(folder: Path) -> Iterator[dict[Product, RunningRegistry]]:
         yield running
 
 
-@pytest.fixture(scope="session", params=list(Product), ids=str)
+@pytest.fixture(scope="session", params=[Product.DISTRIBUTION, Product.REFERRERS], ids=str)
 def peer(request: pytest.FixtureRequest, registries: dict[Product, RunningRegistry]) -> RunningRegistry:
+    """A registry without the referrers API, and one with it. The other products behave like the first."""
     product: Product = request.param
     if product not in registries:
         missing("docker-registry, a Debian package, is neither in .build/tools nor on PATH")

@@ -68,6 +68,7 @@ def bundles(image: PushedImage) -> list[tuple[dict[str, Any], dict[str, Any], di
     return found
 
 
+@pytest.mark.parametrize("peer", list(Product), indirect=True, ids=str)
 def test_the_products_have_the_expected_referrers_api(peer: RunningRegistry) -> None:
     image = push_image(Repository(peer.host, "facts/referrers"))
     response = image.repository.call("GET", f"referrers/{image.digest}")

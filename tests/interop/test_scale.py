@@ -11,6 +11,8 @@ from tests.interop.conftest import missing
 from tests.interop.tools import ToolMissingError
 from tests.support.builders.clusters import LARGE, ORDINARY, Size
 
+pytestmark = pytest.mark.release
+
 
 async def measured(size: Size, shared_bytes: int, folder: Path, *chosen: str) -> dict[str, str]:
     """Check the budgets of the chosen rows, and return their values. Delays are short, and timeouts long."""

@@ -180,7 +180,9 @@ async def reason_codes(scanners: Scanners, image: str, folder: Path, reports: di
     return results
 
 
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize(
+    "name", [name if name == "vulnerable" else pytest.param(name, marks=pytest.mark.release) for name in CASES]
+)
 async def test_the_verdict_is_that_of_the_scanners_gate(
     registries: dict[Product, RunningRegistry], scanners: Scanners, tmp_path: Path, name: str
 ) -> None:
@@ -192,6 +194,7 @@ async def test_the_verdict_is_that_of_the_scanners_gate(
     assert {report: code for report, code in results.items() if code != as_gates} == case.differences
 
 
+@pytest.mark.release
 async def test_a_scan_of_another_tools_sbom_gets_a_warning(
     registries: dict[Product, RunningRegistry], scanners: Scanners, tmp_path: Path
 ) -> None:

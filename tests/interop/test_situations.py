@@ -16,7 +16,7 @@ from tests.support.drivers.webhook_in_cluster import PATIENCE, until
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 
-pytestmark = [pytest.mark.interop, pytest.mark.usefixtures("monitoring_programs")]
+pytestmark = [pytest.mark.release, pytest.mark.interop, pytest.mark.usefixtures("monitoring_programs")]
 
 ABOUT_THE_MACHINE = {"SigwardShortOfProcessor"}
 """A busy test machine is a real cause of this alert."""

@@ -36,6 +36,7 @@ def for_both_requirements(code: str) -> Mapping[str, str]:
     return {"signed": code, "attested": code}
 
 
+@pytest.mark.parametrize("peer", list(Product), indirect=True, ids=str)
 async def test_signed_images_are_admitted(signed: SignedImage, tmp_path: Path) -> None:
     verdict = await validate(tmp_path, signed.image, signed.key, SIGNED, ATTESTED)
     assert verdict.allowed, verdict.message

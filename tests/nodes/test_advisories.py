@@ -13,6 +13,8 @@ from tests.nodes.publisher import Image
 from tests.nodes.rollouts import is_ready
 from tests.support.advisories import osv_record
 
+pytestmark = pytest.mark.release
+
 _PACKAGE = {"app/node_modules/left-pad/package.json": json.dumps({"name": "left-pad", "version": "1.3.0"}).encode()}
 
 

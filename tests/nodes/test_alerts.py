@@ -13,6 +13,8 @@ from tests.nodes.lab.machines import Lab
 from tests.nodes.prometheus import Prometheus
 from tests.nodes.quickstart import NAMESPACE, SHOP, Outcome, wait_for_answer
 
+pytestmark = pytest.mark.release
+
 DROP_CALLS = ("OUTPUT", "--protocol", "tcp", "--dport", "8443", "--jump", "DROP")
 
 

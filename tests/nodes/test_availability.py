@@ -11,6 +11,8 @@ from tests.nodes.lab.layout import CONTROL_PLANE, NODES, WORKER
 from tests.nodes.lab.machines import Lab
 from tests.nodes.quickstart import NAMESPACE, SHOP, wait_for_answer
 
+pytestmark = pytest.mark.release
+
 ROLLOUTS = 3
 """Where the replicas land is partly chance, so one rollout shows little."""
 

@@ -14,6 +14,8 @@ from tests.nodes.lab.layout import WORKER
 from tests.nodes.lab.machines import Lab
 from tests.nodes.publisher import Image
 
+pytestmark = pytest.mark.release
+
 STATIC = f"static-{WORKER.name}"
 """The name of the mirror Pod."""
 

@@ -16,6 +16,8 @@ from tests.nodes.lab.machines import Lab
 from tests.nodes.publisher import Image
 from tests.nodes.quickstart import DENIED, wait_for_answer
 
+pytestmark = pytest.mark.release
+
 FOLDER = "keyless"
 """The policy of the quickstart does not match this directory of the registry."""
 

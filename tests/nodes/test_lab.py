@@ -10,12 +10,16 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
 from tests.nodes.cluster import ROOT
 from tests.nodes.commands import children, wait_until
 from tests.nodes.lab.boot import MACHINE_SYSCTLS
 from tests.nodes.lab.keeper import cgroups_of
 from tests.nodes.lab.layout import NODES, Files
 from tests.nodes.lab.machines import Lab
+
+pytestmark = pytest.mark.release
 
 OWNER = """
 import sys

@@ -19,6 +19,8 @@ from tests.nodes.lab.machines import Lab
 from tests.nodes.publisher import Image
 from tests.nodes.quickstart import DENIED, NAMESPACE
 
+pytestmark = pytest.mark.release
+
 GUIDE: Final = ROOT / "docs" / "guides" / "operations" / "mirrors.md"
 ORIGIN: Final = "origin.example.com"
 """It does not exist in the lab."""

@@ -2,12 +2,16 @@
 
 import re
 
+import pytest
+
 from controller.base.structs import replace
 from tests.nodes.commands import wait_until
 from tests.nodes.installation import Installation
 from tests.nodes.lab.machines import Lab
 from tests.nodes.quickstart import DENIED, NAMESPACE
 from tests.nodes.valkey import release_with_long_sbom, valkey_of_the_guide
+
+pytestmark = pytest.mark.release
 
 
 def has_stored_everything(sigward: Installation) -> bool:

@@ -1,9 +1,13 @@
 """`helm uninstall` leaves a cluster that starts any Pod."""
 
+import pytest
+
 from tests.nodes.cluster import TIMEOUT
 from tests.nodes.commands import wait_until
 from tests.nodes.installation import Installation
 from tests.nodes.quickstart import NAMESPACE
+
+pytestmark = pytest.mark.release
 
 OF_SIGWARD = "--selector=app.kubernetes.io/part-of=sigward"
 

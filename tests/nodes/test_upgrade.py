@@ -25,6 +25,8 @@ from tests.nodes.publisher import Image, Publisher, layer
 from tests.nodes.quickstart import CHART, DENIED, NAMESPACE, wait_for_answer
 from tests.nodes.valkey import release_with_long_sbom, valkey_of_the_guide
 
+pytestmark = pytest.mark.release
+
 EARLIER: Final = RELEASES[-1]
 IMAGES: Final = {"earlier": f"{REGISTRY}/sigward:earlier", "current": f"{REGISTRY}/sigward:{__version__}"}
 OWN: Final = f"--namespace={NAMESPACE}"

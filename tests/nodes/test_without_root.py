@@ -14,6 +14,8 @@ from tests.nodes.lab.layout import PLAIN_REGISTRY
 from tests.nodes.lab.machines import Lab
 from tests.nodes.quickstart import NAMESPACE, SHOP
 
+pytestmark = pytest.mark.release
+
 QUICKSTART = "test_admission.py::test_an_image_with_a_signature_and_an_sbom_runs_and_an_unsigned_one_is_refused"
 NEEDS_A_NODE = "test_availability.py::test_the_replicas_of_a_lost_node_are_replaced"
 

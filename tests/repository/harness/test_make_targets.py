@@ -1,24 +1,15 @@
 """The targets leave out no test, `make test` keeps the attacks, and a failed setup can be repeated."""
 
-import re
 import shlex
 import subprocess
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).parents[3]
+import pytest
+
+from tests.support.drivers.make import ROOT, paths, pytest_runs
+
 WITH_TARGETS_OF_THEIR_OWN = {"e2e", "image", "interop", "nodes"}
-
-
-def pytest_runs(*targets: str) -> list[list[str]]:
-    """Return the arguments of each pytest that the targets would start."""
-    command = ["make", "--dry-run", "--no-print-directory", *targets]
-    printed = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
-    return [shlex.split(run) for run in re.findall(r"-m pytest (?!--collect-only)(.*?)(?: 2>&1|$)", printed, re.MULTILINE)]
-
-
-def paths(arguments: list[str]) -> list[str]:
-    return [each for each in arguments if each.startswith("tests/")]
 
 
 def test_the_quick_and_the_slow_target_divide_every_suite_between_them() -> None:
@@ -28,10 +19,13 @@ def test_the_quick_and_the_slow_target_divide_every_suite_between_them() -> None
     assert sorted(selected) == sorted((f"tests/{suite}", marks) for suite in suites for marks in ("not slow", "slow"))
 
 
-def test_the_parts_that_ci_runs_have_each_file_of_e2e_once() -> None:
-    parts = re.findall(r"\be2e-\d\b", (ROOT / ".ci" / "run").read_text(encoding="utf-8"))
-    files = [path for run in pytest_runs(*parts) for path in paths(run)]
-    assert sorted(files) == sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("tests/e2e/**/test_*.py"))
+def test_a_large_machine_gets_no_more_workers_than_its_memory_is_likely_to_hold(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "nproc").write_text("#!/bin/sh\necho 64\n")
+    (tmp_path / "nproc").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    assert sorted(int(run[run.index("-n") + 1]) for run in pytest_runs("test")) == [4, 12]
 
 
 def test_no_attack_is_marked_as_slow() -> None:
