@@ -250,7 +250,8 @@ class TestWebhooks:
         gap = {"webhook": "validate.sigward.dev", "what": "missing"}
         full = webhook_configuration("validate.sigward.dev", "policies.sigward.dev")
         async with operating(api, tmp_path, quick) as operator:
-            await until(lambda: all(bundles(api)))
+            # The operator writes `caBundle` until its watch shows it, and only then issues the certificate.
+            await until(lambda: secret(api, "sigward-tls") and all(bundles(api)))
             await asyncio.sleep(0.3)
             assert shown(operator, "sigward_webhook_gaps", **gap) is None
             assert not api.all("events")

@@ -98,6 +98,9 @@ def _patch(
         value = {"status": value.get("status")}
     else:
         value = {key: part for key, part in value.items() if key != "status"}
+    known = {hook["name"] for hook in (before or {}).get("webhooks", ())}
+    if applied and any(hook["name"] not in known and "sideEffects" not in hook for hook in value.get("webhooks", ())):
+        return _status(422, "webhooks.sideEffects: Required value")  # so a late `caBundle` restores no removed webhook
     if before is None:
         metadata = {**value.get("metadata", {}), **({"namespace": where.namespace} if where.namespace else {})}
         return web.json_response(api.put(where.plural, {**value, "metadata": metadata}), status=201)
