@@ -45,7 +45,7 @@ _LONGEST_NAME: Final = 253
 _UPDATES_PER_SERIES: Final = 5
 """How often the count of a repeated Event is written at most within `limits.event_series` seconds."""
 _BACKLOG_PAUSE: Final = 1.0
-"""Seconds between two attempts to write Events that wait for the rate limit."""
+"""Seconds between two attempts to write Events that wait for the rate limit, or for the Lease."""
 _LAST_NOTE: Final = "sigward.dev/last"
 """The annotation with the latest note of a series."""
 _CLUSTER_EVENTS: Final = "default"
@@ -245,8 +245,9 @@ class EventRecorder:
     async def run(self) -> None:
         """Write Events until canceled."""
         while True:
+            has_waiting = self._backlog or self._system_queue or self._series_queue or self._ordinary_queue
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_BACKLOG_PAUSE if self._backlog else self._update_interval):
+                async with asyncio.timeout(_BACKLOG_PAUSE if has_waiting else self._update_interval):
                     await self._added.wait()
             self._added.clear()
             while self._writer.may_write() and (queue := self._next_queue()):  # a late leader may get its Lease back

@@ -132,11 +132,17 @@ def test_a_report_fits_into_etcd_and_counts_all_results(character: str) -> None:
     assert (made["summary"]["warn"], made["results"][0]["result"]) == (499, "fail")
 
 
-async def test_events_wait_while_a_leader_is_late_with_its_lease(api: ApiServer, client: ClusterClient) -> None:
+@pytest.mark.parametrize("reserved", [False, True])
+async def test_events_wait_while_a_leader_is_late_with_its_lease(
+    api: ApiServer, client: ClusterClient, *, reserved: bool
+) -> None:
     telemetry, answers = Telemetry(), iter([False])
     writer = Writer(client, telemetry, may_write=lambda: next(answers, True))
-    recorder = EventRecorder(writer, "sigward", "here", PATIENT, telemetry, backlog=1)
-    recorder.record(NewEvent(Regarding("v1", "Pod", "web", "shop"), "ImageFailsPolicy", "note", "Reverification"))
+    limits = PATIENT.model_copy(update={"event_series": 3600})
+    recorder = EventRecorder(writer, "sigward", "here", limits, telemetry, backlog=1)
+    recorder.record(
+        NewEvent(Regarding("v1", "Pod", "web", "shop"), "ImageFailsPolicy", "note", "Reverification", reserved=reserved)
+    )
     task = asyncio.create_task(recorder.run())
     await until(lambda: api.all("events"))
     await cancel(task)
