@@ -1,7 +1,7 @@
 """Verify each known publisher against its registry: `make check-publishers`.
 
 The policy that `sigward publishers` prints must admit the newest version of each image of the entry. A fixed version would
-never show that a publisher has changed its signer.
+never show that a publisher has changed its signer. Like `sigward verify`, the command reads with your registry credentials.
 
 exit status: 0 all images pass, 1 an image is refused, 2 wrong usage or input, 3 an image could not be read
 """

@@ -46,7 +46,7 @@ async def validate(
 
 
 @pytest.mark.parametrize("shape", EVERY)
-async def test_every_shape_is_verified_in_every_registry(peer: RunningRegistry, shape: str, tmp_path: Path) -> None:
+async def test_every_shape_is_verified_in_each_kind_of_registry(peer: RunningRegistry, shape: str, tmp_path: Path) -> None:
     image = await push_signed(peer, shape)
     response, why = await validate(tmp_path / "good", peer.host, image, log="Required")
     if shape == UNLOGGED:

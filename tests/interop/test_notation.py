@@ -1,4 +1,4 @@
-"""The Notary Project's own library against Sigward, both ways, over every registry product and with every kind of key."""
+"""The Notary Project's own library against Sigward, both ways, with and without the referrers API, and with every kind of key."""
 
 import asyncio
 import subprocess
@@ -103,7 +103,7 @@ def attach(image: PushedImage, form: str, raw: bytes) -> None:
 
 @pytest.mark.parametrize("form", FORMATS)
 class TestNotationSigns:
-    async def test_over_every_registry(
+    async def test_over_each_kind_of_registry(
         self, peer: RunningRegistry, form: str, tmp_path: Path, request: pytest.FixtureRequest
     ) -> None:
         image = pushed(peer, request)
@@ -155,7 +155,7 @@ class TestNotationReadsTheDemo:
         assert refused.returncode != 0
         assert "trusted" in refused.stderr
 
-    async def test_from_every_registry(self, peer: RunningRegistry, form: str, tmp_path: Path) -> None:
+    async def test_from_each_kind_of_registry(self, peer: RunningRegistry, form: str, tmp_path: Path) -> None:
         """Without a referrers API the signer maintains the fallback tag."""
         notary = Notary(f"{COMPANY}, CN=release")
         async with EmbeddedRegistry(referrers_api=peer.referrers_api) as registry:

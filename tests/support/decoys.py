@@ -88,7 +88,7 @@ def _furnish(home: Path, port: int) -> dict[str, str]:
         ".config/containers/auth.json": json.dumps({"credsStore": "desktop"}),
         ".vault-token": "decoy",
         ".gnupg/gpg.conf": "",
-        ".gitconfig": f"[core]\nfsmonitor = git-hook\n[credential]\nhelper = {home}/bin/git-hook\n",
+        ".gitconfig": f"[core]\nfsmonitor = {home}/bin/git-hook\n[credential]\nhelper = {home}/bin/git-hook\n",
         "project/.git/HEAD": "ref: refs/heads/main\n",
         "project/.git/objects/info/packs": "",
         "project/.git/refs/heads/.keep": "",

@@ -109,7 +109,8 @@ class Lab:
 
     def images(self, node: Node, *arguments: str | Path) -> None:
         """Run `ctr images` on a node, for the images that its kubelet sees."""
-        self.shell(node).run(str(UNPACKED / "bin" / "ctr"), "--namespace=k8s.io", "images", *arguments)
+        options = ("--address=/run/containerd/containerd.sock", "--namespace=k8s.io")
+        self.shell(node).run(str(UNPACKED / "bin" / "ctr"), *options, "images", *arguments)
 
     def wait_for_nodes(self) -> None:
         """Wait until both nodes are ready, and DNS runs on both."""
