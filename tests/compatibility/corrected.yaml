@@ -442,3 +442,5 @@
   test: tests/integration/gate/test_scanner_reports.py::test_a_plain_report_has_all_checks_of_a_wrapped_one
 - reason: An unrated update of Debian's time zones refused an image.
   test: tests/integration/gate/test_scanner_reports.py::test_only_an_unrated_time_zone_update_is_not_a_vulnerability
+- reason: An OpenVEX statement for one architecture of an index suppressed the finding on all platforms. The verdict is Deny instead of Allow.
+  test: tests/attacks/test_statement_for_one_architecture.py::test_it_suppresses_the_finding_only_on_that_architecture

@@ -11,7 +11,8 @@ digest; it forms a `DocumentGroup`, which covers all platforms. The third has no
 digest of an unrelated image; it goes to `about_other_images`.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -22,6 +23,9 @@ from controller.gate.decision.findings import Findings, PlatformFindings, author
 from controller.gate.decision.platform_task import Task
 from controller.gate.decision.statements import is_document, statement_results
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
+
+if TYPE_CHECKING:
+    from controller.policy.predicates.scans.openvex import VexStatement
 
 
 class DocumentGroup(Struct, frozen=True):
@@ -57,6 +61,7 @@ class Documents(Struct, frozen=True):
             digests. They may belong to platforms. Empty if no scan reports a vulnerability.
         vex_withdrawal_hashes: The same for the statements that do not suppress, such as `affected`. They can override an
             earlier suppression.
+        vex_selects_platforms: Whether a statement names the image's own digest with a qualifier such as `arch`.
     """
 
     findings: Findings
@@ -67,6 +72,7 @@ class Documents(Struct, frozen=True):
     points_to_platforms: bool
     vex_suppression_hashes: frozenset[str]
     vex_withdrawal_hashes: frozenset[str]
+    vex_selects_platforms: bool
 
     @property
     def names_unknown_image(self) -> bool:
@@ -106,11 +112,10 @@ def group_documents(task: Task, rule: CompiledAttestation, findings: Findings) -
         DocumentGroup(frozenset(ids), hashes, is_shared=hashes.isdisjoint(index_entry_hashes))
         for hashes, ids in by_hashes.items()
     ]
-    suppression_hashes = withdrawal_hashes = frozenset[str]()
+    statements: list[VexStatement] = []
     # The `content` of a scan is its vulnerabilities. Without any, OpenVEX does not matter.
     if isinstance(rule, CompiledVulnerabilities) and any(fact.content for fact in facts.values()):
-        suppression_hashes = _hashes_in_vex(task, rule, findings, suppresses=True) - image_hashes
-        withdrawal_hashes = _hashes_in_vex(task, rule, findings, suppresses=False) - image_hashes
+        statements += _vex_statements(task, rule, findings)
     problems = [fact.problem for result in results for fact in result.facts if fact.problem]
     return Documents(
         findings,
@@ -119,8 +124,9 @@ def group_documents(task: Task, rule: CompiledAttestation, findings: Findings) -
         groups=tuple(groups),
         about_other_images=frozenset(about_other_images),
         points_to_platforms=any(problem.trait is Trait.ONLY_IMAGES for problem in problems),
-        vex_suppression_hashes=suppression_hashes,
-        vex_withdrawal_hashes=withdrawal_hashes,
+        vex_suppression_hashes=_hashes_in(each for each in statements if each.suppresses) - image_hashes,
+        vex_withdrawal_hashes=_hashes_in(each for each in statements if not each.suppresses) - image_hashes,
+        vex_selects_platforms=any(each.platforms and each.images <= image_hashes for each in statements),
     )
 
 
@@ -139,16 +145,15 @@ def _is_about_other_image(fact: Verified, findings: Findings) -> bool:
     return not findings.may_be_subject_of(fact) and not findings.unanswered_manifest
 
 
-def _hashes_in_vex(task: Task, rule: CompiledVulnerabilities, findings: Findings, *, suppresses: bool) -> frozenset[str]:
-    """Return the image digests (hex) in the OpenVEX statements that suppress a vulnerability, or that do not."""
-    hashes: set[str] = set()
+def _vex_statements(task: Task, rule: CompiledVulnerabilities, findings: Findings) -> Iterator["VexStatement"]:
     for authority in rule.vex_verifiers:
-        results = authority_results(findings, authority, task.revoked)
-        statements = [statement for result in results for fact in result.facts for statement in fact.content]
-        for statement in statements:
-            if statement.suppresses is suppresses:
-                hashes.update(statement.images)
-    return frozenset(hashes)
+        for result in authority_results(findings, authority, task.revoked):
+            yield from (statement for fact in result.facts for statement in fact.content)
+
+
+def _hashes_in(statements: Iterable["VexStatement"]) -> frozenset[str]:
+    """Return the image digests (hex) by which OpenVEX statements name their products."""
+    return frozenset(digest for statement in statements for digest in statement.images)
 
 
 def as_platform_findings(
@@ -160,7 +165,7 @@ def as_platform_findings(
     `platform.findings` is replaced by `index_evidence` and, if given, `platform_evidence`.
     """
     if not isinstance(platform.findings, Findings):  # it is an error: the platform's manifest is unreadable
-        return index_evidence
+        return replace(index_evidence, platform=platform.name)
     pieces, gaps, unreadable = index_evidence.pieces, index_evidence.gaps, index_evidence.unreadable
     if platform_evidence:
         pieces = (*platform_evidence.pieces, *pieces)
@@ -174,6 +179,7 @@ def as_platform_findings(
         unused_documents=(*platform.findings.unused_documents, *index_evidence.unused_documents),
         index=index_evidence.digest,
         includes_index=True,
+        platform=platform.name,
         manifest_error=index_evidence.unanswered_manifest,
     )
 

@@ -88,6 +88,7 @@ class Findings(Struct, frozen=True):
         siblings: For a platform, the other platforms of its index: maps a SHA-256 digest (hex) of their manifest or
             configuration to a name such as `linux/arm64`. Digests that this platform has, too, are left out.
         includes_index: Whether `pieces` also has evidence for `index`, which applies to this platform.
+        platform: The name of the platform for which the evidence of an index is evaluated; otherwise empty.
         is_index: Whether the digest is known to name an index.
         depth: How much was read: only the digest's evidence, also its manifest, the platforms' manifests, or their evidence.
         manifest_error: Why the manifest could not be read.
@@ -112,6 +113,7 @@ class Findings(Struct, frozen=True):
     index: Digest | None = None
     siblings: Mapping[str, str] = field(default_factory=dict)
     includes_index: bool = False
+    platform: str = ""
     is_index: bool = False
     depth: Depth = Depth.PLATFORM_EVIDENCE
     manifest_error: Refused | Undecided | None = None

@@ -65,6 +65,8 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
     findings = documents.findings
     if documents.names_unknown_image:  # only the manifests tell whether that digest is a platform or another image
         return task.request_depth(Depth.PLATFORM_MANIFESTS)
+    if documents.vex_selects_platforms:  # only the manifest tells whether the image has other platforms
+        return task.request_depth(Depth.PLATFORM_MANIFESTS)
     result = task.evaluate(findings)
     passes = result.outcome is Outcome.PASS
     group_results = []
@@ -101,8 +103,8 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
 
 
 def _names_any_platform(documents: Documents) -> bool:
-    """Whether a document or an OpenVEX statement contains the digest of a platform."""
-    if documents.by_platform:
+    """Whether a document or an OpenVEX statement contains the digest of a platform, or selects one by a qualifier."""
+    if documents.by_platform or documents.vex_selects_platforms:
         return True
     hashes_in_vex = documents.vex_suppression_hashes | documents.vex_withdrawal_hashes
     return any(hashes_in_vex & platform.image_hashes for platform in documents.findings.platforms)

@@ -79,11 +79,13 @@ class _Vex(Struct, frozen=True):
         results: The results of the authorities for OpenVEX.
         checks: What the report says about their evidence.
         deciding: The statements that have changed the result of a scan.
+        manifest_error: Why it is unknown whether a statement for some platforms applies to the image.
     """
 
     results: Sequence[AuthorityResult] = ()
     checks: tuple[Check, ...] = ()
     deciding: DecidingEvidence = DecidingEvidence()
+    manifest_error: Undecided | None = None
 
     @property
     def signers(self) -> tuple[Signer, ...]:
@@ -164,7 +166,9 @@ def _situation(policy: CompiledPolicy, rule: CompiledAttestation, findings: Find
     selection = select_statements(rule, documents)
     types = " or ".join(rule.predicate_types[:_MAX_TYPES_IN_MESSAGE])
     expected = f"{_KINDS[type(rule)].description} of type {types} by {reasons.describe_authorities(policy, rule.of)}"
-    undecided_reason = reasons.undecided_reason(findings, (*results, *vex.results), expected, manifest_error)
+    undecided_reason = reasons.undecided_reason(
+        findings, (*results, *vex.results), expected, manifest_error or vex.manifest_error
+    )
     unsettled = _unsettled_scans(rule, results, documents, undecided_reason)
     checks = _report_checks(rule, results, (*documents, *unsettled), selection, vex, revoked)
     return _Situation(rule, findings, results, documents, selection, vex, checks, expected, undecided_reason)
@@ -194,7 +198,7 @@ def _apply_openvex(
         # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
         # not fetched may take that back. So drop the scans that pass only because of a suppression.
         scans = [scan for scan in scans if not _passes_by_suppression(scan)]
-    return scans, _Vex(statements.results, statements.checks, deciding)
+    return scans, _Vex(statements.results, statements.checks, deciding, statements.missing_manifest(scans))
 
 
 def _unsettled_scans(

@@ -11,14 +11,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Clue, Code, Reason, Undecided
 from controller.base.model.evidence import Claim
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision import reasons
 from controller.gate.decision.document_checks import registry_name, short_name
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results, explain_results
-from controller.gate.decision.report import Check, DecidingEvidence
+from controller.gate.decision.report import Check, DecidingEvidence, Depth
 from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.policy.api.predicate_types import OPENVEX, matches_type
 from controller.policy.compile.requirements import CompiledVulnerabilities
@@ -64,9 +64,9 @@ class VexStatements:
             self._unreadable_reason = self._unreadable_facts[0].problem
         else:
             self._unreadable_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
-        repository = findings.reference.repository if findings.reference else None
+        self._findings = findings
         self._statements_with_evidence = [
-            (statement.for_repository(repository, match_by_name=rule.vex_match_by_name), fact.evidence)
+            (_for_image(statement, rule, findings), fact.evidence)
             for fact in self._facts
             if not fact.problem
             for statement in fact.content
@@ -119,6 +119,15 @@ class VexStatements:
         evidence_ids = [evidence_by_statement[id(statement)] for statement in vex_matching.deciding_statements(statements)]
         evidence_ids += [edition.evidence for edition in self._last_editions.values()]
         return DecidingEvidence(frozenset(evidence_ids), needs_all_statements=bool(self._facts))
+
+    def missing_manifest(self, scans: Sequence[Verified]) -> Undecided | None:
+        """Return the error of the image's manifest, if only that can tell whether a statement about a finding applies."""
+        error = self._findings.manifest_error
+        if not isinstance(error, Undecided) or self._findings.platform:
+            return None
+        found = (finding for scan in scans if scan.problem for finding in scan.content)
+        statements = (statement for finding in found for statement in self._vex.statements_naming(finding))
+        return error if any(each.platforms and self._vex.is_for_this_image(each) for each in statements) else None
 
     def apply(self, scan: Verified) -> Verified:
         """Return the scan without suppressed findings. It fails if a finding remains, and warns of one in its grace."""
@@ -192,6 +201,23 @@ class VexStatements:
             f"the document in {registry_name(edition.origin, edition).removeprefix('only ')}, with the same @id and version"
         )
         return Reason(Code.VEX_DROPPED, message, found=found)
+
+
+def _for_image(statement: "VexStatement", rule: CompiledVulnerabilities, findings: Findings) -> "VexStatement":
+    """Return a statement as it applies to the name and the platform of the image."""
+    if statement.platforms and statement.images <= _hashes_of_index(findings):
+        names = [findings.platform] if findings.platform else [platform.name for platform in findings.platforms]
+        return statement.for_platforms(names)
+    repository = findings.reference.repository if findings.reference else None
+    return statement.for_repository(repository, match_by_name=rule.vex_match_by_name)
+
+
+def _hashes_of_index(findings: Findings) -> frozenset[str]:
+    """Return the image's digests (hex) that may stand for several platforms. Any other digest names a single platform."""
+    if findings.index and findings.includes_index:
+        return frozenset({findings.index.hex})
+    is_manifest_read = findings.depth >= Depth.MANIFEST and findings.manifest_error is None
+    return frozenset() if is_manifest_read and not findings.is_index else findings.image_hashes
 
 
 def _last_editions(documents: Iterable[Verified]) -> Mapping[str, Verified]:

@@ -9,7 +9,7 @@ imprecise statement that does not suppress (`affected`) applies to every package
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec import Struct
@@ -20,6 +20,7 @@ from controller.base.structs import replace
 from controller.policy.predicates import digests
 from controller.policy.predicates.fields import as_list, as_object, member, posix_time, read_document, text, texts
 from controller.policy.predicates.sbom.package_urls import PackageUrl, parse_purl
+from controller.policy.predicates.scans import vex_platforms
 from controller.policy.predicates.scans.model import is_cve
 
 _DOCUMENT_NAME: Final = "the OpenVEX document"
@@ -58,6 +59,7 @@ class VexStatement(Struct, frozen=True):
             the statement. Without `suppresses`, it only describes the status for messages.
         repository_names: The names of a product that is a whole repository, if the missing digest is the only flaw. Each is
             a canonical repository or its last segment. `for_repository` compares them with the image.
+        platforms: The qualifiers that limit a statement that suppresses to some platforms, if `images` names an index.
     """
 
     name: str
@@ -73,6 +75,7 @@ class VexStatement(Struct, frozen=True):
     product: str = "this image"
     flaw: str = ""
     repository_names: frozenset[str] = frozenset()
+    platforms: frozenset[str] = frozenset()
 
     def disabled(self, flaw: str) -> "VexStatement":
         """Return the statement with a flaw that `for_repository` cannot remove."""
@@ -88,6 +91,12 @@ class VexStatement(Struct, frozen=True):
         if not self.repository_names <= {str(repository), repository.path.rpartition("/")[2]}:
             return self.disabled(f"{_WITHOUT_DIGEST}, and the name is not that of {repository}")
         return replace(self, flaw="" if match_by_name else f"{_WITHOUT_DIGEST}, and the policy does not set vex.matchByName")
+
+    def for_platforms(self, names: Sequence[str]) -> "VexStatement":
+        """Return a statement about an index as it applies to all these platforms together. No names means unknown."""
+        if self.flaw or (names and all(vex_platforms.select(self.platforms, name) for name in names)):
+            return self
+        return self.disabled(f"it is only for {', '.join(sorted(self.platforms))[:_MAX_VALUE_LENGTH]}")
 
 
 def read(predicate: Any, max_statements: int) -> tuple[VexStatement, ...]:
@@ -216,6 +225,9 @@ def _split_by_product(entry: Mapping[str, Any], statement: VexStatement) -> Iter
         else:
             images = frozenset(_digests(component))
             for_product = _limit_to_subcomponents(replace(for_product, images=images), subcomponents)
+            if images and statement.suppresses:
+                identifiers = (text(component.get("@id")), text(member(component, "identifiers").get("purl")))
+                for_product = replace(for_product, platforms=vex_platforms.qualifiers_in(identifiers))
             if not images and not for_product.flaw:
                 names = _repository_names(component)
                 detail = (

@@ -1,0 +1,40 @@
+"""The qualifiers with which the package URL of an image index selects some of its platforms.
+
+Trivy names a platform by the digest of its index and `arch`: `pkg:oci/web@sha256:…?arch=amd64`. apko adds `os`, and BuildKit
+writes `platform=linux%2Famd64`.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+from urllib.parse import unquote
+
+_FIELDS: Final = ("os", "arch", "variant")
+"""The parts of a platform's name, such as `linux/arm/v7`."""
+_FIRST_FIELD: Final = {"platform": 0, "os": 0, "arch": 1, "architecture": 1, "variant": 2}
+"""For each qualifier, the part of the name at which its value begins. A value may have several parts: `arch=arm/v7`."""
+_SPELLINGS: Final = {"x86_64": "amd64", "aarch64": "arm64", "i386": "386"}
+_DEFAULT_VARIANTS: Final = {"amd64": "v1", "arm64": "v8"}
+
+
+def qualifiers_in(identifiers: Iterable[str]) -> frozenset[str]:
+    """Return the qualifiers in a product's identifiers that select platforms, such as `arch=amd64`."""
+    written = (each for name in identifiers for each in name.partition("#")[0].partition("?")[2].split("&"))
+    pairs = (unquote(each).strip().lower().partition("=") for each in written)
+    return frozenset(f"{key}={value}" for key, _, value in pairs if key in _FIRST_FIELD and value)
+
+
+def select(qualifiers: Iterable[str], platform: str) -> bool:
+    """Whether all qualifiers fit the name of a platform. A digest in the name, or in its place, fits none."""
+    parts = _parts(platform.partition(" ")[0].lower())
+    if len(parts) == len(_FIELDS) - 1:
+        parts.append(_DEFAULT_VARIANTS.get(parts[-1], ""))
+    for qualifier in qualifiers:
+        key, _, value = qualifier.partition("=")
+        first, stated = _FIRST_FIELD[key], _parts(value)
+        if parts[first : first + len(stated)] != stated:
+            return False
+    return True
+
+
+def _parts(name: str) -> list[str]:
+    return [_SPELLINGS.get(part, part) for part in name.split("/")]

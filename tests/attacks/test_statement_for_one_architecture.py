@@ -1,0 +1,100 @@
+"""An OpenVEX statement names an index with `arch`, and must not suppress the finding on its other platforms."""
+
+from collections.abc import AsyncIterator
+from typing import Any, Final
+
+import pytest
+
+from controller.gate.decision.report import Outcome
+from controller.messages.causes import requirement_results
+from controller.messages.denial import message
+from controller.policy.api.predicate_types import OPENVEX
+from controller.policy.predicates.scans import vex_platforms
+from tests.support.builders import scans
+from tests.support.scenes.rescans import Rescans, day, rescans
+from tests.support.servers import faults
+
+CVE: Final = "CVE-2026-1"
+ALLOWED: Final[tuple[str, list[str]]] = ("Allow", [])
+VULNERABLE: Final = ("Deny", ["Vulnerable"])
+
+
+@pytest.fixture
+async def site() -> AsyncIterator[Rescans]:
+    async with rescans() as scene:
+        scene.rule["vex"] = {"of": ["release"]}
+        yield scene
+
+
+def state(site: Rescans, *qualifiers: str, status: str = "not_affected", at: float = 0) -> None:
+    products = [{"@id": f"pkg:oci/web@{site.image.digest}?{each}"} for each in qualifiers]
+    site.attest(at, OPENVEX, scans.openvex(scans.vex_statement(status, products=products), timestamp=day(at)))
+
+
+@pytest.mark.parametrize(
+    ("platforms", "layout"),
+    [("Index", "shared"), ("Index", "named"), ("IndexOrEach", "shared"), ("IndexOrEach", "attached")],
+)
+async def test_it_suppresses_the_finding_only_on_that_architecture(site: Rescans, platforms: str, layout: str) -> None:
+    site.image, site.requirement = site.images.index("shop/web", "2"), {"platforms": platforms}
+    for platform in site.image.platforms[: 1 if layout == "shared" else 2]:
+        site.scan(0, CVE, about=None if layout == "shared" else platform, on=platform if layout == "attached" else None)
+    state(site, "arch=amd64")
+    assert await site.result(1) == VULNERABLE
+    report = await site.report(1)
+    outcomes = {result.platform: result.outcome for result in requirement_results(report)}
+    assert outcomes == {"linux/amd64": Outcome.PASS, "linux/arm64/v8": Outcome.FAILED}
+    assert "does not apply: it is only for arch=amd64" in " ".join(message([report]).split())
+
+    state(site, "arch=arm64", at=1)
+    assert (await site.report(2)).verdict != "Deny"
+    state(site, "arch=amd64", "arch=arm64", at=2)
+    assert await site.result(3) == ALLOWED
+    state(site, "arch=amd64", status="affected", at=3)
+    assert (await site.report(4)).verdict == "Deny"
+
+
+@pytest.mark.parametrize(
+    ("qualifiers", "expected"),
+    [("", ALLOWED), ("arch=", ALLOWED), ("os=linux&tag=2", ALLOWED), ("platform=linux%2Farm64", VULNERABLE)],
+)
+async def test_only_a_qualifier_that_leaves_out_a_platform_matters(site: Rescans, qualifiers: str, expected: Any) -> None:
+    site.image = site.images.index("shop/web", "2")
+    site.scan(0, CVE)
+    state(site, qualifiers)
+    assert await site.result(1) == expected
+
+
+async def test_a_single_image_keeps_its_own_architecture(site: Rescans) -> None:
+    site.scan(0)
+    site.scan(1, CVE)
+    state(site, "arch=amd64")
+    assert await site.result(2) == ALLOWED
+
+
+@pytest.mark.parametrize(("found", "code"), [(CVE, "RegistryError"), ("CVE-2026-2", "Vulnerable")])
+async def test_without_the_manifest_it_is_unknown_whether_the_statement_applies(
+    site: Rescans, found: str, code: str
+) -> None:
+    site.scan(0, found)
+    state(site, "arch=amd64")
+    site.registry.inject(faults.status(503), path=f"manifests/{site.image.digest}")
+    assert await site.result(1) == ("Deny", [code])
+
+
+@pytest.mark.parametrize(
+    ("qualifiers", "selected"),
+    [
+        ("arch=amd64", ["linux/amd64", "windows/amd64 sha256:0123"]),
+        ("ARCH=x86_64&os=linux#path", ["linux/amd64"]),
+        ("arch=arm", ["linux/arm/v6", "linux/arm/v7"]),
+        ("arch=arm&variant=v7", ["linux/arm/v7"]),
+        ("architecture=arm/v6", ["linux/arm/v6"]),
+        ("platform=linux%2Farm64%2Fv8", ["linux/arm64"]),
+        ("arch=amd64&arch=arm64", []),
+    ],
+)
+def test_the_platforms_that_qualifiers_select(qualifiers: str, selected: list[str]) -> None:
+    names = ["linux/amd64", "windows/amd64 sha256:0123", "linux/arm64", "linux/arm/v6", "linux/arm/v7", "sha256:4567"]
+    stated = vex_platforms.qualifiers_in([f"pkg:oci/web@sha256:0?{qualifiers}"])
+    assert [name for name in names if vex_platforms.select(stated, name)] == selected
