@@ -191,6 +191,8 @@ class DecidingClue(Enum):
     """An untrusted signature names a revoked key. Nothing proves that this key has made it."""
     NO_LICENSES = auto()
     """An SBOM passes license rules, but states no license for any package. A Signer signs despite this warning."""
+    SYSTEM_UNCHECKED = auto()
+    """A scan has left out the packages of the operating system, so it replaces no failing scan that has checked them."""
     MISPLACED_SBOM = auto()
     """A statement of another predicate type holds an SBOM. The value is its format."""
     UNPARSED_STATEMENT = auto()

@@ -1,5 +1,6 @@
 """A scan has no findings in the operating system because it has not looked, or because nobody reports them any more."""
 
+import json
 from collections.abc import AsyncIterator
 from typing import Any, Final
 
@@ -11,7 +12,7 @@ from controller.messages.warnings import warnings
 from controller.operator.reverification.image_results import summarize_report
 from controller.policy.api.predicate_types import VULN
 from tests.support.builders import scans
-from tests.support.scenes.rescans import Rescans, rescans
+from tests.support.scenes.rescans import EXPLOITED, Rescans, day, rescans
 
 ALLOWED: Final[tuple[str, list[str]]] = ("Allow", [])
 INCOMPLETE: Final = ("Warn", ["ScanIncomplete"])
@@ -65,3 +66,27 @@ async def test_only_a_newer_scan_ends_the_warning(site: Rescans, select: str) ->
     assert await site.result(5) == INCOMPLETE
     site.scan(5, scanner="grype")
     assert await site.result(6) == ALLOWED
+
+
+@pytest.mark.parametrize("cause", scans.INCOMPLETE)
+@pytest.mark.parametrize("rule", [{"maxAge": "14d", "advisories": ["daily"]}, {"select": "Newest"}], ids=["feed", "Newest"])
+async def test_it_replaces_no_failing_scan_that_checked_the_system(site: Rescans, rule: dict[str, Any], cause: str) -> None:
+    site.rule = rule
+    site.scan(0, EXPLOITED)
+    report = json.loads(json.dumps(scans.INCOMPLETE[cause]).replace(scans.SCANNED, day(1)))
+    site.attest(1, VULN, scans.predicate(report, scanFinishedOn=day(1)))
+    if "support" in cause:  # such a system was checked
+        assert (await site.report(2)).verdict == "Warn"
+        return
+    assert await site.result(2) == ("Deny", ["Vulnerable"])
+    assert "because it did not check the operating system" in " ".join(message([await site.report(2)]).split())
+    site.scan(2)
+    assert await site.result(3) == ALLOWED
+
+
+async def test_it_replaces_a_failing_scan_that_left_out_the_system_too(site: Rescans) -> None:
+    site.rule = {"select": "Newest"}
+    for at, found in enumerate(([scans.trivy_vulnerability()], [])):
+        results = [{"Class": "lang-pkgs", "Vulnerabilities": found}]
+        site.attest(at, VULN, scans.trivy(Metadata=scans.UNSUPPORTED, Results=results, CreatedAt=day(at)))
+    assert await site.result(2) == INCOMPLETE

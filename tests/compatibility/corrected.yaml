@@ -444,3 +444,5 @@
   test: tests/integration/gate/test_scanner_reports.py::test_only_an_unrated_time_zone_update_is_not_a_vulnerability
 - reason: An OpenVEX statement for one architecture of an index suppressed the finding on all platforms. The verdict is Deny instead of Allow.
   test: tests/attacks/test_statement_for_one_architecture.py::test_it_suppresses_the_finding_only_on_that_architecture
+- reason: A scan that skipped the operating system replaced a failing scan that checked it. The verdict is Deny instead of Warn.
+  test: tests/attacks/test_scan_leaves_out_the_system.py::test_it_replaces_no_failing_scan_that_checked_the_system

@@ -102,12 +102,14 @@ class ScanRecord(Struct, frozen=True, gc=False):
         created: The time in the report (POSIX seconds), which nothing proves; None if it is missing or zero.
         too_old_after: When the scan exceeds `maxAge` (POSIX seconds), by the earliest time that is known of it.
         ignored: The findings that count once their `ignore` entry expires, in the order of their expiry.
+        skips_system: Whether the report shows that the packages of the operating system were not checked.
     """
 
     scanner: str = ""
     created: float | None = None
     too_old_after: float = math.inf
     ignored: tuple[Any, ...] = ()
+    skips_system: bool = False
 
 
 class Verified(Struct, frozen=True, gc=False):

@@ -27,6 +27,7 @@ _COMPONENTS_UNKNOWN: Final = frozenset({Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDE
 """The problems of an SBOM whose components could not all be checked."""
 _EXCUSED_FINDING_CODES: Final = frozenset({Code.IN_GRACE, Code.VEX_DROPPED})
 """The warnings about a finding that does not count yet."""
+_INCOMPLETE_RESCAN: Final = "a newer scan does not replace this result, because it did not check the operating system"
 _OPINION_CODES: Final = frozenset({Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})
 
 
@@ -146,14 +147,35 @@ def _supersedes(passing: Verified, other: Verified) -> bool:
 
     A pipeline may sign an old report again, with a new key. So against the findings of the same scanner, a passing scan
     is only as new as its report says. That time is not proven, so it never makes a failing scan older.
+    A scan that skips the operating system says nothing about the findings of a scan that may have checked it.
     """
     if passing.signed_at is None or other.signed_at is None:
         return False
     time = passing.signed_at
     has_findings = _is_violation(other) or other.is_exploited or _warns_about_finding(other)
+    if has_findings and _skips_system(passing) and not _skips_system(other):
+        return False
     if has_findings and passing.scan and passing.scan.created is not None and _has_same_scanner(passing, other):
         time = min(time, passing.scan.created)
     return other.signed_at < time
+
+
+def _skips_system(fact: Verified) -> bool:
+    return fact.scan is not None and fact.scan.skips_system
+
+
+def explain_incomplete_rescans(scans: Sequence[Verified]) -> list[Verified]:
+    """Add to each failing scan why a newer scan that skips the operating system does not replace it."""
+    rescans = (scan.signed_at for scan in scans if scan.problem is None and _skips_system(scan))
+    newest = max((time for time in rescans if time is not None), default=-math.inf)
+
+    def explained(scan: Verified) -> Verified:
+        is_older = scan.signed_at is not None and scan.signed_at < newest
+        if scan.problem and is_older and (_is_violation(scan) or scan.is_exploited) and not _skips_system(scan):
+            return replace(scan, problem=scan.problem.noting(Clue.REMARK, _INCOMPLETE_RESCAN))
+        return scan
+
+    return list(map(explained, scans))
 
 
 def _has_same_scanner(first: Verified, second: Verified) -> bool:

@@ -31,6 +31,7 @@ from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.statement_selection import (
     NO_PROVEN_TIME,
     Selection,
+    explain_incomplete_rescans,
     outvoted_by_other_scanners,
     outvoted_statements,
     select_statements,
@@ -193,7 +194,7 @@ def _apply_openvex(
         return documents, _NO_VEX
     statements = VexStatements(rule, findings, revoked)
     deciding = statements.deciding_evidence(documents)
-    scans = [statements.apply(scan) for scan in documents]
+    scans = explain_incomplete_rescans([statements.apply(scan) for scan in documents])
     if statements.is_incomplete:
         # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
         # not fetched may take that back. So drop the scans that pass only because of a suppression.

@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from controller.base.errors import Clue, Code, Reason, Refused, Trait
+from controller.base.errors import Clue, Code, DecidingClue, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.model.validity import format_time
 from controller.base.model.verified import ScanRecord
@@ -139,7 +139,8 @@ class ScanRule(Fingerprinted, frozen=True):
         # A reproducible build writes the time zero. And one finding over the limit is enough to fail a scan.
         created = scan.created if scan.created is not None and scan.created > 0 else None
         first_to_count = sorted(ignored, key=self.ignored_until)[: self.max_blocking_findings + 1]
-        return ScanRecord(scan.scanner, created, ignored=tuple(first_to_count))
+        skips_system = scan.gap is not None and scan.gap.has(DecidingClue.SYSTEM_UNCHECKED)
+        return ScanRecord(scan.scanner, created, ignored=tuple(first_to_count), skips_system=skips_system)
 
     def _check_database(self, built: float | None, now: float) -> tuple[tuple[Reason, ...], float]:
         """Return the warning about a database that is older than `maxAge`, or else the time at which it will be."""

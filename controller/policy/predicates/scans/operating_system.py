@@ -6,7 +6,7 @@ Each function returns that warning, or None. An image without an operating syste
 from collections.abc import Mapping
 from typing import Any, Final
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Code, DecidingClue, Reason
 from controller.base.remedy import Remedy
 from controller.policy.predicates.fields import member, text
 from controller.policy.predicates.sbom.cyclonedx import tools
@@ -35,7 +35,7 @@ def gap_in_trivy(report: Mapping[str, Any]) -> Reason | None:
         message = "Trivy could not identify the operating system, and did not check its packages"
     else:
         message = f"Trivy did not check the packages of the operating system, {name}"
-    return Reason(Code.SCAN_INCOMPLETE, message).noting(Remedy.SCAN_SYSTEM)
+    return Reason(Code.SCAN_INCOMPLETE, message).noting(DecidingClue.SYSTEM_UNCHECKED).noting(Remedy.SCAN_SYSTEM)
 
 
 def gap_in_grype(report: Mapping[str, Any]) -> Reason | None:
@@ -75,7 +75,7 @@ def _other_sbom(scanner: str, generator: str, system: str) -> Reason:
     See https://github.com/aquasecurity/trivy/issues/2934.
     """
     message = f"{scanner} scanned an SBOM by {generator}, and so misses most vulnerabilities of {system}"
-    return Reason(Code.SCAN_INCOMPLETE, message).noting(Remedy.SCAN_IMAGE)
+    return Reason(Code.SCAN_INCOMPLETE, message).noting(DecidingClue.SYSTEM_UNCHECKED).noting(Remedy.SCAN_IMAGE)
 
 
 def _name(family: Any, version: Any) -> str:
