@@ -446,3 +446,5 @@
   test: tests/attacks/test_statement_for_one_architecture.py::test_it_suppresses_the_finding_only_on_that_architecture
 - reason: A scan that skipped the operating system replaced a failing scan that checked it. The verdict is Deny instead of Warn.
   test: tests/attacks/test_scan_leaves_out_the_system.py::test_it_replaces_no_failing_scan_that_checked_the_system
+- reason: A lower version of an OpenVEX document withdrew its signer's higher version of the same time. The verdict is Allow instead of Deny.
+  test: tests/unit/policy/predicates/test_openvex.py::TestOrder::test_only_a_higher_version_by_the_same_signer_breaks_a_tie

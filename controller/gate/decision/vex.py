@@ -66,7 +66,7 @@ class VexStatements:
             self._unreadable_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
         self._findings = findings
         self._statements_with_evidence = [
-            (_for_image(statement, rule, findings), fact.evidence)
+            (replace(_for_image(statement, rule, findings), signer=fact.signer.id), fact.evidence)
             for fact in self._facts
             if not fact.problem
             for statement in fact.content

@@ -60,6 +60,7 @@ class VexStatement(Struct, frozen=True):
         repository_names: The names of a product that is a whole repository, if the missing digest is the only flaw. Each is
             a canonical repository or its last segment. `for_repository` compares them with the image.
         platforms: The qualifiers that limit a statement that suppresses to some platforms, if `images` names an index.
+        signer: The ID of the document's signer. Only the decision sets it.
     """
 
     name: str
@@ -76,10 +77,19 @@ class VexStatement(Struct, frozen=True):
     flaw: str = ""
     repository_names: frozenset[str] = frozenset()
     platforms: frozenset[str] = frozenset()
+    signer: str = ""
 
     def disabled(self, flaw: str) -> "VexStatement":
         """Return the statement with a flaw that `for_repository` cannot remove."""
         return replace(self, flaw=flaw, repository_names=frozenset())
+
+    def revises(self, other: "VexStatement") -> bool:
+        """Whether this statement has the time of another one, and is in a higher version of its document by its signer.
+
+        A version that is missing or invalid (0) may be any version.
+        """
+        is_same_document = bool(self.source) and (self.source, self.signer) == (other.source, other.signer)
+        return is_same_document and self.since == other.since and 0 < other.version < self.version
 
     def for_repository(self, repository: Repository | None, *, match_by_name: bool) -> "VexStatement":
         """Return the statement as it applies to an image of this repository.

@@ -17,7 +17,7 @@ from controller.base.structs import replace
 from controller.policy.predicates.sbom.package_urls import PackageUrl
 from controller.policy.predicates.scans.model import MAX_VALUE_LENGTH, ScanFinding
 from controller.policy.predicates.scans.openvex import VexStatement
-from controller.policy.predicates.scans.vex_matching import TrustedVex, occurrences_of
+from controller.policy.predicates.scans.vex_matching import TrustedVex, is_revised, occurrences_of
 from controller.policy.predicates.scans.vex_products import Occurrence, ProductMatch, is_same_program
 
 _MAX_FINDINGS: Final = 3
@@ -50,13 +50,16 @@ def _explanation(finding: ScanFinding, vex: TrustedVex) -> tuple[str, str] | Non
     occurrence = _unsuppressed_occurrence(finding, vex)
     newest_first = sorted(vex.statements_naming(finding), key=lambda statement: -statement.since)
     suppressing = [statement for statement in newest_first if statement.suppresses]
-    not_suppressing = [statement for statement in newest_first if not statement.suppresses]
+    current = [each for each in suppressing if not vex.is_replaced(each) and vex.match(each, occurrence) is ProductMatch.YES]
+    not_suppressing = [each for each in newest_first if not each.suppresses and not is_revised(each, current)]
     opposing = _first_match(not_suppressing, occurrence, vex)
     matching = _first_match(suppressing, occurrence, vex)
 
     # Case 1. The `flaw` of an opposing statement describes its status: "has the status affected".
     if opposing and matching:
-        return f"for {opposing.product} {opposing.flaw}, and withdraws another one", _WITH_STATUS
+        why = f"for {opposing.product} {opposing.flaw}, and withdraws another one"
+        is_tie = opposing.since == matching.since
+        return (f"{why} with the same timestamp", "with a later timestamp") if is_tie else (why, _WITH_STATUS)
     if opposing and not suppressing:
         return f"for {opposing.product} {opposing.flaw}", _WITH_STATUS
     # Case 2.

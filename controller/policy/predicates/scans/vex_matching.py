@@ -109,9 +109,9 @@ class TrustedVex:
         """Return the statements that suppress a finding at one of its occurrences; none if it remains.
 
         The newest statement about a vulnerability and package decides. If several statements have that time, all must
-        suppress the finding. An advisory about several vulnerabilities is suppressed as a whole, or if all its
-        vulnerabilities are suppressed. It is not suppressed if the newest statement about it, or about any of its
-        vulnerabilities, does not suppress.
+        suppress the finding, except those that their signer has revised. An advisory about several vulnerabilities is
+        suppressed as a whole, or if all its vulnerabilities are suppressed. It is not suppressed if the newest statement
+        about it, or about any of its vulnerabilities, does not suppress.
         """
         identifiers = frozenset(name.lower() for name in (finding.id, *finding.aliases))
         advisories = frozenset(name.lower() for name in finding.advisories)
@@ -183,11 +183,12 @@ class TrustedVex:
             return _VexOutcome.NOT_SUPPRESSED if uncertain else _VexOutcome.NO_STATEMENT, ()
         newest_time = max(statement.since for statement in certain)
         newest = [statement for statement in certain if statement.since == newest_time]
-        if not all(statement.suppresses for statement in newest):
+        suppressing = [statement for statement in newest if statement.suppresses]
+        if not all(statement.suppresses or is_revised(statement, suppressing) for statement in newest):
             return _VexOutcome.NOT_SUPPRESSED, ()
         if any(statement.since > newest_time for statement in uncertain):
             return _VexOutcome.NOT_SUPPRESSED, ()
-        return _VexOutcome.SUPPRESSED, newest
+        return _VexOutcome.SUPPRESSED, suppressing
 
     def _statements_about(self, identifiers: frozenset[str], advisories: frozenset[str]) -> Iterator[VexStatement]:
         """Return the statements about the vulnerability with these `identifiers`, which `advisories` cover."""
@@ -262,6 +263,11 @@ class TrustedVex:
                     yield statement
 
 
+def is_revised(statement: VexStatement, others: Iterable[VexStatement]) -> bool:
+    """Whether any of the `others` revises a statement."""
+    return any(other.revises(statement) for other in others)
+
+
 def occurrences_of(finding: ScanFinding) -> list[Occurrence]:
     """Return the package of a finding in each program that contains it."""
     package = parse_purl(finding.purl)
@@ -273,6 +279,7 @@ def deciding_statements(statements: Sequence[VexStatement]) -> Iterable[VexState
 
     These are the statements in force. Among statements with the same content, only the newest is returned. If a document has
     several versions, a statement of the newest version is added: without that version, an older one could suppress again.
+    So is every statement that may revise one that does not suppress.
     """
     newest: dict[Hashable, VexStatement] = {}
     for statement in _in_force(statements):
@@ -292,7 +299,13 @@ def deciding_statements(statements: Sequence[VexStatement]) -> Iterable[VexState
     for statement in statements:
         by_document.setdefault(statement.source, {}).setdefault(statement.version, statement)
     replacing = (by_version[max(by_version)] for by_version in by_document.values() if len(by_version) > 1)
-    return chain(newest.values(), replacing)
+    contested = {(each.source, each.since) for each in statements if each.names and not each.suppresses}
+    revising = (
+        each
+        for each in _in_force(statements)
+        if each.suppresses and len(by_document[each.source]) > 1 and (each.source, each.since) in contested
+    )
+    return chain(newest.values(), replacing, revising)
 
 
 def _match_packages_loosely(statement: VexStatement, occurrence: Occurrence) -> ProductMatch:

@@ -1,5 +1,6 @@
 """OpenVEX: trusted signers, matching products, and which of several statements applies."""
 
+import itertools
 from datetime import datetime
 from typing import Any
 
@@ -199,6 +200,42 @@ class TestOrder:
     def test_two_equally_new_ones_must_agree(self) -> None:
         assert admits(vex_statement(), vex_statement("affected")) is False
         assert admits(vex_statement(), vex_statement("fixed")) is True
+
+    @pytest.mark.parametrize("first", [vex_statement("under_investigation"), vex_statement(justification=None)])
+    @pytest.mark.parametrize(
+        ("earlier", "later", "expected"),
+        [
+            ({}, {}, Verdict.ALLOW),
+            ({}, {"by": "vendor"}, Verdict.DENY),
+            ({}, {"@id": "https://example.com/2"}, Verdict.DENY),
+            ({"@id": None}, {"@id": None}, Verdict.DENY),
+            ({"version": 2}, {}, Verdict.DENY),
+            ({"version": 3}, {}, Verdict.DENY),
+            ({"version": "3.0"}, {}, Verdict.DENY),
+            ({"timestamp": LATER}, {}, Verdict.DENY),
+        ],
+        ids=str,
+    )
+    def test_only_a_higher_version_by_the_same_signer_breaks_a_tie(
+        self, first: dict[str, Any], earlier: dict[str, Any], later: dict[str, Any], expected: Verdict
+    ) -> None:
+        revised = vex(vex_statement(), **{"by": "security", "version": 2, "last_updated": LATER, **later})
+        for attested in itertools.permutations((vex(first, by="security", **earlier), revised)):
+            report = verdict(vex_policy("security", "vendor"), SCAN, *attested)
+            assert (report.verdict, reason_codes(report) - {Code.VULNERABLE}) == (expected, set())
+
+    def test_a_tie_that_remains_is_explained(self) -> None:
+        revised = vex(vex_statement(), vex_statement("affected"), by="security", version=2)
+        report = verdict(vex_policy(), SCAN, vex(vex_statement("under_investigation"), by="security"), revised)
+        reason = str(report.policies[0].requirements[0].reason)
+        assert "has the status affected, and withdraws another one with the same timestamp" in reason
+
+    def test_a_cached_pass_depends_on_the_document_that_breaks_the_tie(self) -> None:
+        first = vex(vex_statement("under_investigation"), by="security")
+        by_vendor, revised = (vex(vex_statement(), by=by, version=2, author=by) for by in ("vendor", "security"))
+        for attested in itertools.permutations((first, by_vendor, revised)):
+            report = verdict(vex_policy("security", "vendor"), SCAN, *attested)
+            assert revised.id in report.policies[0].requirements[0].deciding_evidence.evidence
 
     def test_times_are_compared_as_times(self) -> None:
         assert (
