@@ -291,6 +291,10 @@ class Clue(Enum):
     """The value says why the key of a document is not trusted: "has expired", or "is revoked by policy NAME"."""
     NEEDS_VEX = auto()
     """The value says what an OpenVEX statement is missing in order to apply."""
+    UNREADABLE_VEX = auto()
+    """The value names the OpenVEX attestations that block all suppressions, because they cannot be read."""
+    VEX_LIMIT = auto()
+    """The value names a limit that keeps OpenVEX statements from applying."""
     # Settings of a registry. The value is the host.
     NEEDS_PLAIN_HTTP = auto()
     NEEDS_CA_FILE = auto()

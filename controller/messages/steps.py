@@ -1,6 +1,7 @@
 """Chooses the steps for an image from all its causes, so that following them admits no bad image (ADR 0047).
 
-No step trusts another signer, weakens a policy or deletes a statement. Evidence always comes from a named signer.
+No step trusts another signer, weakens a policy or deletes a statement, except an unreadable one after its signer has
+replaced it. Evidence always comes from a named signer.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -145,10 +146,19 @@ def _or_state_that_it_is_not_affected(situation: _Situation) -> Iterator[Step]:
     if situation.lacking or not can_end_all:
         return
     for cause in fatal:
-        needed = cause.root.value_of(Clue.NEEDS_VEX)
-        statement = f"a newer OpenVEX statement {needed}" if needed else "an OpenVEX statement"
-        text = f"only if this image is not affected, ask {quoted(cause.result.demand.vex, 'or')} for {statement}"
+        text = f"only if this image is not affected, ask {_request_for_vex(cause)}"
         yield Step(Action.STATE_VEX, Target.IMAGE, text, cause.requirements)
+
+
+def _request_for_vex(cause: Cause) -> str:
+    """Return whom to ask for what, so that OpenVEX suppresses the findings."""
+    signers = quoted(cause.result.demand.vex, "or")
+    if unreadable := cause.root.value_of(Clue.UNREADABLE_VEX):  # removing it first could drop a withdrawal
+        return f"{signers} to attest the corrected document first, and then to delete {unreadable}"
+    if limit := cause.root.value_of(Clue.VEX_LIMIT):
+        return f"the platform team to raise {limit}, so that OpenVEX statements by {signers} can apply"
+    needed = cause.root.value_of(Clue.NEEDS_VEX)
+    return f"{signers} for a newer OpenVEX statement {needed}" if needed else f"{signers} for an OpenVEX statement"
 
 
 def steps_by_cause(report: Report, given: Sequence[Cause], *, for_command: bool = False) -> list[list[Step]]:

@@ -448,3 +448,7 @@
   test: tests/attacks/test_scan_leaves_out_the_system.py::test_it_replaces_no_failing_scan_that_checked_the_system
 - reason: A lower version of an OpenVEX document withdrew its signer's higher version of the same time. The verdict is Allow instead of Deny.
   test: tests/unit/policy/predicates/test_openvex.py::TestOrder::test_only_a_higher_version_by_the_same_signer_breaks_a_tie
+- reason: A suppressing OpenVEX statement without a usable time or name blocked all other documents. The verdict is Allow instead of Deny.
+  test: tests/integration/gate/test_ineffective_statements.py::test_a_faulty_suppression_leaves_other_documents_alone
+- reason: An OpenVEX withdrawal with an empty list of products was ignored. The verdict is Deny instead of Allow.
+  test: tests/integration/gate/test_ineffective_statements.py::test_a_withdrawal_with_an_empty_list_of_products_applies

@@ -34,6 +34,7 @@ else:
     vulnerabilities = on_demand.module("controller.policy.predicates.scans.check")
 
 _EVERY_STATEMENT: Final = "every statement"
+_FINDINGS_LIMIT: Final = "limits.vulnerabilitiesKept"
 
 
 class VexStatements:
@@ -60,10 +61,7 @@ class VexStatements:
         self.is_incomplete = reasons.undecided_reason(findings, self.results, expected=_EVERY_STATEMENT) is not None
 
         # A damaged document or a limit hides statements for good, so no statement may suppress anything.
-        if self._unreadable_facts:
-            self._unreadable_reason = self._unreadable_facts[0].problem
-        else:
-            self._unreadable_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
+        self._limit_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
         self._findings = findings
         self._statements_with_evidence = [
             (replace(_for_image(statement, rule, findings), signer=fact.signer.id), fact.evidence)
@@ -72,7 +70,7 @@ class VexStatements:
             for statement in fact.content
         ]
         statements = []
-        if self._unreadable_reason is None:
+        if not self._unreadable_facts and self._limit_reason is None:
             statements = [statement for statement, _ in self._statements_with_evidence]
 
         # A statement may name this image by the digest of its manifest or configuration, or by that of its index if the
@@ -138,6 +136,9 @@ class VexStatements:
                 waived.append((finding, statements))
             return not statements
 
+        if self.results and scan.problem and scan.problem.code is Code.VULNERABLE:  # it has too many findings to keep
+            remark = f"OpenVEX does not apply to a scan with more findings than {_FINDINGS_LIMIT}"
+            scan = replace(scan, problem=_remarking(scan.problem, remark).noting(Clue.VEX_LIMIT, _FINDINGS_LIMIT))
         if self._grace and (in_grace := [finding for finding in scan.in_grace if remains(finding)]):
             scan = replace(scan, warnings=(vulnerabilities.grace_warning(in_grace, self._grace), *scan.warnings))
         if scan.problem is None and (warning := self._dropped_statement_warning((*scan.content, *scan.in_grace))):
@@ -150,10 +151,7 @@ class VexStatements:
             scan = replace(scan, is_exploited=any(finding.exploited for finding in remaining))
         if remaining:
             reason = self._scan_rule.vulnerable_reason(remaining, scan.scanner)
-            if self._unreadable_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
-                remark = f"OpenVEX cannot be read: {self._unreadable_reason.message}"
-                reason = replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)
-            return replace(scan, problem=vex_explanation.add_explanation(reason, remaining, self._vex))
+            return replace(scan, problem=self._explained(reason, remaining))
         if scan.problem is not None:
             return scan
         # If the pass is based on the statements, their warnings are shown, too.
@@ -162,6 +160,19 @@ class VexStatements:
         return replace(
             scan, warnings=tuple(warnings), note="; ".join(filter(None, (scan.note, *self._waiver_notes(waived))))
         )
+
+    def _explained(self, reason: Reason, remaining: Sequence["ScanFinding"]) -> Reason:
+        """Add to a reason about findings why no statement suppresses them."""
+        if self._unreadable_facts:
+            names = list(dict.fromkeys(registry_name(fact.origin, fact) for fact in self._unreadable_facts))
+            reason = _remarking(reason, f"OpenVEX cannot be read: {self._unreadable_facts[0].problem}")
+            return reason.noting(Clue.UNREADABLE_VEX, reasons.shorten(names))
+        if self._limit_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
+            reason = _remarking(reason, f"OpenVEX cannot be read: {self._limit_reason.found}")
+            return reason.noting(Clue.VEX_LIMIT, "the limit that hides attestations")
+        if explanation := vex_explanation.explain(remaining, self._vex):
+            return _remarking(reason, explanation.remark).noting(Clue.NEEDS_VEX, explanation.needed)
+        return reason
 
     def _waiver_notes(self, waived: Sequence[tuple["ScanFinding", Sequence["VexStatement"]]]) -> Iterator[str]:
         """Yield for each signer the vulnerabilities that its statements suppress."""
@@ -201,6 +212,10 @@ class VexStatements:
             f"the document in {registry_name(edition.origin, edition).removeprefix('only ')}, with the same @id and version"
         )
         return Reason(Code.VEX_DROPPED, message, found=found)
+
+
+def _remarking(reason: Reason, remark: str) -> Reason:
+    return replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)
 
 
 def _for_image(statement: "VexStatement", rule: CompiledVulnerabilities, findings: Findings) -> "VexStatement":

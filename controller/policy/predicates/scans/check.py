@@ -238,7 +238,7 @@ class VexRule(Fingerprinted, frozen=True):
         for statement in openvex.read(predicate, self.max_statements):
             if statement.suppresses and statement.since > context.now + self.clock_skew:
                 read_again_at = min(read_again_at, statement.since - self.clock_skew)
-                statements.append(statement.disabled(_FUTURE))
+                statements.append(statement.disabled(_FUTURE, needs="with the current time as its timestamp"))
             else:
                 statements.append(statement)
         return ReadResult(until=read_again_at, content=tuple(statements))

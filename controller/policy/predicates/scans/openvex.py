@@ -4,18 +4,20 @@
 of a scan. A *product* is the image, or a package in it. Its *subcomponents* limit the statement to these packages.
 
 In doubt, a finding must not be hidden. So a statement that *suppresses* a finding (`fixed`, `not_affected`) has no effect if
-it is imprecise, for example without a version. It is returned with a `flaw`, so that the refusal can explain this. An
-imprecise statement that does not suppress (`affected`) applies to every package that it may mean.
+it is imprecise, for example without a version or a time. It is returned with a `flaw`, so that the refusal can explain this.
+An imprecise statement that does not suppress (`affected`) applies to every package that it may mean. Without a time or a
+vulnerability, it makes its document unreadable.
 """
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Refused
 from controller.base.model.reference import Repository
+from controller.base.parsing.strict_json import json_type
 from controller.base.structs import replace
 from controller.policy.predicates import digests
 from controller.policy.predicates.fields import as_list, as_object, member, posix_time, read_document, text, texts
@@ -28,6 +30,8 @@ _CONTEXT: Final = re.compile(r"https://openvex\.dev/ns(/v[0-9]+(\.[0-9]+){0,3})?
 _IMAGE_PURL_TYPES: Final = frozenset({"oci", "docker"})
 _MAX_VALUE_LENGTH: Final = 120
 _WITHOUT_DIGEST: Final = "it names its product without a digest"
+_TIME_FORM: Final = "an RFC 3339 time such as 2026-01-31T00:00:00Z"
+_NAME_FORM: Final = "an identifier such as CVE-2026-1234"
 _JUSTIFICATIONS: Final = frozenset(
     {
         "component_not_present",
@@ -61,6 +65,8 @@ class VexStatement(Struct, frozen=True):
             a canonical repository or its last segment. `for_repository` compares them with the image.
         platforms: The qualifiers that limit a statement that suppresses to some platforms, if `images` names an index.
         signer: The ID of the document's signer. Only the decision sets it.
+        needs: For messages, how a newer statement must differ, if the `flaw` is not in the product.
+        mentions: For messages, the identifiers at the end of the vulnerability's `@id` and `name`, which may be URLs.
     """
 
     name: str
@@ -78,10 +84,12 @@ class VexStatement(Struct, frozen=True):
     repository_names: frozenset[str] = frozenset()
     platforms: frozenset[str] = frozenset()
     signer: str = ""
+    needs: str = ""
+    mentions: frozenset[str] = frozenset()
 
-    def disabled(self, flaw: str) -> "VexStatement":
+    def disabled(self, flaw: str, needs: str = "") -> "VexStatement":
         """Return the statement with a flaw that `for_repository` cannot remove."""
-        return replace(self, flaw=flaw, repository_names=frozenset())
+        return replace(self, flaw=flaw, needs=needs, repository_names=frozenset())
 
     def revises(self, other: "VexStatement") -> bool:
         """Whether this statement has the time of another one, and is in a higher version of its document by its signer.
@@ -152,10 +160,11 @@ def _statements(entries: Iterable[Mapping[str, Any]], document: Mapping[str, Any
         suppresses = _suppresses(entry)
         name, names = _identifiers(entry.get("vulnerability"), suppresses=suppresses)
         since = posix_time(entry["timestamp"]) if entry.get("timestamp") is not None else document_time
-        if since is None or not name:
-            raise Refused(
-                Code.MALFORMED, f"{_DOCUMENT_NAME}: a statement is not complete", expected="a vulnerability and a timestamp"
-            )
+        fault = _unusable_field(entry, document, name, since)
+        if fault and not suppresses:  # it may be a withdrawal, and nothing says of what
+            message = f"{_DOCUMENT_NAME}: a statement has no usable {fault.field}"
+            raise Refused(Code.MALFORMED, message, expected=fault.expected, found=fault.found)
+        since = since or 0.0
         # The newest statement decides, so a later time makes a statement stronger. `last_updated` is therefore used only
         # for a statement that does not suppress: in doubt, the finding stays.
         if not suppresses and (updated := posix_time(entry.get("last_updated"))):
@@ -166,7 +175,42 @@ def _statements(entries: Iterable[Mapping[str, Any]], document: Mapping[str, Any
         )
         if not suppresses:
             statement = replace(statement, flaw=_describe_status(entry))
+        elif mentions := _ends_of_addresses(entry["vulnerability"]) - names:
+            statement = replace(statement, mentions=mentions)
+        if fault:
+            flaw = f"it has no usable {fault.field}: expected {fault.expected}; found {fault.found}"
+            statement = statement.disabled(flaw, needs=f"with a valid {fault.field}")
         yield from _split_by_product(entry, statement)
+
+
+class _Fault(NamedTuple):
+    field: str
+    expected: str
+    found: str
+
+
+def _unusable_field(entry: Mapping[str, Any], document: Mapping[str, Any], name: str, since: float | None) -> _Fault | None:
+    """Return what is wrong with a statement without a `name` of its vulnerability or without a time; otherwise None."""
+    if not name:
+        vulnerability = entry["vulnerability"]
+        value = vulnerability if isinstance(vulnerability, str) else vulnerability.get("name")
+        return _Fault("vulnerability.name", _NAME_FORM, _quote(value))
+    if since is None:
+        holder = document if entry.get("timestamp") is None else entry
+        return _Fault("timestamp", _TIME_FORM, _quote(holder.get("timestamp")))
+    return None
+
+
+def _quote(value: Any) -> str:
+    if value is None:
+        return "none"
+    return f'"{value[:_MAX_VALUE_LENGTH]}"' if isinstance(value, str) else json_type(value)
+
+
+def _ends_of_addresses(vulnerability: str | Mapping[str, Any]) -> frozenset[str]:
+    """Return `cve-2026-1` for a vulnerability whose `@id` or `name` is `https://nvd.nist.gov/vuln/detail/CVE-2026-1`."""
+    values = (vulnerability,) if isinstance(vulnerability, str) else (vulnerability.get("@id"), vulnerability.get("name"))
+    return frozenset(text(value).lower().rpartition("/")[2] for value in values) - {""}
 
 
 def _version(value: Any) -> int:
@@ -225,7 +269,10 @@ def _split_by_product(entry: Mapping[str, Any], statement: VexStatement) -> Iter
     if entry.get("products") is None:
         yield _limit_to_subcomponents(statement, shared_subcomponents)
         return
-    for product in as_list(entry["products"], f"{_DOCUMENT_NAME}: products"):
+    products = as_list(entry["products"], f"{_DOCUMENT_NAME}: products")
+    if not products:
+        yield _with_flaw(statement, "its list of products is empty")
+    for product in products:
         component = {"@id": product} if isinstance(product, str) else as_object(product, f"{_DOCUMENT_NAME}: a product")
         subcomponents, purl = component.get("subcomponents") or shared_subcomponents, _purl(component)
         name = text(member(component, "identifiers").get("purl")) or text(component.get("@id")) or "a product without a name"

@@ -1,6 +1,6 @@
 """Explain why a trusted OpenVEX statement about a vulnerability does not suppress a finding.
 
-`gate/decision/vex.py` calls `add_explanation` after a scan has failed. Only the message changes, never the verdict. For
+`gate/decision/vex.py` calls `explain` for the findings that remain. Only the message changes, never the verdict. For
 example, a statement covers `pkg:npm/lodash@4.17.20`, but the scan found 4.17.19. Then the message ends with "does not
 apply: it does not name pkg:npm/lodash@4.17.19".
 
@@ -10,9 +10,8 @@ not suppressed. An `Occurrence` is the vulnerable package within one program tha
 """
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
-from controller.base.errors import Clue, Reason
 from controller.base.structs import replace
 from controller.policy.predicates.sbom.package_urls import PackageUrl
 from controller.policy.predicates.scans.model import MAX_VALUE_LENGTH, ScanFinding
@@ -26,15 +25,20 @@ _WITH_STATUS: Final = "with the status fixed, or not_affected and a justificatio
 _WITH_PRODUCT: Final = "that names the image by its digest, or the package with its version"
 
 
-def add_explanation(reason: Reason, remaining: Sequence[ScanFinding], vex: TrustedVex) -> Reason:
-    """If a statement about a scan's worst findings does not apply, add the cause to the reason against the scan."""
+class Explanation(NamedTuple):
+    """Why a statement does not apply, and how a newer statement must differ from it."""
+
+    remark: str
+    needed: str
+
+
+def explain(remaining: Sequence[ScanFinding], vex: TrustedVex) -> Explanation | None:
+    """Return why a statement about one of the first findings does not apply; None if no statement is about them."""
     for finding in remaining[:_MAX_FINDINGS]:
         if explanation := _explanation(finding, vex):
             why, needed = explanation
-            remark = f"the OpenVEX statement about {finding.id[:MAX_VALUE_LENGTH]} {why}"
-            explained = replace(reason, message=f"{reason.message} ({remark})")
-            return explained.noting(Clue.REMARK, remark).noting(Clue.NEEDS_VEX, needed)
-    return reason
+            return Explanation(f"the OpenVEX statement about {finding.id[:MAX_VALUE_LENGTH]} {why}", needed)
+    return None
 
 
 def _explanation(finding: ScanFinding, vex: TrustedVex) -> tuple[str, str] | None:
@@ -45,11 +49,15 @@ def _explanation(finding: ScanFinding, vex: TrustedVex) -> tuple[str, str] | Non
     1. A statement that does not suppress may be about the package. It is the cause if it withdraws a matching statement that
        suppresses, or if no statement suppresses.
     2. A statement that suppresses matches the package, but is not in force.
-    3. A statement that suppresses is about something else, such as another version or image.
+    3. A statement that suppresses is about something else, such as another version or image, or has a flaw.
     """
     occurrence = _unsuppressed_occurrence(finding, vex)
-    newest_first = sorted(vex.statements_naming(finding), key=lambda statement: -statement.since)
+    mentioning = map(_with_misplaced_name, vex.statements_mentioning(finding))
+    newest_first = sorted((*vex.statements_naming(finding), *mentioning), key=lambda statement: -statement.since)
     suppressing = [statement for statement in newest_first if statement.suppresses]
+    # If the current version of a document still has a statement, its fault matters, and not what earlier versions said.
+    kept = {statement.source for statement in suppressing if not vex.is_replaced(statement)}
+    suppressing = [statement for statement in suppressing if statement.source not in kept or not vex.is_replaced(statement)]
     current = [each for each in suppressing if not vex.is_replaced(each) and vex.match(each, occurrence) is ProductMatch.YES]
     not_suppressing = [each for each in newest_first if not each.suppresses and not is_revised(each, current)]
     opposing = _first_match(not_suppressing, occurrence, vex)
@@ -75,7 +83,15 @@ def _explanation(finding: ScanFinding, vex: TrustedVex) -> tuple[str, str] | Non
     with_package_name = [statement for statement in suppressing if _names_package(statement, occurrence)]
     closest = with_package_name[0] if with_package_name else suppressing[0]
     mismatch = _describe_mismatch(_as_if_by_digest(closest), occurrence, vex)
-    return f"for {closest.product} does not apply: {mismatch}", _WITH_PRODUCT
+    return f"for {closest.product} does not apply: {mismatch}", closest.needs or _WITH_PRODUCT
+
+
+def _with_misplaced_name(statement: VexStatement) -> VexStatement:
+    """Return a statement that only mentions the finding, with this as its flaw unless it has no name at all."""
+    if not statement.name:
+        return statement
+    flaw = f'it needs this identifier in vulnerability.name, which is "{statement.name[:MAX_VALUE_LENGTH]}"'
+    return statement.disabled(flaw, needs="with this identifier in vulnerability.name")
 
 
 def _as_if_by_digest(statement: VexStatement) -> VexStatement:

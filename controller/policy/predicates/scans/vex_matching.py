@@ -130,8 +130,13 @@ class TrustedVex:
 
     def statements_naming(self, finding: ScanFinding) -> Iterator[VexStatement]:
         """Return all statements that name the finding, even if they have no effect."""
-        names = {name.lower() for name in (finding.id, *finding.aliases, *finding.advisories, *finding.parts)}
+        names = _all_names(finding)
         return (statement for statement in self._statements if not names.isdisjoint(statement.names))
+
+    def statements_mentioning(self, finding: ScanFinding) -> Iterator[VexStatement]:
+        """Return the statements that have the finding's identifier in a field that does not name a vulnerability."""
+        names = _all_names(finding)
+        return (statement for statement in self._statements if not names.isdisjoint(statement.mentions))
 
     def is_replaced(self, statement: VexStatement) -> bool:
         """Whether a newer version of the statement's document exists."""
@@ -261,6 +266,10 @@ class TrustedVex:
                 is_main_name = statement.name in identifiers
                 if is_main_name or not statement.suppresses:
                     yield statement
+
+
+def _all_names(finding: ScanFinding) -> set[str]:
+    return {name.lower() for name in (finding.id, *finding.aliases, *finding.advisories, *finding.parts)}
 
 
 def is_revised(statement: VexStatement, others: Iterable[VexStatement]) -> bool:

@@ -1,0 +1,106 @@
+"""If a trusted OpenVEX statement has no effect, the messages say why, and following their step helps."""
+
+from collections.abc import AsyncIterator
+from typing import Any, Final
+
+import pytest
+
+from controller.base.model.reference import Digest
+from controller.base.settings import Limits
+from controller.gate.decision.report import Report
+from controller.messages.causes import deciding_causes
+from controller.messages.denial import message
+from controller.messages.sentences import sentence
+from controller.messages.steps import steps_for
+from controller.policy.api.predicate_types import OPENVEX
+from tests.support.builders import scans
+from tests.support.scenes.rescans import Rescans, day, rescans
+
+CVE: Final = "CVE-2026-1"
+URL: Final = f"https://nvd.nist.gov/vuln/detail/{CVE}"
+ALLOWED: Final[tuple[str, list[str]]] = ("Allow", [])
+VULNERABLE: Final = ("Deny", ["Vulnerable"])
+NO_ZONE: Final = day(0).removesuffix("Z")
+BAD_TIME: Final = f'no usable timestamp: expected an RFC 3339 time such as 2026-01-31T00:00:00Z; found "{NO_ZONE}"'
+NO_NAME: Final = "no usable vulnerability.name: expected an identifier such as CVE-2026-1234; found none"
+FAULTS: Final[dict[str, tuple[dict[str, Any], str, str]]] = {
+    "time": ({"timestamp": NO_ZONE}, BAD_TIME, "with a valid timestamp"),
+    "future": ({"timestamp": day(99)}, "its time is in the future", "with the current time"),
+    "no name": ({"status": "fixed", "vulnerability": {"@id": CVE}}, NO_NAME, "with a valid vulnerability.name"),
+    "URL": ({"vulnerability": {"@id": CVE, "name": URL}}, "needs this identifier in", "in vulnerability.name"),
+    "no products": ({"products": []}, "its list of products is empty", "names the image by its digest"),
+    "by name": ({"products": [{"@id": "pkg:oci/web"}]}, "does not set vex.matchByName", "names the image by its digest"),
+}
+"""The fields of a statement, and words of the cause and of the step."""
+
+
+@pytest.fixture
+async def site() -> AsyncIterator[Rescans]:
+    async with rescans(Limits(vulnerabilities_kept=2)) as scene:
+        scene.rule["vex"] = {"of": ["release"]}
+        yield scene
+
+
+def state(site: Rescans, fields: dict[str, Any] | None = None, **document: Any) -> None:
+    statement = {**scans.vex_statement(products=None), **(fields or {})}
+    site.attest(0, OPENVEX, scans.openvex(statement, **{"timestamp": day(0), **document}))
+
+
+def cause_and_step(report: Report) -> tuple[str, str]:
+    (cause,) = deciding_causes(report)
+    return sentence(cause), steps_for(report)[-1].text
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+async def test_a_faulty_statement_is_explained_and_a_higher_version_corrects_it(site: Rescans, fault: str) -> None:
+    fields, why, needed = FAULTS[fault]
+    site.scan(0, CVE)
+    state(site)
+    state(site, fields, version=2)
+    assert await site.result(1) == VULNERABLE
+    cause, step = cause_and_step(await site.report(1))
+    assert why in cause
+    assert needed in step
+    state(site, version=3)
+    assert await site.result(2) == ALLOWED
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+async def test_a_faulty_suppression_leaves_other_documents_alone(site: Rescans, fault: str) -> None:
+    site.scan(0, CVE)
+    state(site)
+    state(site, FAULTS[fault][0], **{"@id": "https://example.com/other"})
+    assert await site.result(1) == ALLOWED
+
+
+@pytest.mark.parametrize("status", [{"status": "affected"}, {"status": "Fixed"}, {"justification": None}], ids=str)
+@pytest.mark.parametrize(("fields", "why"), [({"timestamp": NO_ZONE}, BAD_TIME), ({"vulnerability": {"@id": CVE}}, NO_NAME)])
+async def test_what_may_be_a_withdrawal_blocks_until_it_is_deleted(
+    site: Rescans, status: dict[str, Any], fields: dict[str, Any], why: str
+) -> None:
+    site.scan(0, CVE)
+    state(site, fields | status)
+    state(site, version=2)
+    assert await site.result(1) == VULNERABLE
+    report = await site.report(1)
+    cause, step = cause_and_step(report)
+    assert why in cause
+    first, _, name = step.partition(", and then to delete ")
+    assert first.endswith("to attest the corrected document first")
+    assert name in message([report])
+    assert site.registry.delete_manifest("shop/web", Digest.parse(name.removeprefix(f"{site.image.repository}@")))
+    assert await site.result(2) == ALLOWED
+
+
+async def test_a_withdrawal_with_an_empty_list_of_products_applies(site: Rescans) -> None:
+    site.scan(0, CVE)
+    state(site)
+    state(site, {"status": "affected", "products": []}, timestamp=day(1), **{"@id": "https://example.com/other"})
+    assert await site.result(2) == VULNERABLE
+
+
+async def test_too_many_findings_name_the_limit(site: Rescans) -> None:
+    site.scan(0, CVE, "CVE-2026-2", "CVE-2026-3")
+    assert all("limits.vulnerabilitiesKept" in text for text in cause_and_step(await site.report(1)))
+    del site.rule["vex"]
+    assert "OpenVEX" not in message([await site.report(1)])
