@@ -35,6 +35,7 @@ from controller.policy.compile.requirements import SignerKind
 from controller.registry.absence import image_of
 
 _ASK_ABOUT_WARNING: Final = "ask the platform team whether this signature or attestation must be replaced"
+_OF_FINDINGS: Final = frozenset({Kind.VULNERABILITY, Kind.IN_GRACE, Kind.OUTVOTED})
 _OF_POLICY: Final = frozenset({Code.KEY_UNAVAILABLE, Code.ROOT_UNAVAILABLE, Code.FEED_UNAVAILABLE, Code.FEED_STALE})
 
 
@@ -142,7 +143,7 @@ def _wait_for_min_age(situation: _Situation) -> Iterator[Step]:
 def _or_state_that_it_is_not_affected(situation: _Situation) -> Iterator[Step]:
     """Yield the only steps that keep a rejected image, if OpenVEX statements can end all its causes."""
     fatal = [cause for cause, _ in situation.fatal]
-    can_end_all = all(cause.kind in {Kind.VULNERABILITY, Kind.IN_GRACE} and cause.result.demand.vex for cause in fatal)
+    can_end_all = all(cause.kind in _OF_FINDINGS and cause.result.demand.vex for cause in fatal)
     if situation.lacking or not can_end_all:
         return
     for cause in fatal:

@@ -369,8 +369,8 @@ def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], s
     reason = Reason(
         Code.OUTVOTED, message, found=found, items=problem.items or (problem.found,), item_count=problem.item_count
     )
-    if problem.code is Code.VULNERABLE and problem.remedy:
-        reason = reason.noting(problem.remedy)
+    if problem.code is Code.VULNERABLE:  # the warning has the remarks and the step of the refusal that it may become
+        reason = replace(reason, clues=problem.clues)
     return reason.noting(Clue.REMARK, f"a policy with {remark}") if stricter_setting else reason
 
 

@@ -8,6 +8,7 @@ it fails. The type `Findings` is not about vulnerabilities: it holds all verifie
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
@@ -136,11 +137,10 @@ class VexStatements:
                 waived.append((finding, statements))
             return not statements
 
-        if self.results and scan.problem and scan.problem.code is Code.VULNERABLE:  # it has too many findings to keep
-            remark = f"OpenVEX does not apply to a scan with more findings than {_FINDINGS_LIMIT}"
-            scan = replace(scan, problem=_remarking(scan.problem, remark).noting(Clue.VEX_LIMIT, _FINDINGS_LIMIT))
+        scan = self._with_remarks(scan)
         if self._grace and (in_grace := [finding for finding in scan.in_grace if remains(finding)]):
-            scan = replace(scan, warnings=(vulnerabilities.grace_warning(in_grace, self._grace), *scan.warnings))
+            grace_warning = self._explained(vulnerabilities.grace_warning(in_grace, self._grace), in_grace)
+            scan = replace(scan, warnings=(grace_warning, *scan.warnings))
         if scan.problem is None and (warning := self._dropped_statement_warning((*scan.content, *scan.in_grace))):
             scan = replace(scan, warnings=(warning, *scan.warnings))
         if (scan.problem is not None and not scan.is_exploited) or not (scan.content or waived):
@@ -173,6 +173,23 @@ class VexStatements:
         if explanation := vex_explanation.explain(remaining, self._vex):
             return _remarking(reason, explanation.remark).noting(Clue.NEEDS_VEX, explanation.needed)
         return reason
+
+    def _with_remarks(self, scan: Verified) -> Verified:
+        """Say why OpenVEX has no effect on the findings that `apply` does not compare with it."""
+        if self.results and scan.problem and scan.problem.code is Code.VULNERABLE:  # it has too many findings to keep
+            remark = f"OpenVEX does not apply to a scan with more findings than {_FINDINGS_LIMIT}"
+            scan = replace(scan, problem=_remarking(scan.problem, remark).noting(Clue.VEX_LIMIT, _FINDINGS_LIMIT))
+        if scan.problem is None and (remark := self._remark_on_ignored(scan)):
+            scan = replace(scan, note="; ".join(filter(None, (scan.note, remark))))
+        return scan
+
+    def _remark_on_ignored(self, scan: Verified) -> str:
+        """Say why no statement will suppress the findings whose `ignore` entries expire first; empty if none is meant to."""
+        if not self._facts or scan.scan is None or self._findings.is_projected:
+            return ""
+        remaining = (finding for finding in scan.scan.ignored if not self._vex.suppresses(finding))
+        first = list(islice(remaining, vex_explanation.MAX_FINDINGS))
+        return self._explained(Reason(Code.VULNERABLE, ""), first).value_of(Clue.REMARK) if first else ""
 
     def _waiver_notes(self, waived: Sequence[tuple["ScanFinding", Sequence["VexStatement"]]]) -> Iterator[str]:
         """Yield for each signer the vulnerabilities that its statements suppress."""

@@ -8,13 +8,13 @@ import pytest
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits
 from controller.gate.decision.report import Report
-from controller.messages.causes import deciding_causes
+from controller.messages.causes import deciding_causes, requirement_results
 from controller.messages.denial import message
 from controller.messages.sentences import sentence
 from controller.messages.steps import steps_for
 from controller.policy.api.predicate_types import OPENVEX
 from tests.support.builders import scans
-from tests.support.scenes.rescans import Rescans, day, rescans
+from tests.support.scenes.rescans import Rescans, day, ignore, rescans
 
 CVE: Final = "CVE-2026-1"
 URL: Final = f"https://nvd.nist.gov/vuln/detail/{CVE}"
@@ -104,3 +104,27 @@ async def test_too_many_findings_name_the_limit(site: Rescans) -> None:
     assert all("limits.vulnerabilitiesKept" in text for text in cause_and_step(await site.report(1)))
     del site.rule["vex"]
     assert "OpenVEX" not in message([await site.report(1)])
+
+
+@pytest.mark.parametrize("fields", [*(each[0] for each in FAULTS.values()), {"status": "affected", "timestamp": NO_ZONE}])
+async def test_before_the_deadline_the_cause_and_the_step_are_those_of_the_refusal(
+    site: Rescans, fields: dict[str, Any]
+) -> None:
+    site.scan(1, scans.trivy_vulnerability(PublishedDate=day(0)))
+    state(site, fields)
+    cause, step = cause_and_step(await site.report(2))
+    remark = cause[cause.index("OpenVEX") :]
+    rule = site.rule
+
+    site.rule = {**rule, "ignore": ignore(CVE, 5)}
+    (result,) = requirement_results(await site.report(2))
+    assert remark in result.note
+
+    for changes in ({"grace": "5d"}, {}, {"maxAge": None}):
+        site.rule = {name: value for name, value in {**rule, **changes}.items() if value}
+        report = await site.report(2 if "grace" in changes else 3)
+        assert report.verdict == "Warn"
+        assert remark in cause_and_step(report)[0]
+        assert cause_and_step(report)[1] == step
+        if "grace" in changes:
+            site.scan(0)

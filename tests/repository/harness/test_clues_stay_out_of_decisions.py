@@ -18,6 +18,7 @@ ONLY_WORDING = {
     "gate/decision/scan_window.py:_is_about_tolerated_finding",
     "gate/decision/scan_window.py:_with_time",
     "gate/decision/unused_documents.py:append_found",
+    "gate/decision/vex.py:_remark_on_ignored",
     "gate/pipeline/secret_notes.py:_with_note",
     "verify/authorities/unavailable.py:undecided",
     "verify/transparency/proofs.py:note",
@@ -25,7 +26,6 @@ ONLY_WORDING = {
     "tools/artifacts/evaluation.py:_requirement_error",
     # These add or remove another clue or remedy.
     "gate/decision/statement_selection.py:_select_all",
-    "gate/decision/statements.py:_outvoted_warning",
     "inspection/evaluation/unmatched_images.py:explain_unmatched",
     "policy/predicates/sbom/check.py:_with_way_out",
     "policy/predicates/validations.py:check_rule",

@@ -19,7 +19,7 @@ from controller.policy.predicates.scans.openvex import VexStatement
 from controller.policy.predicates.scans.vex_matching import TrustedVex, is_revised, occurrences_of
 from controller.policy.predicates.scans.vex_products import Occurrence, ProductMatch, is_same_program
 
-_MAX_FINDINGS: Final = 3
+MAX_FINDINGS: Final = 3
 """The refusal lists only this many findings, so only these are explained."""
 _WITH_STATUS: Final = "with the status fixed, or not_affected and a justification"
 _WITH_PRODUCT: Final = "that names the image by its digest, or the package with its version"
@@ -34,7 +34,7 @@ class Explanation(NamedTuple):
 
 def explain(remaining: Sequence[ScanFinding], vex: TrustedVex) -> Explanation | None:
     """Return why a statement about one of the first findings does not apply; None if no statement is about them."""
-    for finding in remaining[:_MAX_FINDINGS]:
+    for finding in remaining[:MAX_FINDINGS]:
         if explanation := _explanation(finding, vex):
             why, needed = explanation
             return Explanation(f"the OpenVEX statement about {finding.id[:MAX_VALUE_LENGTH]} {why}", needed)
