@@ -85,8 +85,7 @@ async def test_the_withdrawal_before_a_deleted_suppression_counts(night: Nightly
         assert await night.result(require=require) == ADMITTED
     assert night.blobs <= 6, "the first round, and the newest statement of each status"
     _delete(night, referrers[0])
-    code = "ContentContradicts" if has_clean_scan else "Vulnerable"
-    assert await night.result(require=require) == (Verdict.DENY, [code])
+    assert await night.result(require=require) == (Verdict.DENY, ["Vulnerable"])
 
 
 async def test_an_empty_sbom_does_not_replace_a_deleted_one(night: Nightly) -> None:

@@ -452,3 +452,5 @@
   test: tests/integration/gate/test_ineffective_statements.py::test_a_faulty_suppression_leaves_other_documents_alone
 - reason: An OpenVEX withdrawal with an empty list of products was ignored. The verdict is Deny instead of Allow.
   test: tests/integration/gate/test_ineffective_statements.py::test_a_withdrawal_with_an_empty_list_of_products_applies
+- reason: The first attached scan gave the reason, even if it was unusable or outdated. The code is Vulnerable or TooOld instead of Malformed.
+  test: tests/integration/gate/test_deadlines.py::test_the_newest_scan_with_findings_is_the_cause_from_the_first_day

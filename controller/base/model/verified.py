@@ -204,6 +204,12 @@ class Verified(Struct, frozen=True, gc=False):
         return self.scan.scanner if self.scan else ""
 
     @property
+    def earliest_time(self) -> float:
+        """The signing time or the unproven time in a scan's report, whichever is earlier; infinite without both."""
+        times = (self.signed_at, self.scan.created if self.scan else None)
+        return min((time for time in times if time is not None), default=math.inf)
+
+    @property
     def revocable_ids(self) -> frozenset[str]:
         """The IDs by which a policy can revoke this fact."""
         return self.depends_on | {self.signer.id}

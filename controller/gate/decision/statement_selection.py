@@ -61,6 +61,8 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
             if is_sbom and _only_empty_sboms_pass(facts):
                 return _select_all([fact for fact in facts if fact.problem is None or _has_component_problem(fact)])
             selection = _select_any(_ordered_by_warnings(facts))
+            if selection.failing and isinstance(rule, CompiledVulnerabilities):
+                return replace(selection, failing=_most_telling_first(selection.failing))
             return selection if rule.passes_by_any else _unless_exploited(selection, facts)
         case Select.ALL:
             return _select_all(facts)
@@ -215,12 +217,27 @@ def _warns_about_finding(fact: Verified) -> bool:
     return fact.problem is None and any(warning.code in _EXCUSED_FINDING_CODES for warning in fact.warnings)
 
 
+def _most_telling_first(scans: Sequence[Verified]) -> tuple[Verified, ...]:
+    """Order failing scans so that the first one gives the reason: the newest with findings, exploited ones before others.
+
+    A scan that is no newer than one that is too old is outdated, whatever its own problem is.
+    """
+    too_old = (scan.earliest_time for scan in scans if _is_too_old(scan) and scan.scan and scan.scan.created is not None)
+    outdated_until = max(too_old, default=-math.inf)
+
+    def rank(scan: Verified) -> tuple[bool, bool, bool, float]:
+        is_current = scan.is_exploited or not (_is_too_old(scan) or scan.earliest_time <= outdated_until)
+        return not is_current, not (is_current and _is_violation(scan)), not scan.is_exploited, -scan.earliest_time
+
+    return tuple(sorted(scans, key=rank))
+
+
 def _unless_exploited(selection: Selection, scans: Sequence[Verified]) -> Selection:
     """Fail with the exploited scans that no passing scan supersedes. An unread scan may be one of them."""
     exploited = [scan for scan in scans if scan.is_exploited]
     if not selection.passing:
-        return replace(selection, failing=tuple(sorted(selection.failing, key=lambda scan: not scan.is_exploited)))
-    if failing := tuple(sorted(not_superseded(exploited, scans), key=_newest_first)):
+        return selection
+    if failing := _most_telling_first(not_superseded(exploited, scans)):
         return Selection(failing=failing, deciding=failing[:1])
     return Selection(passing=selection.passing, deciding=(*selection.deciding, *_superseding(exploited, scans)))
 

@@ -5,6 +5,7 @@ import os
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Final
 
 import pytest
@@ -66,6 +67,10 @@ class World:
         report = scans.predicate(scans.trivy(*found, CreatedAt=time), scanStartedOn=time, scanFinishedOn=time)
         self.attest(VULN, report, days_ago, image)
 
+    def empty_scan(self, days_ago: float, image: Image | None = None) -> None:
+        """Attest what cosign makes of a plain report with `--type vuln`."""
+        self.attest(VULN, scans.predicate(None, scanFinishedOn=written(START - days_ago * DAY)), days_ago, image)
+
     def require(self, kind: str, rule: dict[str, Any], mode: str = "Enforce", **fields: Any) -> None:
         scanner = authority("scanner", SCANNER, trustRoot="private", transparencyLog="Optional")
         requirement = {"name": kind, "platforms": "IndexOrEach", "onMissing": "Deny", kind: rule, **fields}
@@ -125,6 +130,35 @@ async def test_a_failing_scan_ends_the_window_of_the_last_passing_one(world: Wor
 
     world.scan(0.5)
     assert await world.deadline() is None
+
+
+@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 24))])
+async def test_the_newest_scan_with_findings_is_the_cause_from_the_first_day(world: World, seed: int) -> None:
+    """Unusable scans of any age, and the order of attachment, change neither the deadline nor the reason."""
+    rng = random.Random(seed)
+    world.require("vulnerabilities", WINDOW)
+    failing = rng.sample((0.5, 1, 1.5), rng.randint(1, 3))
+    attachments = [partial(world.scan, 2), *(partial(world.scan, age, f"CVE-2026-{age * 10:.0f}") for age in failing)]
+    attachments += (partial(world.empty_scan, age) for age in rng.sample((0.1, 1.2, 5, 20), rng.randint(1, 2)))
+    rng.shuffle(attachments)
+    for attach_one in attachments:
+        attach_one()
+    newest = f"CVE-2026-{min(failing) * 10:.0f}"
+
+    assert await world.deadline() == (DeadlineCause.FAILING_SCAN, 12)
+    assert f"a scan has found {newest}," in deadlines.of_image(await world.report())
+    reason = (await world.report(START + 12 * DAY + 1)).policies[0].requirements[0].reason
+    assert reason
+    assert (reason.code, reason.found.split()[0]) == (Code.VULNERABLE, newest)
+
+
+@pytest.mark.parametrize(("empty_age", "code"), [(20, Code.TOO_OLD), (1, Code.MALFORMED)])
+async def test_an_unusable_scan_is_the_reason_only_if_it_is_the_newest(world: World, empty_age: float, code: Code) -> None:
+    world.require("vulnerabilities", WINDOW)
+    world.empty_scan(empty_age)
+    world.scan(15)
+    reason = (await world.report()).policies[0].requirements[0].reason
+    assert (reason and reason.code) is code
 
 
 @pytest.mark.parametrize(("max_age", "quiet_hours"), [("14d", 14 * 16), ("48h", 32), ("36h", 30)])
