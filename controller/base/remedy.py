@@ -54,6 +54,8 @@ class Remedy(Enum):
     SCAN_PACKAGES = auto()
     SCAN_SYSTEM = auto()
     SCAN_IMAGE = auto()
+    DELETE_SCAN = auto()
+    RAISE_LIMIT_OR_DELETE_SCAN = auto()
     UPDATE_BASE_IMAGE = auto()
     IGNORE_UNFIXED = auto()
     IGNORE_OR_FILTER_UNFIXED = auto()

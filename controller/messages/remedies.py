@@ -82,6 +82,8 @@ _CHANGE_CONFIG: Final = "build the image again with {0} that the rule requires"
 _UPDATE_OR_IGNORE: Final = (
     "update the packages and rebuild; if there is no update, ask the platform team for an ignore entry"
 )
+_DELETE_SCAN: Final = "have the scanner attest a readable scan with a proven time first, and then delete {0}"
+"""Without the new scan, an earlier clean one would admit an image that may have an exploited finding."""
 _REPLACE_PACKAGES: Final = "replace the affected packages, and run your pipeline again"
 _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     Remedy.SPLIT_WORKLOAD: "split the workload, or ask the platform team whether this limit can be raised",
@@ -153,6 +155,8 @@ _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
         "--scanners vuln and without --pkg-types"
     ),
     Remedy.SCAN_IMAGE: "scan the image itself, or Syft's SBOM with Grype, or Trivy's SBOM with Trivy",
+    Remedy.DELETE_SCAN: _DELETE_SCAN,
+    Remedy.RAISE_LIMIT_OR_DELETE_SCAN: "ask the platform team to raise the limit; or " + _DELETE_SCAN,
     Remedy.UPDATE_BASE_IMAGE: "move to a base image that is still supported, and run your pipeline again",
     Remedy.IGNORE_UNFIXED: _UPDATE_OR_IGNORE,
     Remedy.IGNORE_OR_FILTER_UNFIXED: (

@@ -6,8 +6,10 @@ from typing import Any, Final
 
 import pytest
 
+from controller.base.model.reference import Digest
 from controller.base.settings import Limits
 from controller.messages.denial import message
+from controller.messages.steps import steps_for
 from controller.messages.warnings import warnings
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.policy.predicates.scans.check import ScanRule
@@ -124,6 +126,11 @@ async def test_an_unread_finding_may_be_exploited(
     assert f"known to be exploited, {way_out}" in message([await site.report(2)])
     site.scan(3)
     assert await site.result(4) == (ALLOWED if signed else ("Deny", [code]))
+    if not signed:
+        (step,) = steps_for(await site.report(4))
+        name = step.text.partition(f"with a proven time first, and then delete {site.image.repository}@")[2]
+        assert site.registry.delete_manifest("shop/web", Digest.parse(name))
+        assert await site.result(5) == ALLOWED
 
 
 async def test_a_bug_in_the_reader_may_hide_an_exploited_finding(site: Rescans, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -245,3 +252,26 @@ async def test_a_scanner_is_the_same_in_every_format(site: Rescans) -> None:
     assert await site.result(3) == OUTVOTED
     site.scan(3)
     assert await site.result(4) == ALLOWED
+
+
+@pytest.mark.parametrize("rule", [{}, {"advisories": ["daily"]}, {"grace": "1d"}], ids=str)
+@pytest.mark.parametrize(("signed", "made"), [(None, day(3)), (None, None), (3, None), (3, "0001-01-01T00:00:00Z")])
+async def test_a_failing_rescan_without_a_usable_time_warns(
+    site: Rescans, rule: dict[str, Any], signed: float | None, made: str | None
+) -> None:
+    site.rule |= rule
+    site.scan(0)
+    site.scan(signed, made=made)
+    assert await site.result(3.5) == ALLOWED
+    site.scan(signed, CVE, made=made)
+    assert await site.result(4) == OUTVOTED
+    assert f"only until {day(14)}: {CVE}" in warnings([await site.report(4)])[0]
+    site.suppress(CVE)
+    assert await site.result(5) == ALLOWED
+
+
+async def test_a_failing_scan_without_a_proven_time_warns_until_its_report_is_too_old(site: Rescans) -> None:
+    site.scan(None, CVE, made=day(0))
+    site.scan(10)
+    assert await site.result(13.9) == OUTVOTED
+    assert await site.result(14.1) == ALLOWED

@@ -454,3 +454,5 @@
   test: tests/integration/gate/test_ineffective_statements.py::test_a_withdrawal_with_an_empty_list_of_products_applies
 - reason: The first attached scan gave the reason, even if it was unusable or outdated. The code is Vulnerable or TooOld instead of Malformed.
   test: tests/integration/gate/test_deadlines.py::test_the_newest_scan_with_findings_is_the_cause_from_the_first_day
+- reason: With maxAge, a failing rescan without a usable time was silent. The verdict is Warn instead of Allow.
+  test: tests/attacks/test_earlier_scan_hides_later_finding.py::test_a_failing_rescan_without_a_usable_time_warns

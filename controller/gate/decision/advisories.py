@@ -8,13 +8,15 @@ The cached result of a verification depends on no feed. It has a compact list of
 """
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import Clue, Code, DecidingClue, Reason, Trait
 from controller.base.model.verified import Verified
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.base.wording import first_few
+from controller.gate.decision.document_checks import registry_name
 from controller.gate.decision.findings import Findings
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
@@ -38,6 +40,13 @@ def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
             return _judge_scan_in_window(rule.scan_rule, rule.feeds, fact, now)
         return _within_limit(rule.scan_rule, _judge_scan(rule.scan_rule, rule.feeds, fact, now))
     return _judge_sbom(rule.feeds, fact, now)
+
+
+def as_if_dated(rule: CompiledVulnerabilities, scans: Iterable[Verified], now: float) -> Iterator[Verified]:
+    """Yield the recent scans that fail only for a missing or unproven time, with the findings that would count otherwise."""
+    for scan in scans:
+        if scan.problem and is_about_age(scan.problem) and _was_signed_within_max_age(rule.scan_rule, scan, now):
+            yield judge(rule, replace(scan, problem=None), now)
 
 
 def next_change(rule: CompiledAttestation, findings: Findings) -> float:
@@ -110,7 +119,7 @@ def _judge_scan_in_window(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: V
         if problem.code not in _READ and not is_about_age(problem):
             if not _has_unread_findings(scan, problem):
                 return scan
-            return replace(scan, problem=problem.noting(Clue.REMARK, _remark_on_unread(scan)), is_exploited=True)
+            return replace(scan, problem=_with_way_out(problem, scan), is_exploited=True)
     judged = _judge_scan(rule, feeds, replace(scan, problem=None), now)
     if judged.problem:  # a feed cannot look up all findings, and any of them may be exploited
         return replace(judged, is_exploited=True)
@@ -130,10 +139,15 @@ def _has_unread_findings(scan: Verified, problem: Reason) -> bool:
     return problem.code in _UNREAD
 
 
-def _remark_on_unread(scan: Verified) -> str:
-    if scan.signed_at is None:
-        return f"{_MAY_BE_EXPLOITED}, and without a proven time no other scan replaces it"
-    return f"{_MAY_BE_EXPLOITED}, so only a newer scan replaces it"
+def _with_way_out(problem: Reason, scan: Verified) -> Reason:
+    """Say why an unread scan refuses the image, and what ends that."""
+    if scan.signed_at is not None:
+        return problem.noting(Clue.REMARK, f"{_MAY_BE_EXPLOITED}, so only a newer scan replaces it")
+    problem = problem.noting(Clue.REMARK, f"{_MAY_BE_EXPLOITED}, and without a proven time no other scan replaces it")
+    if scan.holder:  # it is a part of a signed index or manifest, and cannot be deleted alone
+        return problem
+    remedy = Remedy.RAISE_LIMIT_OR_DELETE_SCAN if problem.code is Code.LIMIT_EXCEEDED else Remedy.DELETE_SCAN
+    return problem.noting(remedy, registry_name(scan.origin, scan))
 
 
 def _was_signed_within_max_age(rule: ScanRule, scan: Verified, now: float) -> bool:

@@ -81,12 +81,14 @@ class _Vex(Struct, frozen=True):
         checks: What the report says about their evidence.
         deciding: The statements that have changed the result of a scan.
         manifest_error: Why it is unknown whether a statement for some platforms applies to the image.
+        undated: The recent scans that have no usable time, and would fail with one, too. They can only cause a warning.
     """
 
     results: Sequence[AuthorityResult] = ()
     checks: tuple[Check, ...] = ()
     deciding: DecidingEvidence = DecidingEvidence()
     manifest_error: Undecided | None = None
+    undated: Sequence[Verified] = ()
 
     @property
     def signers(self) -> tuple[Signer, ...]:
@@ -193,13 +195,16 @@ def _apply_openvex(
     if not isinstance(rule, CompiledVulnerabilities):
         return documents, _NO_VEX
     statements = VexStatements(rule, findings, revoked)
-    deciding = statements.deciding_evidence(documents)
+    may_warn = rule.has_window and not findings.is_projected
+    undated = list(advisories.as_if_dated(rule, documents, findings.now)) if may_warn else []
+    deciding = statements.deciding_evidence([*documents, *undated])
     scans = explain_incomplete_rescans([statements.apply(scan) for scan in documents])
     if statements.is_incomplete:
         # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
         # not fetched may take that back. So drop the scans that pass only because of a suppression.
         scans = [scan for scan in scans if not _passes_by_suppression(scan)]
-    return scans, _Vex(statements.results, statements.checks, deciding, statements.missing_manifest(scans))
+    failing_undated = [scan for scan in map(statements.apply, undated) if scan.problem]
+    return scans, _Vex(statements.results, statements.checks, deciding, statements.missing_manifest(scans), failing_undated)
 
 
 def _unsettled_scans(
@@ -246,7 +251,8 @@ def _passed(situation: _Situation) -> Evaluation | None:
     if not selection.passing or (selection.needs_all and (situation.undecided_reason or situation.limit_reason)):
         return None
     warning, deciding_evidence = None, situation.deciding_evidence
-    if outvoted := _certain(situation, outvoted_statements(rule, situation.documents) if rule.may_outvote else []):
+    documents = (*situation.documents, *situation.vex.undated)
+    if outvoted := _certain(situation, outvoted_statements(rule, documents) if rule.may_outvote else []):
         warning = _outvoted_warning(rule, outvoted, _stricter_setting(rule, situation.documents))
     elif outvoted := _certain(situation, outvoted_by_other_scanners(rule, situation.documents, situation.findings.now)):
         warning = _other_scanner_warning(rule, outvoted)
