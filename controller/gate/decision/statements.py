@@ -264,10 +264,29 @@ def _passed(situation: _Situation) -> Evaluation | None:
         reason=warning,
         checks=situation.checks,
         facts=selection.passing,
+        note=_note_on_unusable_scans(situation),
         vex_signers=situation.vex.signers,
         deciding_evidence=deciding_evidence,
         has_document=situation.has_document,
     )
+
+
+def _note_on_unusable_scans(situation: _Situation) -> str:
+    """Say why the newest unusable scan has no effect on a pass. A scan that has only become too old is not worth a note."""
+    findings = situation.findings
+    if not isinstance(situation.rule, CompiledVulnerabilities) or findings.is_projected:
+        return ""
+    unusable = {
+        scan.evidence: (scan, problem)
+        for scan in situation.documents
+        if (problem := scan.problem) and problem.trait is not Trait.VIOLATION
+        if not (problem.code is Code.TOO_OLD and scan.fresh and findings.now > scan.fresh[1])
+    }
+    if not unusable:
+        return ""
+    scan, problem = max(unusable.values(), key=lambda each: each[0].earliest_time)
+    more = f" (and {len(unusable) - 1} more)" if len(unusable) > 1 else ""
+    return f"the scan in {short_name(scan.origin)}{more} has no effect: {problem}"
 
 
 def _certain(situation: _Situation, outvoted: Sequence[Verified]) -> list[Verified]:

@@ -12,6 +12,7 @@ from controller.gate.decision.report import Report, Verdict
 from controller.messages.causes import requirement_results
 from controller.messages.denial import message
 from controller.messages.warnings import warnings
+from controller.policy.api.predicate_types import VULN
 from tests.support.builders import scans
 from tests.support.scenes.rescans import EXPLOITED, Rescans, day, ignore, rescans
 from tests.support.signers.authorities import T0
@@ -126,3 +127,15 @@ async def test_an_age_is_written_as_in_a_policy(site: Rescans, max_age: str, day
     (result,) = requirement_results(await site.report(days))
     assert result.reason
     assert (result.reason.expected, result.reason.found) == (f"at most {max_age} old", age)
+
+
+async def test_a_pass_notes_an_unusable_scan_but_not_an_old_one(site: Rescans) -> None:
+    site.scan(0)
+    site.scan(15)
+    (result,) = requirement_results(await site.report(16))
+    assert result.note == ""
+    site.attest(16, VULN, scans.predicate(None))
+    report = await site.report(17)
+    (result,) = requirement_results(report)
+    assert report.verdict is Verdict.ALLOW
+    assert "has no effect: the scan is empty: expected the scanner's report in scanner.result" in result.note
