@@ -95,19 +95,17 @@ class RemotePredicate(ABC):
 
 
 class ScanRecord(Struct, frozen=True, gc=False):
-    """What the decision needs to compare a vulnerability scan with other scans, and to tell when it stops passing.
+    """What the decision needs to compare a vulnerability scan with other scans, and to tell when its findings count.
 
     Attributes:
         scanner: The scanner's name in lower case, such as `trivy`; empty if the report does not say.
         created: The time in the report (POSIX seconds), which nothing proves; None if it is missing or zero.
-        too_old_after: When the scan exceeds `maxAge` (POSIX seconds), by the earliest time that is known of it.
         ignored: The findings that count once their `ignore` entry expires, in the order of their expiry.
         skips_system: Whether the report shows that the packages of the operating system were not checked.
     """
 
     scanner: str = ""
     created: float | None = None
-    too_old_after: float = math.inf
     ignored: tuple[Any, ...] = ()
     skips_system: bool = False
 
@@ -208,6 +206,10 @@ class Verified(Struct, frozen=True, gc=False):
         """The signing time or the unproven time in a scan's report, whichever is earlier; infinite without both."""
         times = (self.signed_at, self.scan.created if self.scan else None)
         return min((time for time in times if time is not None), default=math.inf)
+
+    def too_old_after(self, max_age: float | None) -> float:
+        """Return when a scan exceeds `max_age` (seconds) by its `earliest_time`. Unlike `fresh`, this needs no proof."""
+        return math.inf if max_age is None else self.earliest_time + max_age
 
     @property
     def revocable_ids(self) -> frozenset[str]:

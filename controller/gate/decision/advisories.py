@@ -153,7 +153,7 @@ def _with_way_out(problem: Reason, scan: Verified) -> Reason:
 def _was_signed_within_max_age(rule: ScanRule, scan: Verified, now: float) -> bool:
     """The time in a report is not proven, so it makes a failing scan older only if there is no other time."""
     if scan.signed_at is None:
-        return scan.scan is None or now <= scan.scan.too_old_after
+        return now <= scan.too_old_after(rule.max_age)
     return now <= scan.signed_at + (rule.max_age or 0)
 
 

@@ -7,26 +7,19 @@ outcome and no effect depends on this module.
 
 import math
 from bisect import bisect_left
-from collections.abc import Iterator
 from functools import cache
-from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import Clue, Code, Reason
 from controller.base.model.validity import format_time
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
+from controller.gate.decision import aging
 from controller.gate.decision.findings import Findings, VerificationResult
 from controller.gate.decision.platform_task import Task
 from controller.gate.decision.platforms import evaluate_platforms
 from controller.gate.decision.report import Outcome, RequirementResult
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledVulnerabilities
-
-if TYPE_CHECKING:
-    from controller.policy.predicates.scans.check import ScanRule
-
-_TOO_OLD: Final = Reason(Code.TOO_OLD, "it is too old")
-_TOO_MANY: Final = Reason(Code.VULNERABLE, "it has too many vulnerabilities")
 
 
 def name_end_of_window(task: Task, findings: Findings, results: list[RequirementResult]) -> list[RequirementResult]:
@@ -38,7 +31,7 @@ def name_end_of_window(task: Task, findings: Findings, results: list[Requirement
         return results
     if not any(result.reason and _is_about_tolerated_finding(result.reason) for result in results):
         return results
-    end = _end_of_window(task, _Scans(rule), findings)
+    end = _end_of_window(task, rule, findings)
     if end is None:
         return results
     return [
@@ -63,13 +56,16 @@ def _with_time(warning: Reason, time: str) -> Reason:
     return replace(warning, message=warning.message.replace(end_of_grace, time, 1), clues=clues)
 
 
-def _end_of_window(task: Task, scans: "_Scans", findings: Findings) -> float | None:
+def _end_of_window(task: Task, rule: CompiledVulnerabilities, findings: Findings) -> float | None:
     """Return when the requirement begins to deny the image (POSIX seconds); None if unread evidence may prevent that."""
-    times = sorted({time for time in scans.changes(findings) if findings.now <= time < math.inf})
+    facts = (fact for image in aging.images_of(findings) for _, fact in aging.checked_facts(rule, image))
+    ends = {fact.fresh[1] for fact in facts if fact.scan and fact.fresh}
+    ends |= {time for time, _, _ in aging.waiver_ends(rule, findings)}
+    times = sorted(time for time in ends if findings.now <= time < math.inf)
 
     @cache
     def failures_after(time: float) -> list[RequirementResult]:
-        later = scans.at(findings, math.nextafter(time, math.inf))
+        later = _findings_at(rule, findings, time + aging.MOMENT)
         return [result for result in evaluate_platforms(task, later) if result.outcome is not Outcome.PASS]
 
     position = bisect_left(times, 1, key=lambda time: len(failures_after(time)))
@@ -79,47 +75,14 @@ def _end_of_window(task: Task, scans: "_Scans", findings: Findings) -> float | N
     return times[position] if is_certain else None
 
 
-class _Scans:
-    """Finds the verified scans of a requirement, and tells what they would be at a later time."""
+def _findings_at(rule: CompiledVulnerabilities, findings: Findings, time: float) -> Findings:
+    """Return the findings with the requirement's scans as they will be at a later time, if none is renewed."""
+    fingerprints = {authority.verifier.fingerprint for authority in rule.wrapped_authorities}
 
-    def __init__(self, rule: CompiledVulnerabilities) -> None:
-        self._rule = rule
-        self._scan_rule = rule.scan_rule
-        self._fingerprints = {authority.verifier.fingerprint for authority in rule.wrapped_authorities}
+    def later_fact(fact: Verified) -> Verified:
+        return aging.aged(fact, time, rule.scan_rule, is_too_old=fact.fresh is not None and time > fact.fresh[1])
 
-    def changes(self, findings: Findings) -> Iterator[float]:
-        """Yield the times at which a scan may stop passing."""
-        yield from self._scan_rule.ignored.values()
-        for feed in self._rule.feeds:
-            yield from feed.ignored.values()
-        images = (findings, *(platform.findings for platform in findings.platforms))
-        for image in (each for each in images if isinstance(each, Findings)):
-            for fact in image.verified_facts(self._fingerprints):
-                if fact.scan:
-                    yield fact.scan.too_old_after
-                if fact.scan and self._rule.grace is not None:
-                    periods = map(self._scan_rule.grace_period, (*fact.content, *fact.scan.ignored))
-                    yield from (period[1] for period in periods if period)
+    def later_result(fingerprint: str, result: VerificationResult) -> VerificationResult:
+        return tuple(map(later_fact, result)) if fingerprint in fingerprints and isinstance(result, tuple) else result
 
-    def at(self, findings: Findings, time: float) -> Findings:
-        """Return the findings with the scans as a verification at a later time would return them."""
-
-        def later_result(fingerprint: str, result: VerificationResult) -> VerificationResult:
-            if fingerprint not in self._fingerprints or not isinstance(result, tuple):
-                return result
-            return tuple(self._scan_at(fact, time) for fact in result)
-
-        return findings.projected(time, later_result)
-
-    def _scan_at(self, fact: Verified, time: float) -> Verified:
-        if fact.scan and not fact.problem and time > fact.scan.too_old_after:
-            return replace(fact, problem=_TOO_OLD)
-        return without_expired_ignores(self._scan_rule, fact, time)
-
-
-def without_expired_ignores(rule: "ScanRule", fact: Verified, time: float) -> Verified:
-    """Return a scan with the findings whose `ignore` entries have expired at a later time."""
-    if fact.scan is None or fact.problem or not fact.scan.ignored:
-        return fact
-    content = (*fact.content, *(each for each in fact.scan.ignored if rule.ignored_until(each) <= time))
-    return replace(fact, content=content, problem=_TOO_MANY if len(content) > rule.max_blocking_findings else None)
+    return findings.projected(time, later_result)

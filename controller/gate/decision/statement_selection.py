@@ -119,7 +119,8 @@ def outvoted_by_other_scanners(rule: CompiledAttestation, facts: Sequence[Verifi
     """Return the failing scans within `maxAge` that no passing scan of the same scanner supersedes, the newest first."""
     if not isinstance(rule, CompiledVulnerabilities) or not rule.warns_of_other_scanners:
         return []
-    recent = [fact for fact in facts if _is_violation(fact) and fact.scan and now <= fact.scan.too_old_after]
+    max_age = rule.scan_rule.max_age
+    recent = [fact for fact in facts if _is_violation(fact) and fact.scan and now <= fact.too_old_after(max_age)]
     passing = _dated_passes(facts) if recent else []
     outvoted = (
         scan for scan in recent if not any(_has_same_scanner(each, scan) and _supersedes(each, scan) for each in passing)

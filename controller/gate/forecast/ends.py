@@ -6,16 +6,15 @@ certificates have no end: nobody knows their next result.
 
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Code, Refused
 from controller.base.model.verified import DistrustedSigner, Verified
-from controller.base.structs import replace
+from controller.gate.decision import aging
 from controller.gate.decision.findings import Findings, VerificationResult
 from controller.gate.decision.report import DeadlineCause
-from controller.gate.decision.scan_window import without_expired_ignores
 from controller.gate.decision.statements import is_document
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.requirements import (
@@ -24,14 +23,10 @@ from controller.policy.compile.requirements import (
     CompiledVulnerabilities,
 )
 
-if TYPE_CHECKING:
-    from controller.policy.predicates.scans.check import ScanRule
-
 _NIGHTLY_RENEWAL: Final = 30 * 3600.0
 """Seconds. Evidence that is renewed every night never gets older, even if the job is some hours late."""
 _QUIET_SHARE: Final = 2 / 3
 """The share of a `maxAge` in which nobody is reminded of a renewal."""
-_TOO_OLD: Final = Reason(Code.TOO_OLD, "it is too old")
 
 
 class End(Struct, frozen=True):
@@ -61,18 +56,20 @@ def list_ends(policy: CompiledPolicy, findings: Findings | None, exceptions: Ite
     yield from (End(exception.until, DeadlineCause.EXCEPTION, name=exception.name) for exception in exceptions)
     if findings is None:
         return
-    images = [findings, *(each.findings for each in findings.platforms if isinstance(each.findings, Findings))]
+    images = aging.images_of(findings)
     for requirement in policy.requirements:
         rule = requirement.rule
         if isinstance(rule, CompiledSignature | CompiledAttestation):
             for image in images:
                 yield from _ends_of_signatures(policy, requirement.name, rule, image)
         if isinstance(rule, CompiledAttestation):
+            waivers = [End(at, cause, requirement.name, feed) for at, cause, feed in aging.waiver_ends(rule, findings)]
+            # Of simultaneous ends that explain a refusal, the first one names its cause.
+            yield from (end for end in waivers if end.name)
             yield from _ends_of_feeds(requirement.name, rule)
             for image in images:
                 yield from _ends_of_documents(requirement.name, rule, image)
-        if isinstance(rule, CompiledVulnerabilities):
-            yield from _ends_of_waivers(requirement.name, rule, rule.scan_rule, images)
+            yield from (end for end in waivers if not end.name)
 
 
 def _ends_of_signatures(
@@ -89,7 +86,6 @@ def _ends_of_signatures(
 
 def _ends_of_feeds(requirement: str, rule: CompiledAttestation) -> Iterator[End]:
     for feed in rule.feeds:
-        yield from (End(until, DeadlineCause.IGNORE, requirement, feed.name) for until in set(feed.ignored.values()))
         if feed.denies_if_stale and feed.loaded:
             overdue_from = _overdue_from(feed.loaded.content.built_at, feed.stale_from)
             yield End(feed.stale_from, DeadlineCause.FEED_MAX_AGE, requirement, feed.name, overdue_from, is_newest=True)
@@ -98,8 +94,7 @@ def _ends_of_feeds(requirement: str, rule: CompiledAttestation) -> Iterator[End]
 def _ends_of_documents(requirement: str, rule: CompiledAttestation, image: Findings) -> Iterator[End]:
     periods = {
         (fingerprint, fact.evidence): fact.fresh
-        for fingerprint in {authority.verifier.fingerprint for authority in rule.wrapped_authorities}
-        for fact in image.verified_facts({fingerprint})
+        for fingerprint, fact in aging.checked_facts(rule, image)
         if fact.fresh and is_document(rule, fact)
     }
     newest = max(periods.values(), default=None)
@@ -110,18 +105,6 @@ def _ends_of_documents(requirement: str, rule: CompiledAttestation, image: Findi
 
 def _overdue_from(created: float, too_old_at: float) -> float:
     return created + max((too_old_at - created) * _QUIET_SHARE, _NIGHTLY_RENEWAL)
-
-
-def _ends_of_waivers(
-    requirement: str, rule: CompiledVulnerabilities, scan_rule: "ScanRule", images: Sequence[Findings]
-) -> Iterator[End]:
-    yield from (End(until, DeadlineCause.IGNORE, requirement) for until in set(scan_rule.ignored.values()))
-    if scan_rule.grace is None:
-        return
-    fingerprints = {authority.verifier.fingerprint for authority in rule.wrapped_authorities}
-    facts = (fact for image in images for fact in image.verified_facts(fingerprints))
-    periods = {scan_rule.grace_period(each) for fact in facts if fact.scan for each in (*fact.content, *fact.scan.ignored)}
-    yield from (End(period[1], DeadlineCause.GRACE, requirement) for period in periods if period)
 
 
 def findings_at(policy: CompiledPolicy, findings: Findings, time: float, passed: Collection[End]) -> Findings:
@@ -138,9 +121,7 @@ def findings_at(policy: CompiledPolicy, findings: Findings, time: float, passed:
     too_old = {end.document for end in passed}
 
     def later_fact(fingerprint: str, fact: Verified) -> Verified:
-        if fingerprint in scan_rules:
-            fact = without_expired_ignores(scan_rules[fingerprint], fact, time)
-        return replace(fact, problem=_TOO_OLD) if (fingerprint, fact.evidence) in too_old and not fact.problem else fact
+        return aging.aged(fact, time, scan_rules.get(fingerprint), is_too_old=(fingerprint, fact.evidence) in too_old)
 
     def later_result(fingerprint: str, result: VerificationResult) -> VerificationResult:
         if isinstance(result, DistrustedSigner):

@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.reference import Digest
+from controller.gate.decision.aging import MOMENT
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.report import Deadline, DeadlineCause, Forecast, Outcome, PolicyResult
 from controller.gate.decision.verdict import Decision
@@ -24,8 +25,6 @@ from controller.gate.forecast.ends import End, findings_at, list_ends
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
 
-_MOMENT: Final = 0.001
-"""Seconds. Some periods include their end, so the search looks just behind it."""
 _NOT_FINAL: Final = frozenset({DeadlineCause.EXCEPTION, DeadlineCause.SIGNER_EXPIRY, DeadlineCause.SIGNATURE_EXPIRY})
 """Around these ends, a refusal can be temporary. For example, an expired document is missing, which may only warn."""
 
@@ -100,7 +99,7 @@ class Search(Struct, frozen=True):
             passed = [end for end in ends if end.at <= time]
             stale = {end.name for end in passed if end.cause is DeadlineCause.FEED_MAX_AGE}
             renewed = {feed.name for feed in policy.feeds if feed.name not in stale and not feed.is_stale(self.now)}
-            later = time + _MOMENT
+            later = time + MOMENT
             return decide(self.decision.at(later, renewed), findings and findings_at(policy, findings, later, passed))
 
         def refuses(time: float) -> bool:

@@ -209,10 +209,9 @@ class ContentAuthority:
 
     def _with_scan(self, fact: Verified, scan: ScanRecord, now: float) -> Verified:
         """Add the record of a scan. Even a failing scan changes when it exceeds `max_age`, because it stops mattering."""
-        earliest = min((time for time in (fact.signed_at, scan.created) if time is not None), default=math.inf)
-        too_old_after = math.inf if self._max_age is None else earliest + self._max_age
-        valid_until = min(fact.valid_until, too_old_after) if now <= too_old_after else fact.valid_until
-        return replace(fact, scan=replace(scan, too_old_after=too_old_after), valid_until=valid_until)
+        fact = replace(fact, scan=scan)
+        too_old_after = fact.too_old_after(self._max_age)
+        return replace(fact, valid_until=min(fact.valid_until, too_old_after)) if now <= too_old_after else fact
 
     def _check_age(self, created_at: float | None, now: float) -> tuple[Reason | None, float]:
         """Return the problem with a statement's age, or None, and the time at which it becomes too old (POSIX seconds).
