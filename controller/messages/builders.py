@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 from controller.base.errors import Code
 from controller.gate.decision.report import DemandedSigner
 from controller.messages.causes import Cause
-from controller.policy.compile.requirements import SignerKind
 
 
 class _Builder(NamedTuple):
@@ -62,8 +61,5 @@ def how_builder_signs(causes: Sequence[Cause], signer: DemandedSigner) -> str:
 
 
 def _signs_as(signer: DemandedSigner, builder: _Builder) -> bool:
-    """Whether all identities of an authority are the builder's. `trusts` lists them, each with one issuer."""
-    if signer.kind is not SignerKind.IDENTITY or not builder.identity:
-        return False
-    *identities, _ = signer.trusts.split("(issuer ")
-    return bool(identities) and all(builder.identity in identity for identity in identities)
+    """Whether all identities of an authority are the builder's."""
+    return bool(builder.identity) and signer.trusts_only(builder.identity)

@@ -14,8 +14,7 @@ def is_missing_from_builder(cause: Cause) -> bool:
     signers = cause.result.demand.signers
     if cause.kind is not Kind.MISSING or not signers:
         return False
-    # `trusts` lists the identities of an authority, each with one issuer.
-    return all(each.trusts.count("/docker/github-builder/") == each.trusts.count("(issuer ") > 0 for each in signers)
+    return all(each.trusts_only("/docker/github-builder/") for each in signers)
 
 
 def policy_cannot_pass(cause: Cause) -> bool:

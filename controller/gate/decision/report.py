@@ -188,6 +188,11 @@ class DemandedSigner(Struct, frozen=True, gc=False):
     trust_root: str = ""
     role: str = ""
     trusts: str = ""
+    identities: tuple[str, ...] = ()
+
+    def trusts_only(self, part: str) -> bool:
+        """Whether the authority is keyless, and the subject of each of its identities contains this text."""
+        return bool(self.identities) and all(part in subject for subject in self.identities)
 
 
 class Demand(Struct, frozen=True, gc=False):

@@ -241,6 +241,7 @@ def required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement) 
             each.trust_root,
             each.role,
             each.verifier.description,
+            each.identities,
         )
         for each in authorities
     )

@@ -42,7 +42,12 @@ def compile_keyless(
     issuers = (identity.issuer.exact or identity.issuer.glob or "" for identity in keyless.identities)
     is_github = any(issuer.startswith("https://token.actions.") for issuer in issuers)
     return CompiledAuthority(
-        verifier, role=authority.role or "", may_warn=may_warn, signer_kind=SignerKind.IDENTITY, is_github_workflow=is_github
+        verifier,
+        role=authority.role or "",
+        may_warn=may_warn,
+        signer_kind=SignerKind.IDENTITY,
+        is_github_workflow=is_github,
+        identities=tuple(identity.subject.text for identity in identities),
     )
 
 

@@ -55,6 +55,7 @@ class CompiledAuthority(Struct, frozen=True):
         signer_kind: How its signers sign, for advice.
         signing_profile: The first profile of AWS Signer that it trusts, for advice; empty if it has none.
         is_github_workflow: Whether it trusts an identity of GitHub Actions, for advice.
+        identities: The subjects of the keyless identities that it trusts, as the policy writes them, for advice.
     """
 
     verifier: EvidenceVerifier
@@ -66,6 +67,7 @@ class CompiledAuthority(Struct, frozen=True):
     signer_kind: SignerKind = SignerKind.UNKNOWN
     signing_profile: str = ""
     is_github_workflow: bool = False
+    identities: tuple[str, ...] = ()
 
 
 class CompiledSignature(Struct, frozen=True):

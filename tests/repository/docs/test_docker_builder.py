@@ -86,6 +86,16 @@ async def test_a_policy_for_signatures_gets_the_step_that_helps(world: SuggestSc
     assert [advice for advice in ("cosign sign", "hint:") if advice in text] == []
 
 
+async def test_an_authority_with_another_identity_gets_the_usual_step(world: SuggestScene) -> None:
+    """Messages show only the first identities of an authority, but the advice depends on all of them."""
+    spec = {"authorities": example()["authorities"]}
+    identities = spec["authorities"][0]["keyless"]["identities"]
+    subjects = ("https://github.com/docker/github-builder/.github/workflows/a.yml@refs/tags/v1", "release@example.com")
+    identities += [{"issuer": dict(identities[0]["issuer"]), "subject": {"exact": subject}} for subject in subjects]
+    text = words(await under(spec, world, "explain", running(world, OWN, OWN).reference))
+    assert "storedAs: [SignedManifest]" not in text
+
+
 async def test_the_refusal_of_an_unsigned_platform(world: SuggestScene) -> None:
     text = words(await under(example(), world, "explain", running(world, OWN, None).reference))
     assert 'by "builder" for linux/arm64/v8; "builder" is the identity' in text
