@@ -45,6 +45,8 @@ _PROPERTY: Final = re.compile(
 )
 _NAMESPACE: Final = re.compile(rf"(?:{_PACKAGE} |npm )?(?:namespace|scope|group(?: id)?)")
 _ECOSYSTEM: Final = re.compile(rf"(?:{_PACKAGE} )?(?:ecosystem|type|manager|registry)")
+_SOCKET_HEADINGS: Final = ("ecosystem", "namespace", "name", "version")
+"""The first columns of Socket's lists. Their column `Artifact` is a file of the package, and not a second name."""
 
 
 def is_header(line: str) -> bool:
@@ -156,6 +158,8 @@ def _name_column(headings: Sequence[str], header: str) -> int:
     Raises:
         Invalid: No heading fits, or several do.
     """
+    if tuple(headings[: len(_SOCKET_HEADINGS)]) == _SOCKET_HEADINGS:
+        return _SOCKET_HEADINGS.index("name")
     columns = [index for index, text in enumerate(headings) if _NAME.fullmatch(text)]
     first = headings[0]
     is_package = _QUALIFIED_NAME.fullmatch(first) or _IDENTIFIER.fullmatch(first) or first.startswith("package name ")

@@ -48,6 +48,10 @@ def test_the_order_of_the_columns_does_not_matter(tmp_path: Path) -> None:
             "Ecosystem,Namespace,Name,Version,Published\nnpm,@ctrl,deluge,7.2.1,\nnpm,,pm2,7.0.4,",
             "@ctrl/deluge@7.2.1 pm2@7.0.4",
         ),
+        (
+            "Ecosystem,Namespace,Name,Version,Artifact,Published,Detected\nnpm,@acme,widget,4.1.1,,,\npypi,,widget,1.0,whl,,",
+            "@acme/widget@4.1.1 widget@1.0",
+        ),
         ("Ecosystem,Namespace,Name,Version\ncomposer,acme,core,1.0.1", "acme/core@1.0.1"),
         (
             "Ecosystem,Namespace,Name,Version\nnpm,@ctrl,@ctrl/deluge,7.2.1\nnpm,N/A,pm2,7.0.4",
