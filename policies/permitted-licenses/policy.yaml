@@ -47,6 +47,7 @@ spec:
             - {package: "pkg:pypi/certifi", reason: used unmodified under the MPL}
             - {package: "pkg:pypi/publicsuffixlist", reason: used unmodified under the MPL}
             - {package: "pkg:pypi/tqdm", reason: used unmodified under the MPL and the MIT license}
+            - {package: "pkg:pypi/autocommand", reason: setuptools bundles it under the LGPL}
             - {package: "pkg:pypi/python-dateutil", reason: its Dual License means Apache-2.0 or BSD-3-Clause}
             - {package: "pkg:maven/ch.qos.logback/*", reason: used unmodified under the EPL}
             - {package: "pkg:maven/jakarta.annotation/*", reason: used unmodified under the EPL}

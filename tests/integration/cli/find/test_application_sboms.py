@@ -83,6 +83,15 @@ def test_the_example_refuses_a_library_that_is_not_permissive(license_name: str)
     assert (report.verdict, reason_codes(report)) == (Verdict.DENY, {Code.LICENSE_DENIED})
 
 
+@pytest.mark.parametrize(("name", "expected"), [("autocommand", Verdict.ALLOW), ("other", Verdict.DENY)])
+def test_the_example_admits_the_library_that_setuptools_bundles(name: str, expected: Verdict) -> None:
+    document = Recording("flask", "syft", "cyclonedx").document(IMAGE)
+    library = {"type": "library", "name": name, "version": "2.2.2", "purl": f"pkg:pypi/{name}@2.2.2"}
+    document["components"].append(library | {"licenses": [{"license": {"name": "LGPLv3"}}]})
+    report = verdict(policy_document(spec(require=example_requirements())), signed_document(CYCLONEDX, document))
+    assert report.verdict is expected
+
+
 BUNDLED: Final = "at /app/node_modules/next/dist/compiled/debug/package.json"
 
 
