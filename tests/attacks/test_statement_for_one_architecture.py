@@ -44,7 +44,9 @@ async def test_it_suppresses_the_finding_only_on_that_architecture(site: Rescans
     report = await site.report(1)
     outcomes = {result.platform: result.outcome for result in requirement_results(report)}
     assert outcomes == {"linux/amd64": Outcome.PASS, "linux/arm64/v8": Outcome.FAILED}
-    assert "does not apply: it is only for arch=amd64" in " ".join(message([report]).split())
+    refusal = " ".join(message([report]).split())
+    assert "does not apply: it is only for arch=amd64" in refusal
+    assert "for a newer OpenVEX statement for the other platforms" in refusal
 
     state(site, "arch=arm64", at=1)
     assert (await site.report(2)).verdict != "Deny"

@@ -65,7 +65,7 @@ class VexStatement(Struct, frozen=True):
             a canonical repository or its last segment. `for_repository` compares them with the image.
         platforms: The qualifiers that limit a statement that suppresses to some platforms, if `images` names an index.
         signer: The ID of the document's signer. Only the decision sets it.
-        needs: For messages, how a newer statement must differ, if the `flaw` is not in the product.
+        needs: For messages, how a newer statement must differ, unless it only needs an exact product.
         mentions: For messages, the identifiers at the end of the vulnerability's `@id` and `name`, which may be URLs.
     """
 
@@ -114,7 +114,9 @@ class VexStatement(Struct, frozen=True):
         """Return a statement about an index as it applies to all these platforms together. No names means unknown."""
         if self.flaw or (names and all(vex_platforms.select(self.platforms, name) for name in names)):
             return self
-        return self.disabled(f"it is only for {', '.join(sorted(self.platforms))[:_MAX_VALUE_LENGTH]}")
+        return self.disabled(
+            f"it is only for {', '.join(sorted(self.platforms))[:_MAX_VALUE_LENGTH]}", "for the other platforms"
+        )
 
 
 def read(predicate: Any, max_statements: int) -> tuple[VexStatement, ...]:
