@@ -191,6 +191,8 @@ class DecidingClue(Enum):
     """An untrusted signature names a revoked key. Nothing proves that this key has made it."""
     NO_LICENSES = auto()
     """An SBOM passes license rules, but states no license for any package. A Signer signs despite this warning."""
+    SYSTEM_UNCHECKED = auto()
+    """A scan has left out the packages of the operating system, so it replaces no failing scan that has checked them."""
     MISPLACED_SBOM = auto()
     """A statement of another predicate type holds an SBOM. The value is its format."""
     UNPARSED_STATEMENT = auto()
@@ -289,6 +291,10 @@ class Clue(Enum):
     """The value says why the key of a document is not trusted: "has expired", or "is revoked by policy NAME"."""
     NEEDS_VEX = auto()
     """The value says what an OpenVEX statement is missing in order to apply."""
+    UNREADABLE_VEX = auto()
+    """The value names the OpenVEX attestations that block all suppressions, because they cannot be read."""
+    VEX_LIMIT = auto()
+    """The value names a limit that keeps OpenVEX statements from applying."""
     # Settings of a registry. The value is the host.
     NEEDS_PLAIN_HTTP = auto()
     NEEDS_CA_FILE = auto()

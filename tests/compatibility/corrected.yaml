@@ -442,3 +442,17 @@
   test: tests/integration/gate/test_scanner_reports.py::test_a_plain_report_has_all_checks_of_a_wrapped_one
 - reason: An unrated update of Debian's time zones refused an image.
   test: tests/integration/gate/test_scanner_reports.py::test_only_an_unrated_time_zone_update_is_not_a_vulnerability
+- reason: An OpenVEX statement for one architecture of an index suppressed the finding on all platforms. The verdict is Deny instead of Allow.
+  test: tests/attacks/test_statement_for_one_architecture.py::test_it_suppresses_the_finding_only_on_that_architecture
+- reason: A scan that skipped the operating system replaced a failing scan that checked it. The verdict is Deny instead of Warn.
+  test: tests/attacks/test_scan_leaves_out_the_system.py::test_it_replaces_no_failing_scan_that_checked_the_system
+- reason: A lower version of an OpenVEX document withdrew its signer's higher version of the same time. The verdict is Allow instead of Deny.
+  test: tests/unit/policy/predicates/test_openvex.py::TestOrder::test_only_a_higher_version_by_the_same_signer_breaks_a_tie
+- reason: A suppressing OpenVEX statement without a usable time or name blocked all other documents. The verdict is Allow instead of Deny.
+  test: tests/integration/gate/test_ineffective_statements.py::test_a_faulty_suppression_leaves_other_documents_alone
+- reason: An OpenVEX withdrawal with an empty list of products was ignored. The verdict is Deny instead of Allow.
+  test: tests/integration/gate/test_ineffective_statements.py::test_a_withdrawal_with_an_empty_list_of_products_applies
+- reason: The first attached scan gave the reason, even if it was unusable or outdated. The code is Vulnerable or TooOld instead of Malformed.
+  test: tests/integration/gate/test_deadlines.py::test_the_newest_scan_with_findings_is_the_cause_from_the_first_day
+- reason: With maxAge, a failing rescan without a usable time was silent. The verdict is Warn instead of Allow.
+  test: tests/attacks/test_earlier_scan_hides_later_finding.py::test_a_failing_rescan_without_a_usable_time_warns

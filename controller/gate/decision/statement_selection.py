@@ -27,6 +27,7 @@ _COMPONENTS_UNKNOWN: Final = frozenset({Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDE
 """The problems of an SBOM whose components could not all be checked."""
 _EXCUSED_FINDING_CODES: Final = frozenset({Code.IN_GRACE, Code.VEX_DROPPED})
 """The warnings about a finding that does not count yet."""
+_INCOMPLETE_RESCAN: Final = "a newer scan does not replace this result, because it did not check the operating system"
 _OPINION_CODES: Final = frozenset({Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})
 
 
@@ -60,6 +61,8 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
             if is_sbom and _only_empty_sboms_pass(facts):
                 return _select_all([fact for fact in facts if fact.problem is None or _has_component_problem(fact)])
             selection = _select_any(_ordered_by_warnings(facts))
+            if selection.failing and isinstance(rule, CompiledVulnerabilities):
+                return replace(selection, failing=_most_telling_first(selection.failing))
             return selection if rule.passes_by_any else _unless_exploited(selection, facts)
         case Select.ALL:
             return _select_all(facts)
@@ -116,7 +119,8 @@ def outvoted_by_other_scanners(rule: CompiledAttestation, facts: Sequence[Verifi
     """Return the failing scans within `maxAge` that no passing scan of the same scanner supersedes, the newest first."""
     if not isinstance(rule, CompiledVulnerabilities) or not rule.warns_of_other_scanners:
         return []
-    recent = [fact for fact in facts if _is_violation(fact) and fact.scan and now <= fact.scan.too_old_after]
+    max_age = rule.scan_rule.max_age
+    recent = [fact for fact in facts if _is_violation(fact) and fact.scan and now <= fact.too_old_after(max_age)]
     passing = _dated_passes(facts) if recent else []
     outvoted = (
         scan for scan in recent if not any(_has_same_scanner(each, scan) and _supersedes(each, scan) for each in passing)
@@ -146,14 +150,35 @@ def _supersedes(passing: Verified, other: Verified) -> bool:
 
     A pipeline may sign an old report again, with a new key. So against the findings of the same scanner, a passing scan
     is only as new as its report says. That time is not proven, so it never makes a failing scan older.
+    A scan that skips the operating system says nothing about the findings of a scan that may have checked it.
     """
     if passing.signed_at is None or other.signed_at is None:
         return False
     time = passing.signed_at
     has_findings = _is_violation(other) or other.is_exploited or _warns_about_finding(other)
+    if has_findings and _skips_system(passing) and not _skips_system(other):
+        return False
     if has_findings and passing.scan and passing.scan.created is not None and _has_same_scanner(passing, other):
         time = min(time, passing.scan.created)
     return other.signed_at < time
+
+
+def _skips_system(fact: Verified) -> bool:
+    return fact.scan is not None and fact.scan.skips_system
+
+
+def explain_incomplete_rescans(scans: Sequence[Verified]) -> list[Verified]:
+    """Add to each failing scan why a newer scan that skips the operating system does not replace it."""
+    rescans = (scan.signed_at for scan in scans if scan.problem is None and _skips_system(scan))
+    newest = max((time for time in rescans if time is not None), default=-math.inf)
+
+    def explained(scan: Verified) -> Verified:
+        is_older = scan.signed_at is not None and scan.signed_at < newest
+        if scan.problem and is_older and (_is_violation(scan) or scan.is_exploited) and not _skips_system(scan):
+            return replace(scan, problem=scan.problem.noting(Clue.REMARK, _INCOMPLETE_RESCAN))
+        return scan
+
+    return list(map(explained, scans))
 
 
 def _has_same_scanner(first: Verified, second: Verified) -> bool:
@@ -193,12 +218,27 @@ def _warns_about_finding(fact: Verified) -> bool:
     return fact.problem is None and any(warning.code in _EXCUSED_FINDING_CODES for warning in fact.warnings)
 
 
+def _most_telling_first(scans: Sequence[Verified]) -> tuple[Verified, ...]:
+    """Order failing scans so that the first one gives the reason: the newest with findings, exploited ones before others.
+
+    A scan that is no newer than one that is too old is outdated, whatever its own problem is.
+    """
+    too_old = (scan.earliest_time for scan in scans if _is_too_old(scan) and scan.scan and scan.scan.created is not None)
+    outdated_until = max(too_old, default=-math.inf)
+
+    def rank(scan: Verified) -> tuple[bool, bool, bool, float]:
+        is_current = scan.is_exploited or not (_is_too_old(scan) or scan.earliest_time <= outdated_until)
+        return not is_current, not (is_current and _is_violation(scan)), not scan.is_exploited, -scan.earliest_time
+
+    return tuple(sorted(scans, key=rank))
+
+
 def _unless_exploited(selection: Selection, scans: Sequence[Verified]) -> Selection:
     """Fail with the exploited scans that no passing scan supersedes. An unread scan may be one of them."""
     exploited = [scan for scan in scans if scan.is_exploited]
     if not selection.passing:
-        return replace(selection, failing=tuple(sorted(selection.failing, key=lambda scan: not scan.is_exploited)))
-    if failing := tuple(sorted(not_superseded(exploited, scans), key=_newest_first)):
+        return selection
+    if failing := _most_telling_first(not_superseded(exploited, scans)):
         return Selection(failing=failing, deciding=failing[:1])
     return Selection(passing=selection.passing, deciding=(*selection.deciding, *_superseding(exploited, scans)))
 

@@ -31,6 +31,7 @@ from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.gate.decision.statement_selection import (
     NO_PROVEN_TIME,
     Selection,
+    explain_incomplete_rescans,
     outvoted_by_other_scanners,
     outvoted_statements,
     select_statements,
@@ -79,11 +80,15 @@ class _Vex(Struct, frozen=True):
         results: The results of the authorities for OpenVEX.
         checks: What the report says about their evidence.
         deciding: The statements that have changed the result of a scan.
+        manifest_error: Why it is unknown whether a statement for some platforms applies to the image.
+        undated: The recent scans that have no usable time, and would fail with one, too. They can only cause a warning.
     """
 
     results: Sequence[AuthorityResult] = ()
     checks: tuple[Check, ...] = ()
     deciding: DecidingEvidence = DecidingEvidence()
+    manifest_error: Undecided | None = None
+    undated: Sequence[Verified] = ()
 
     @property
     def signers(self) -> tuple[Signer, ...]:
@@ -164,7 +169,9 @@ def _situation(policy: CompiledPolicy, rule: CompiledAttestation, findings: Find
     selection = select_statements(rule, documents)
     types = " or ".join(rule.predicate_types[:_MAX_TYPES_IN_MESSAGE])
     expected = f"{_KINDS[type(rule)].description} of type {types} by {reasons.describe_authorities(policy, rule.of)}"
-    undecided_reason = reasons.undecided_reason(findings, (*results, *vex.results), expected, manifest_error)
+    undecided_reason = reasons.undecided_reason(
+        findings, (*results, *vex.results), expected, manifest_error or vex.manifest_error
+    )
     unsettled = _unsettled_scans(rule, results, documents, undecided_reason)
     checks = _report_checks(rule, results, (*documents, *unsettled), selection, vex, revoked)
     return _Situation(rule, findings, results, documents, selection, vex, checks, expected, undecided_reason)
@@ -188,13 +195,16 @@ def _apply_openvex(
     if not isinstance(rule, CompiledVulnerabilities):
         return documents, _NO_VEX
     statements = VexStatements(rule, findings, revoked)
-    deciding = statements.deciding_evidence(documents)
-    scans = [statements.apply(scan) for scan in documents]
+    may_warn = rule.has_window and not findings.is_projected
+    undated = list(advisories.as_if_dated(rule, documents, findings.now)) if may_warn else []
+    deciding = statements.deciding_evidence([*documents, *undated])
+    scans = explain_incomplete_rescans([statements.apply(scan) for scan in documents])
     if statements.is_incomplete:
         # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
         # not fetched may take that back. So drop the scans that pass only because of a suppression.
         scans = [scan for scan in scans if not _passes_by_suppression(scan)]
-    return scans, _Vex(statements.results, statements.checks, deciding)
+    failing_undated = [scan for scan in map(statements.apply, undated) if scan.problem]
+    return scans, _Vex(statements.results, statements.checks, deciding, statements.missing_manifest(scans), failing_undated)
 
 
 def _unsettled_scans(
@@ -241,7 +251,8 @@ def _passed(situation: _Situation) -> Evaluation | None:
     if not selection.passing or (selection.needs_all and (situation.undecided_reason or situation.limit_reason)):
         return None
     warning, deciding_evidence = None, situation.deciding_evidence
-    if outvoted := _certain(situation, outvoted_statements(rule, situation.documents) if rule.may_outvote else []):
+    documents = (*situation.documents, *situation.vex.undated)
+    if outvoted := _certain(situation, outvoted_statements(rule, documents) if rule.may_outvote else []):
         warning = _outvoted_warning(rule, outvoted, _stricter_setting(rule, situation.documents))
     elif outvoted := _certain(situation, outvoted_by_other_scanners(rule, situation.documents, situation.findings.now)):
         warning = _other_scanner_warning(rule, outvoted)
@@ -253,10 +264,29 @@ def _passed(situation: _Situation) -> Evaluation | None:
         reason=warning,
         checks=situation.checks,
         facts=selection.passing,
+        note=_note_on_unusable_scans(situation),
         vex_signers=situation.vex.signers,
         deciding_evidence=deciding_evidence,
         has_document=situation.has_document,
     )
+
+
+def _note_on_unusable_scans(situation: _Situation) -> str:
+    """Say why the newest unusable scan has no effect on a pass. A scan that has only become too old is not worth a note."""
+    findings = situation.findings
+    if not isinstance(situation.rule, CompiledVulnerabilities) or findings.is_projected:
+        return ""
+    unusable = {
+        scan.evidence: (scan, problem)
+        for scan in situation.documents
+        if (problem := scan.problem) and problem.trait is not Trait.VIOLATION
+        if not (problem.code is Code.TOO_OLD and scan.fresh and findings.now > scan.fresh[1])
+    }
+    if not unusable:
+        return ""
+    scan, problem = max(unusable.values(), key=lambda each: each[0].earliest_time)
+    more = f" (and {len(unusable) - 1} more)" if len(unusable) > 1 else ""
+    return f"the scan in {short_name(scan.origin)}{more} has no effect: {problem}"
 
 
 def _certain(situation: _Situation, outvoted: Sequence[Verified]) -> list[Verified]:
@@ -364,8 +394,8 @@ def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], s
     reason = Reason(
         Code.OUTVOTED, message, found=found, items=problem.items or (problem.found,), item_count=problem.item_count
     )
-    if problem.code is Code.VULNERABLE and problem.remedy:
-        reason = reason.noting(problem.remedy)
+    if problem.code is Code.VULNERABLE:  # the warning has the remarks and the step of the refusal that it may become
+        reason = replace(reason, clues=problem.clues)
     return reason.noting(Clue.REMARK, f"a policy with {remark}") if stricter_setting else reason
 
 

@@ -8,17 +8,18 @@ it fails. The type `Findings` is not about vulnerabilities: it holds all verifie
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
-from controller.base.errors import Clue, Code, Reason
+from controller.base.errors import Clue, Code, Reason, Undecided
 from controller.base.model.evidence import Claim
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision import reasons
 from controller.gate.decision.document_checks import registry_name, short_name
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results, explain_results
-from controller.gate.decision.report import Check, DecidingEvidence
+from controller.gate.decision.report import Check, DecidingEvidence, Depth
 from controller.gate.decision.revoked_signers import RevokedSigners
 from controller.policy.api.predicate_types import OPENVEX, matches_type
 from controller.policy.compile.requirements import CompiledVulnerabilities
@@ -34,6 +35,7 @@ else:
     vulnerabilities = on_demand.module("controller.policy.predicates.scans.check")
 
 _EVERY_STATEMENT: Final = "every statement"
+_FINDINGS_LIMIT: Final = "limits.vulnerabilitiesKept"
 
 
 class VexStatements:
@@ -60,19 +62,16 @@ class VexStatements:
         self.is_incomplete = reasons.undecided_reason(findings, self.results, expected=_EVERY_STATEMENT) is not None
 
         # A damaged document or a limit hides statements for good, so no statement may suppress anything.
-        if self._unreadable_facts:
-            self._unreadable_reason = self._unreadable_facts[0].problem
-        else:
-            self._unreadable_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
-        repository = findings.reference.repository if findings.reference else None
+        self._limit_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
+        self._findings = findings
         self._statements_with_evidence = [
-            (statement.for_repository(repository, match_by_name=rule.vex_match_by_name), fact.evidence)
+            (replace(_for_image(statement, rule, findings), signer=fact.signer.id), fact.evidence)
             for fact in self._facts
             if not fact.problem
             for statement in fact.content
         ]
         statements = []
-        if self._unreadable_reason is None:
+        if not self._unreadable_facts and self._limit_reason is None:
             statements = [statement for statement, _ in self._statements_with_evidence]
 
         # A statement may name this image by the digest of its manifest or configuration, or by that of its index if the
@@ -120,6 +119,15 @@ class VexStatements:
         evidence_ids += [edition.evidence for edition in self._last_editions.values()]
         return DecidingEvidence(frozenset(evidence_ids), needs_all_statements=bool(self._facts))
 
+    def missing_manifest(self, scans: Sequence[Verified]) -> Undecided | None:
+        """Return the error of the image's manifest, if only that can tell whether a statement about a finding applies."""
+        error = self._findings.manifest_error
+        if not isinstance(error, Undecided) or self._findings.platform:
+            return None
+        found = (finding for scan in scans if scan.problem for finding in scan.content)
+        statements = (statement for finding in found for statement in self._vex.statements_naming(finding))
+        return error if any(each.platforms and self._vex.is_for_this_image(each) for each in statements) else None
+
     def apply(self, scan: Verified) -> Verified:
         """Return the scan without suppressed findings. It fails if a finding remains, and warns of one in its grace."""
         waived: list[tuple[ScanFinding, Sequence[VexStatement]]] = []
@@ -129,8 +137,10 @@ class VexStatements:
                 waived.append((finding, statements))
             return not statements
 
+        scan = self._with_remarks(scan)
         if self._grace and (in_grace := [finding for finding in scan.in_grace if remains(finding)]):
-            scan = replace(scan, warnings=(vulnerabilities.grace_warning(in_grace, self._grace), *scan.warnings))
+            grace_warning = self._explained(vulnerabilities.grace_warning(in_grace, self._grace), in_grace)
+            scan = replace(scan, warnings=(grace_warning, *scan.warnings))
         if scan.problem is None and (warning := self._dropped_statement_warning((*scan.content, *scan.in_grace))):
             scan = replace(scan, warnings=(warning, *scan.warnings))
         if (scan.problem is not None and not scan.is_exploited) or not (scan.content or waived):
@@ -141,10 +151,7 @@ class VexStatements:
             scan = replace(scan, is_exploited=any(finding.exploited for finding in remaining))
         if remaining:
             reason = self._scan_rule.vulnerable_reason(remaining, scan.scanner)
-            if self._unreadable_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
-                remark = f"OpenVEX cannot be read: {self._unreadable_reason.message}"
-                reason = replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)
-            return replace(scan, problem=vex_explanation.add_explanation(reason, remaining, self._vex))
+            return replace(scan, problem=self._explained(reason, remaining))
         if scan.problem is not None:
             return scan
         # If the pass is based on the statements, their warnings are shown, too.
@@ -153,6 +160,36 @@ class VexStatements:
         return replace(
             scan, warnings=tuple(warnings), note="; ".join(filter(None, (scan.note, *self._waiver_notes(waived))))
         )
+
+    def _explained(self, reason: Reason, remaining: Sequence["ScanFinding"]) -> Reason:
+        """Add to a reason about findings why no statement suppresses them."""
+        if self._unreadable_facts:
+            names = list(dict.fromkeys(registry_name(fact.origin, fact) for fact in self._unreadable_facts))
+            reason = _remarking(reason, f"OpenVEX cannot be read: {self._unreadable_facts[0].problem}")
+            return reason.noting(Clue.UNREADABLE_VEX, reasons.shorten(names))
+        if self._limit_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
+            reason = _remarking(reason, f"OpenVEX cannot be read: {self._limit_reason.found}")
+            return reason.noting(Clue.VEX_LIMIT, "the limit that hides attestations")
+        if explanation := vex_explanation.explain(remaining, self._vex):
+            return _remarking(reason, explanation.remark).noting(Clue.NEEDS_VEX, explanation.needed)
+        return reason
+
+    def _with_remarks(self, scan: Verified) -> Verified:
+        """Say why OpenVEX has no effect on the findings that `apply` does not compare with it."""
+        if self.results and scan.problem and scan.problem.code is Code.VULNERABLE:  # it has too many findings to keep
+            remark = f"OpenVEX does not apply to a scan with more findings than {_FINDINGS_LIMIT}"
+            scan = replace(scan, problem=_remarking(scan.problem, remark).noting(Clue.VEX_LIMIT, _FINDINGS_LIMIT))
+        if scan.problem is None and (remark := self._remark_on_ignored(scan)):
+            scan = replace(scan, note="; ".join(filter(None, (scan.note, remark))))
+        return scan
+
+    def _remark_on_ignored(self, scan: Verified) -> str:
+        """Say why no statement will suppress the findings whose `ignore` entries expire first; empty if none is meant to."""
+        if not self._facts or scan.scan is None or self._findings.is_projected:
+            return ""
+        remaining = (finding for finding in scan.scan.ignored if not self._vex.suppresses(finding))
+        first = list(islice(remaining, vex_explanation.MAX_FINDINGS))
+        return self._explained(Reason(Code.VULNERABLE, ""), first).value_of(Clue.REMARK) if first else ""
 
     def _waiver_notes(self, waived: Sequence[tuple["ScanFinding", Sequence["VexStatement"]]]) -> Iterator[str]:
         """Yield for each signer the vulnerabilities that its statements suppress."""
@@ -192,6 +229,27 @@ class VexStatements:
             f"the document in {registry_name(edition.origin, edition).removeprefix('only ')}, with the same @id and version"
         )
         return Reason(Code.VEX_DROPPED, message, found=found)
+
+
+def _remarking(reason: Reason, remark: str) -> Reason:
+    return replace(reason, message=f"{reason.message} ({remark})").noting(Clue.REMARK, remark)
+
+
+def _for_image(statement: "VexStatement", rule: CompiledVulnerabilities, findings: Findings) -> "VexStatement":
+    """Return a statement as it applies to the name and the platform of the image."""
+    if statement.platforms and statement.images <= _hashes_of_index(findings):
+        names = [findings.platform] if findings.platform else [platform.name for platform in findings.platforms]
+        return statement.for_platforms(names)
+    repository = findings.reference.repository if findings.reference else None
+    return statement.for_repository(repository, match_by_name=rule.vex_match_by_name)
+
+
+def _hashes_of_index(findings: Findings) -> frozenset[str]:
+    """Return the image's digests (hex) that may stand for several platforms. Any other digest names a single platform."""
+    if findings.index and findings.includes_index:
+        return frozenset({findings.index.hex})
+    is_manifest_read = findings.depth >= Depth.MANIFEST and findings.manifest_error is None
+    return frozenset() if is_manifest_read and not findings.is_index else findings.image_hashes
 
 
 def _last_editions(documents: Iterable[Verified]) -> Mapping[str, Verified]:
