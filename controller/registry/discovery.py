@@ -436,7 +436,7 @@ def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, wh
         # Two signatures of the same payload have the same digest, and differ only in their annotations.
         annotations_hash = hash(frozenset(layer.annotations.items()))
         unread = UnreadEntry(
-            origin=Origin(repository, manifest.digest, f"{what}, layer {number}"),
+            origin=Origin(repository, manifest.digest, f"{what}, layer {number}", layer.digest),
             descriptor=layer,
             listed=ListingEntryId(suffix, layer.digest, annotations_hash),
             artifact_type=artifact_type,

@@ -275,3 +275,9 @@ async def test_a_failing_scan_without_a_proven_time_warns_until_its_report_is_to
     site.scan(10)
     assert await site.result(13.9) == OUTVOTED
     assert await site.result(14.1) == ALLOWED
+
+
+async def test_an_outdated_report_that_is_signed_again_causes_no_warning(site: Rescans) -> None:
+    site.scan(38)
+    site.scan(39, CVE, made=day(0))
+    assert await site.result(40) == ALLOWED

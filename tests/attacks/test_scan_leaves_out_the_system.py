@@ -84,6 +84,16 @@ async def test_it_replaces_no_failing_scan_that_checked_the_system(site: Rescans
     assert await site.result(3) == ALLOWED
 
 
+async def test_a_report_that_names_no_system_replaces_no_failing_scan_that_has_seen_one(site: Rescans) -> None:
+    site.rule = {"select": "Newest"}
+    debian = {"OS": {"Family": "debian", "Name": "12.7"}}
+    site.attest(0, VULN, scans.trivy(scans.trivy_vulnerability(), Metadata=debian, CreatedAt=day(0)))
+    site.attest(1, VULN, scans.trivy(Metadata={}, Results=[{"Class": "lang-pkgs"}], CreatedAt=day(1)))
+    assert await site.result(2) == ("Deny", ["Vulnerable"])
+    site.attest(2, VULN, scans.trivy(Metadata=debian, CreatedAt=day(2)))
+    assert await site.result(3) == ALLOWED
+
+
 async def test_it_replaces_a_failing_scan_that_left_out_the_system_too(site: Rescans) -> None:
     site.rule = {"select": "Newest"}
     for at, found in enumerate(([scans.trivy_vulnerability()], [])):

@@ -56,6 +56,15 @@ async def test_it_suppresses_the_finding_only_on_that_architecture(site: Rescans
     assert (await site.report(4)).verdict == "Deny"
 
 
+async def test_a_product_for_each_architecture_also_suppresses_a_finding_in_its_grace(site: Rescans) -> None:
+    site.image, site.requirement = site.images.index("shop/web", "2"), {"platforms": "Index"}
+    site.rule["grace"] = "5d"
+    site.scan(0, scans.trivy_vulnerability(CVE, PublishedDate=day(0)))
+    assert (await site.report(1)).verdict == "Warn"
+    state(site, "arch=amd64", "arch=arm64")
+    assert await site.result(2) == ALLOWED
+
+
 @pytest.mark.parametrize(
     ("qualifiers", "expected"),
     [("", ALLOWED), ("arch=", ALLOWED), ("os=linux&tag=2", ALLOWED), ("platform=linux%2Farm64", VULNERABLE)],

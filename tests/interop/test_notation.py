@@ -1,4 +1,4 @@
-"""The Notary Project's own library against Sigward, both ways, with and without the referrers API, and with every kind of key."""
+"""The Notary Project's own library against Sigward, both ways, with each kind of registry and of key."""
 
 import asyncio
 import subprocess

@@ -50,11 +50,13 @@ class Origin(Struct, frozen=True, gc=False):
         repository: The repository.
         manifest: The digest of the manifest that refers to the evidence.
         place: A description for people: `tag sha256-….sig, layer 2` or `referrer sha256:…`.
+        layer: The digest of its layer, if it shares a tag with other evidence.
     """
 
     repository: Repository
     manifest: Digest
     place: str
+    layer: Digest | None = None
 
     def __str__(self) -> str:
         return f"{self.repository} {self.place}"

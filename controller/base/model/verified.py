@@ -102,12 +102,14 @@ class ScanRecord(Struct, frozen=True, gc=False):
         created: The time in the report (POSIX seconds), which nothing proves; None if it is missing or zero.
         ignored: The findings that count once their `ignore` entry expires, in the order of their expiry.
         skips_system: Whether the report shows that the packages of the operating system were not checked.
+        names_system: Whether the report names an operating system; None if its format does not tell.
     """
 
     scanner: str = ""
     created: float | None = None
     ignored: tuple[Any, ...] = ()
     skips_system: bool = False
+    names_system: bool | None = None
 
 
 class Verified(Struct, frozen=True, gc=False):

@@ -45,7 +45,7 @@ def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
 def as_if_dated(rule: CompiledVulnerabilities, scans: Iterable[Verified], now: float) -> Iterator[Verified]:
     """Yield the recent scans that fail only for a missing or unproven time, with the findings that would count otherwise."""
     for scan in scans:
-        if scan.problem and is_about_age(scan.problem) and _was_signed_within_max_age(rule.scan_rule, scan, now):
+        if scan.problem and is_about_age(scan.problem) and now <= scan.too_old_after(rule.scan_rule.max_age):
             yield judge(rule, replace(scan, problem=None), now)
 
 
@@ -147,7 +147,7 @@ def _with_way_out(problem: Reason, scan: Verified) -> Reason:
     if scan.holder:  # it is a part of a signed index or manifest, and cannot be deleted alone
         return problem
     remedy = Remedy.RAISE_LIMIT_OR_DELETE_SCAN if problem.code is Code.LIMIT_EXCEEDED else Remedy.DELETE_SCAN
-    return problem.noting(remedy, registry_name(scan.origin, scan))
+    return problem.noting(remedy, registry_name(scan.origin, scan, after_a_change=True))
 
 
 def _was_signed_within_max_age(rule: ScanRule, scan: Verified, now: float) -> bool:

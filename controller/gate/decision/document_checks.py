@@ -54,12 +54,14 @@ def short_name(origin: Origin) -> str:
     return origin.manifest.short
 
 
-def registry_name(origin: Origin, fact: Verified) -> str:
+def registry_name(origin: Origin, fact: Verified, *, after_a_change: bool = False) -> str:
     """Return the name by which a user can find an attestation in the registry, in order to delete it.
 
     A referrer has a manifest of its own. An attestation under a tag shares its manifest with additional attestations of the
     image, which must not be deleted. So its name is like `only layer 2 of REPOSITORY:sha256-ab12….att`.
+    If the user will attest something first, the number may shift, so `after_a_change` names the layer by its digest.
     """
     if match := _IN_TAG.fullmatch(origin.place):
-        return f"only {match['layer']} of {origin.repository}:{fact.digest.algorithm}-{fact.digest.hex}.{match['suffix']}"
+        layer = f"the layer {origin.layer}" if after_a_change else match["layer"]
+        return f"only {layer} of {origin.repository}:{fact.digest.algorithm}-{fact.digest.hex}.{match['suffix']}"
     return f"{origin.repository}@{origin.manifest}"

@@ -113,8 +113,9 @@ def group_documents(task: Task, rule: CompiledAttestation, findings: Findings) -
         for hashes, ids in by_hashes.items()
     ]
     statements: list[VexStatement] = []
-    # The `content` of a scan is its vulnerabilities. Without any, OpenVEX does not matter.
-    if isinstance(rule, CompiledVulnerabilities) and any(fact.content for fact in facts.values()):
+    # The `content` of a scan is its vulnerabilities. Without any that count now or later, OpenVEX does not matter.
+    found = (fact.content or fact.in_grace or (fact.scan and fact.scan.ignored) for fact in facts.values())
+    if isinstance(rule, CompiledVulnerabilities) and any(found):
         statements += _vex_statements(task, rule, findings)
     problems = [fact.problem for result in results for fact in result.facts if fact.problem]
     return Documents(

@@ -156,25 +156,32 @@ def _supersedes(passing: Verified, other: Verified) -> bool:
         return False
     time = passing.signed_at
     has_findings = _is_violation(other) or other.is_exploited or _warns_about_finding(other)
-    if has_findings and _skips_system(passing) and not _skips_system(other):
+    if has_findings and _checks_less(passing, other):
         return False
     if has_findings and passing.scan and passing.scan.created is not None and _has_same_scanner(passing, other):
         time = min(time, passing.scan.created)
     return other.signed_at < time
 
 
-def _skips_system(fact: Verified) -> bool:
-    return fact.scan is not None and fact.scan.skips_system
+def _checks_less(first: Verified, second: Verified) -> bool:
+    """Whether the first scan leaves out an operating system that the second one may have checked."""
+    if first.scan is None or (second.scan and second.scan.skips_system):
+        return False
+    if first.scan.skips_system:
+        return True
+    # Alone, a report without a system looks like that of an image without one. Scanners recognize different systems.
+    has_seen_system = second.scan is not None and bool(second.scan.names_system) and _has_same_scanner(first, second)
+    return has_seen_system and first.scan.names_system is False
 
 
 def explain_incomplete_rescans(scans: Sequence[Verified]) -> list[Verified]:
     """Add to each failing scan why a newer scan that skips the operating system does not replace it."""
-    rescans = (scan.signed_at for scan in scans if scan.problem is None and _skips_system(scan))
-    newest = max((time for time in rescans if time is not None), default=-math.inf)
+    passing = [scan for scan in scans if scan.problem is None]
 
     def explained(scan: Verified) -> Verified:
-        is_older = scan.signed_at is not None and scan.signed_at < newest
-        if scan.problem and is_older and (_is_violation(scan) or scan.is_exploited) and not _skips_system(scan):
+        if not scan.problem or scan.signed_at is None or not (_is_violation(scan) or scan.is_exploited):
+            return scan
+        if any((each.signed_at or 0.0) > scan.signed_at and _checks_less(each, scan) for each in passing):
             return replace(scan, problem=scan.problem.noting(Clue.REMARK, _INCOMPLETE_RESCAN))
         return scan
 

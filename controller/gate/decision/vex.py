@@ -35,6 +35,7 @@ else:
     vulnerabilities = on_demand.module("controller.policy.predicates.scans.check")
 
 _EVERY_STATEMENT: Final = "every statement"
+_DAMAGED: Final = frozenset({Code.MALFORMED, Code.AMBIGUOUS})
 _FINDINGS_LIMIT: Final = "limits.vulnerabilitiesKept"
 
 
@@ -164,15 +165,23 @@ class VexStatements:
     def _explained(self, reason: Reason, remaining: Sequence["ScanFinding"]) -> Reason:
         """Add to a reason about findings why no statement suppresses them."""
         if self._unreadable_facts:
-            names = list(dict.fromkeys(registry_name(fact.origin, fact) for fact in self._unreadable_facts))
-            reason = _remarking(reason, f"OpenVEX cannot be read: {self._unreadable_facts[0].problem}")
-            return reason.noting(Clue.UNREADABLE_VEX, reasons.shorten(names))
+            return self._with_unreadable(reason)
         if self._limit_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
             reason = _remarking(reason, f"OpenVEX cannot be read: {self._limit_reason.found}")
             return reason.noting(Clue.VEX_LIMIT, "the limit that hides attestations")
         if explanation := vex_explanation.explain(remaining, self._vex):
             return _remarking(reason, explanation.remark).noting(Clue.NEEDS_VEX, explanation.needed)
         return reason
+
+    def _with_unreadable(self, reason: Reason) -> Reason:
+        """Name the documents that block all suppressions. Only a damaged one may be deleted: the others are still valid."""
+        facts = self._unreadable_facts
+        reason = _remarking(reason, f"OpenVEX cannot be read: {facts[0].problem}")
+        if any(fact.problem and fact.problem.code is Code.LIMIT_EXCEEDED for fact in facts):
+            return reason.noting(Clue.VEX_LIMIT, "the limit that the OpenVEX document exceeds")
+        damaged = (fact for fact in facts if fact.problem and fact.problem.code in _DAMAGED)
+        names = list(dict.fromkeys(registry_name(fact.origin, fact, after_a_change=True) for fact in damaged))
+        return reason.noting(Clue.UNREADABLE_VEX, reasons.shorten(names)) if names else reason
 
     def _with_remarks(self, scan: Verified) -> Verified:
         """Say why OpenVEX has no effect on the findings that `apply` does not compare with it."""

@@ -1,5 +1,6 @@
 """If a trusted OpenVEX statement has no effect, the messages say why, and following their step helps."""
 
+import re
 from collections.abc import AsyncIterator
 from typing import Any, Final
 
@@ -13,8 +14,9 @@ from controller.messages.denial import message
 from controller.messages.sentences import sentence
 from controller.messages.steps import steps_for
 from controller.policy.api.predicate_types import OPENVEX
+from controller.tools.demo.signer import Style
 from tests.support.builders import scans
-from tests.support.scenes.rescans import Rescans, day, ignore, rescans
+from tests.support.scenes.rescans import KEY, Rescans, day, ignore, rescans
 
 CVE: Final = "CVE-2026-1"
 URL: Final = f"https://nvd.nist.gov/vuln/detail/{CVE}"
@@ -97,6 +99,24 @@ async def test_a_withdrawal_with_an_empty_list_of_products_applies(site: Rescans
     state(site)
     state(site, {"status": "affected", "products": []}, timestamp=day(1), **{"@id": "https://example.com/other"})
     assert await site.result(2) == VULNERABLE
+
+
+async def test_a_layer_is_named_by_its_digest_because_the_corrected_document_can_shift_it(site: Rescans) -> None:
+    site.scan(0, CVE)
+    document = scans.openvex(scans.vex_statement("affected", products=None), timestamp=NO_ZONE)
+    site.signer.attest(site.image, KEY, predicate_type=OPENVEX, predicate=document, style=Style.TAG)
+    _, step = cause_and_step(await site.report(1))
+    assert re.search(r"then to delete only the layer sha256:\w{64} of \S+\.att$", step), step
+
+
+async def test_a_document_over_a_limit_is_not_to_be_deleted() -> None:
+    async with rescans(Limits(vex_statements=1)) as site:
+        site.rule["vex"] = {"of": ["release"]}
+        site.scan(0, CVE)
+        site.attest(0, OPENVEX, scans.openvex(scans.vex_statement(), scans.vex_statement("affected"), timestamp=day(0)))
+        cause, step = cause_and_step(await site.report(1))
+    assert "limits.vexStatements" in cause
+    assert ("raise the limit" in step, "delete" in step) == (True, False)
 
 
 async def test_too_many_findings_name_the_limit(site: Rescans) -> None:

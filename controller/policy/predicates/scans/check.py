@@ -140,7 +140,9 @@ class ScanRule(Fingerprinted, frozen=True):
         created = scan.created if scan.created is not None and scan.created > 0 else None
         first_to_count = sorted(ignored, key=self.ignored_until)[: self.max_blocking_findings + 1]
         skips_system = scan.gap is not None and scan.gap.has(DecidingClue.SYSTEM_UNCHECKED)
-        return ScanRecord(scan.scanner, created, ignored=tuple(first_to_count), skips_system=skips_system)
+        return ScanRecord(
+            scan.scanner, created, ignored=tuple(first_to_count), skips_system=skips_system, names_system=scan.names_system
+        )
 
     def _check_database(self, built: float | None, now: float) -> tuple[tuple[Reason, ...], float]:
         """Return the warning about a database that is older than `maxAge`, or else the time at which it will be."""

@@ -141,6 +141,7 @@ class Scan(Struct, frozen=True):
         database_built: When the scanner's database was built (POSIX seconds); None if the report does not say.
         scanner: The scanner's name in lower case, without its version; empty if the report does not say.
         gap: The warning if the report shows that its findings do not cover the operating system.
+        names_system: Whether the report names an operating system; None if its format does not tell.
     """
 
     findings: Iterable[ScanFinding]
@@ -149,6 +150,7 @@ class Scan(Struct, frozen=True):
     database_built: float | None = None
     scanner: str = ""
     gap: Reason | None = None
+    names_system: bool | None = None
 
 
 class NoScanError(Exception):

@@ -1,6 +1,6 @@
 """Signs in a report that its findings do not cover the image's operating system. Such a scan passes with a warning.
 
-Each function returns that warning, or None. An image without an operating system gets none.
+Each `gap_in_…` function returns that warning, or None. An image without an operating system gets none.
 """
 
 from collections.abc import Mapping
@@ -36,6 +36,12 @@ def gap_in_trivy(report: Mapping[str, Any]) -> Reason | None:
     else:
         message = f"Trivy did not check the packages of the operating system, {name}"
     return Reason(Code.SCAN_INCOMPLETE, message).noting(DecidingClue.SYSTEM_UNCHECKED).noting(Remedy.SCAN_SYSTEM)
+
+
+def system_in_trivy(report: Mapping[str, Any]) -> bool:
+    """Whether a report of Trivy shows an operating system."""
+    family = text(member(member(report, "Metadata"), "OS").get("Family"))
+    return bool(family) or "os-pkgs" in texts_under(report.get("Results"), "Class")
 
 
 def gap_in_grype(report: Mapping[str, Any]) -> Reason | None:

@@ -29,7 +29,7 @@ from controller.policy.predicates.scans.model import (
     optional_value,
     scanner_name,
 )
-from controller.policy.predicates.scans.operating_system import gap_in_cyclonedx, gap_in_grype, gap_in_trivy
+from controller.policy.predicates.scans.operating_system import gap_in_cyclonedx, gap_in_grype, gap_in_trivy, system_in_trivy
 
 _SUPPORTED_FORMATS: Final = "a report of Trivy (schema 2) or Grype as JSON, or CycloneDX 1.4 to 1.7 with vulnerabilities"
 _REPORT_MEMBERS: Final = ("SchemaVersion", "matches", "bomFormat")
@@ -148,10 +148,12 @@ def _read_report(report: Mapping[str, Any], times: list[Any]) -> Scan:
         return _read_bom(report, times)
     if "SchemaVersion" in report:
         created = earliest([*times, *optional_value(report, "CreatedAt")])
-        return Scan(trivy.findings(report), created, trivy.subject_digests(report), scanner=TRIVY, gap=gap_in_trivy(report))
+        scan = Scan(trivy.findings(report), created, trivy.subject_digests(report), scanner=TRIVY, gap=gap_in_trivy(report))
+        return replace(scan, names_system=system_in_trivy(report))
     if _is_by_grype(report):
         created = earliest([*times, *optional_value(member(report, "descriptor"), "timestamp")])
-        return Scan(grype.findings(report), created, grype.subject_digests(report), scanner=GRYPE, gap=gap_in_grype(report))
+        scan = Scan(grype.findings(report), created, grype.subject_digests(report), scanner=GRYPE, gap=gap_in_grype(report))
+        return replace(scan, names_system=bool(member(report, "distro").get("name")))
     wrappers.refuse_if_wrapped(report, f"{DOCUMENT_NAME}: scanner.result", _REPORT_MEMBERS, path="scanner.result")
     found = ", ".join(sorted(map(str, report))[:4])[:MAX_VALUE_LENGTH] or "nothing"
     raise Refused(
