@@ -49,6 +49,7 @@ COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
         "check": "check that the API server reaches the webhook, and complete a first installation",
         "find": "find the workloads with a package, license, vulnerability, signer or source",
         "recheck": "ask the operator to verify the running images again, now",
+        "prune": "remove vulnerability scans that later scans have replaced from a registry",
         "history": "show who has signed the running images of a repository, and since when",
         "sign": "ask a cluster to sign an image after several people have approved it",
     },
@@ -67,7 +68,7 @@ COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
 }
 """The commands as the help lists them. The module of each in `commands/` has the same name, with `_` instead of `-`."""
 COMMANDS: Final[Mapping[str, str]] = {name: summary for group in COMMAND_GROUPS.values() for name, summary in group.items()}
-_PACKAGE_COMMANDS: Final = frozenset({"batch", "demo", "find", "report", "status", "suggest", "test", "tree"})
+_PACKAGE_COMMANDS: Final = frozenset({"batch", "demo", "find", "prune", "report", "status", "suggest", "test", "tree"})
 """The commands that are packages. They start in `command.py`."""
 _POSIX_COMMANDS: Final = frozenset({"demo", "operate", "serve", "serve-signing", "test"})
 """The commands that need signals or handles of directories, which Windows does not have."""

@@ -8,6 +8,7 @@ import msgspec
 from controller.json_models.cluster_report_models import ClusterReport
 from controller.json_models.key_models import KeyPlaces, KeyRemoval
 from controller.json_models.output_models import VERSION, Batch, Bundle, Demo, Error, Impact, Lint, Tests, Tree, Verification
+from controller.json_models.prune_models import Pruning
 from controller.json_models.search_models import SearchResult
 from controller.json_models.status_models import FailingWorkloads, History, Status
 from controller.json_models.suggestion_models import Suggestion
@@ -30,6 +31,7 @@ Document = (
     | Error
     | KeyPlaces
     | KeyRemoval
+    | Pruning
 )
 
 

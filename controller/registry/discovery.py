@@ -431,7 +431,7 @@ def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, wh
     inherited_hash = Digest.of(ascii((artifact_type, manifest.annotations)).encode()).hex
     layers = []
     for number, layer in enumerate(manifest.layers, 1):
-        if not _belongs_in_tag(layer.media_type, suffix):
+        if not belongs_in_tag(layer.media_type, suffix):
             continue
         # Two signatures of the same payload have the same digest, and differ only in their annotations.
         annotations_hash = hash(frozenset(layer.annotations.items()))
@@ -447,7 +447,8 @@ def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, wh
     return layers
 
 
-def _belongs_in_tag(media_type: str, suffix: str) -> bool:
+def belongs_in_tag(media_type: str, suffix: str) -> bool:
+    """Whether a layer of this type is read in the cosign tag with this suffix."""
     if suffix == _SIGNATURE_TAG:
         return media_type == media_types.SIMPLE_SIGNING
     return media_type == media_types.DSSE or media_types.IN_TOTO_NAMED.fullmatch(media_type) is not None

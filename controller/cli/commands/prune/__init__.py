@@ -1,0 +1,1 @@
+"""`sigward prune`: its flags, and its lines of text."""
