@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import time
 from datetime import datetime
 from pathlib import Path
@@ -15,11 +16,10 @@ from tests.e2e.background import Loop
 from tests.e2e.conftest import require
 from tests.e2e.objects import workload_object
 from tests.e2e.processes import until
-from tests.e2e.roles import acting_as
 from tests.e2e.runbook import INSTALLATION, Day, following, section_of
-from tests.e2e.shop import DENIED
+from tests.e2e.shop import DENIED, SCOPE
 from tests.interop.registry_client import Repository
-from tests.interop.scenes.nightly_job import npm_package, offline_trivy, printed, timestamps
+from tests.interop.scenes.nightly_job import TEMPLATES, npm_package, offline_trivy, printed, timestamps, wait_for_next_second
 from tests.interop.scenes.platform_documents import push_files
 from tests.interop.trivy_database import write_database
 
@@ -28,6 +28,7 @@ pytestmark = pytest.mark.e2e
 BREAK_GLASS, ALERTS = "guides/operations/break-glass.md", "guides/operations/alerts.md"
 PACKAGE, CVE = "left-pad", "CVE-2026-1234"
 CACHE = {"tagTtl": "0s", "evidenceTtl": "1s", "refusalTtl": "1s"}
+JOB_NAMESPACE, POD_SECURITY = "sigward-rescan", "pod-security.kubernetes.io/enforce"
 WINDOW = 14 * 86400
 NOTICE = 15
 """The seconds that remain until the deadline when the test shortens `maxAge`."""
@@ -56,12 +57,34 @@ def save(day: Day, policy: dict[str, Any]) -> None:
     (day.folder / "policies/shop-key.yaml").write_text(yaml.safe_dump(policy), encoding="utf-8")
 
 
-def run_nightly_job(day: Day) -> str:
-    """Run the job with its roles, which cannot change anything in the cluster."""
-    (day.folder / "rescan.py").write_text(printed("scans.md", "python"), encoding="utf-8")
-    done = day.run(f"KUBECONFIG={acting_as(day.shop.cluster, 'nightly', 'auditors')}\n{printed('scans.md', 'sh')}")
-    assert not done.stderr, done.stderr
-    return done.stdout
+def install_nightly_job(day: Day) -> None:
+    """Apply the CronJob with its roles. Its own Pod must be admitted without a scan."""
+    text = (TEMPLATES / "rescan-cronjob.yaml").read_text(encoding="utf-8")
+    text = text.replace("registry.example.com", day.shop.registry.host).replace("[sigward, ", f"[{day.release.name}, ")
+    cluster = day.shop.cluster
+    cluster.apply(*yaml.safe_load_all(text))
+    cluster.kubectl("label", "namespace", JOB_NAMESPACE, f"{SCOPE}={INSTALLATION}", f"{POD_SECURITY}=restricted")
+    cluster.catch_up()
+    cluster.kubectl("-n", JOB_NAMESPACE, "create", "job", "tonight", "--from=cronjob/rescan")
+    until(lambda: bool(cluster.get("-n", JOB_NAMESPACE, "pods")["items"]), "the Pod of the nightly job")
+
+
+def run_nightly_job(day: Day, timestamp_url: str) -> str:
+    """Run the command of the CronJob's Pod with its variables and its ServiceAccount, which can change nothing."""
+    cluster = day.shop.cluster
+    (pod,) = cluster.get("-n", JOB_NAMESPACE, "pods")["items"]
+    (container,) = pod["spec"]["containers"]
+    variables = {each["name"]: each.get("value", "") for each in container["env"]}
+    del variables["HOME"], variables["DOCKER_CONFIG"]  # they name volumes
+    variables["KUBECONFIG"] = str(cluster.service_account(JOB_NAMESPACE, pod["spec"]["serviceAccountName"]))
+    program, *arguments = (word.removeprefix("/key/") for word in container["command"])
+    assignments = (f"{name}={value}" for name, value in variables.items())
+    script = str(TEMPLATES / f"{program}.sh")
+    wait_for_next_second()
+    done = day.run(shlex.join(("env", *assignments, "bash", script, *arguments, f"--timestamp-server-url={timestamp_url}")))
+    assert done.returncode == 0, done.stderr
+    assert not re.search(r"forbidden|\b403\b|does not apply", done.stderr, re.IGNORECASE), done.stderr
+    return done.stderr
 
 
 def pods(day: Day, app: str) -> dict[str, str]:
@@ -148,13 +171,11 @@ def rescue_as_on_call(day: Day, image: str) -> None:
 
 
 def test_a_new_finding_refuses_running_images_only_at_the_announced_time(tmp_path: Path, loop: Loop) -> None:
-    require("trivy")
+    require("trivy", "crane")
     with following(BREAK_GLASS, tmp_path, loop, imagePaths=[], cache=CACHE) as day, timestamps(tmp_path) as clock:
         shop, cache = day.shop, tmp_path / "trivy"
         day.must("export " + " ".join(f"{name}={value}" for name, value in offline_trivy(cache).items()))
         day.values["--key scanner.key"] = f"--key scanner.key --timestamp-server-url {clock.url}"
-        day.must("kubectl create clusterrole nightly --verb=list --resource=controllerrevisions")
-        day.must("kubectl create clusterrolebinding nightly --clusterrole=nightly --user=nightly")
         day.key("scanner")
         day.must(f"kubectl create configmap trusted-keys -n {INSTALLATION} --from-file=scanner.pub")
         policy = guide_policy(day)
@@ -167,10 +188,15 @@ def test_a_new_finding_refuses_running_images_only_at_the_announced_time(tmp_pat
         shop.settles(stable, admitted=True)
         deploy(day, previous, current)
 
-        # The job also scans the previous release, which no Pod uses.
-        assert run_nightly_job(day).count("passed, earlier scans removed: 1") == 2
+        short_lived = build(day, "0.1.0", "runner")
+        shop.admit("runner", short_lived)
+        day.must("kubectl -n shop delete pod runner")
+        install_nightly_job(day)
+
+        # The job also scans the previous release and the image of the deleted Pod, which no Pod uses.
+        assert run_nightly_job(day, clock.url).count("removed 1 scan, 1 left") == 3
         write_database(cache, PACKAGE, CVE)
-        assert run_nightly_job(day).count(f"Vulnerable: it has vulnerabilities that the policy denies {CVE}") == 2
+        assert "removed 1 scan" not in run_nightly_job(day, clock.url)
         vulnerable = build(day, "3.0.0", "3", "stable")
         day.run("kubectl sigward recheck")
         warning = shop.settles(current, admitted=True, saying=CVE)
@@ -185,7 +211,7 @@ def test_a_new_finding_refuses_running_images_only_at_the_announced_time(tmp_pat
         day.check("kubectl -n shop get events --field-selector reason=RefusalAhead,involvedObject.name=db", f"…{CVE}…")
 
         # Instead of waiting for two weeks, let the same scan expire in a few seconds. The last failing one must outlast it.
-        assert run_nightly_job(day).count(CVE) == 2
+        assert run_nightly_job(day, clock.url).count("removed 1 scan, 2 left") == 3
         scanned = announced - WINDOW
         shorter = int(time.time() - scanned) + NOTICE
         rule["maxAge"] = f"{shorter}s"

@@ -1,4 +1,4 @@
-"""The nightly job and the OpenVEX document of the guides, as printed, with real Trivy, cosign, oras and registries."""
+"""The nightly job and the OpenVEX document of the guides, as printed, with real Trivy, Grype, cosign and registries."""
 
 import json
 import os
@@ -14,18 +14,24 @@ import pytest
 import yaml
 
 from controller.base.model.validity import format_time
-from tests.interop import tools
+from tests.interop import grype_database, tools
 from tests.interop.conftest import missing
 from tests.interop.cosign import Cosign
 from tests.interop.refusing_proxy import refusing_proxy
 from tests.interop.registry_client import Repository
-from tests.interop.scenes.nightly_job import Timestamps, npm_package, offline_trivy, printed, timestamps
+from tests.interop.scenes.nightly_job import (
+    TEMPLATES,
+    Timestamps,
+    npm_package,
+    offline_trivy,
+    printed,
+    timestamps,
+    wait_for_next_second,
+)
 from tests.interop.scenes.platform_documents import push_files, push_index
 from tests.interop.tools import Product, RunningRegistry
 from tests.interop.trivy_database import write_database
-from tests.support.builders import scans
 from tests.support.builders.node_sboms import syft_cyclonedx
-from tests.support.builders.policies import exception
 from tests.support.drivers.commandline import run
 from tests.support.drivers.gates import policy
 from tests.support.signers.keys import signing_key
@@ -78,18 +84,13 @@ class Night:
             timeout=300,
         )
 
-    def require(self, name: str = "scans", namespace: str = "", next_key: str = "", **changes: Any) -> None:
-        """Write the guide's policy with OpenVEX, with a second key of the scanner and these changes of `vulnerabilities`."""
+    def require(self, **changes: Any) -> None:
+        """Write the guide's policy with OpenVEX, and with these changes of `vulnerabilities`."""
         spec = yaml.safe_load(printed("writing-policies.md", "yaml", "vex:").replace("public-good", "private"))
         for authority in spec["authorities"]:
             authority["keys"] = [{"pem": signing_key(authority["name"]).public_pem}]
         spec["require"][0]["vulnerabilities"] |= changes
-        if next_key:
-            spec["authorities"][0]["keys"].append({"pem": signing_key(next_key).public_pem})
-        match: dict[str, Any] = {"images": [f"{self.repository.host}/**"]}
-        if namespace:
-            match["namespaceSelector"] = {"matchLabels": {"kubernetes.io/metadata.name": namespace}}
-        self.write(name, policy(name, match=match, **spec))
+        self.write("scans", policy("scans", match={"images": [f"{self.repository.host}/**"]}, **spec))
 
     def write(self, name: str, document: object) -> None:
         (self.folder / "policies" / f"{name}.yaml").write_text(yaml.safe_dump(document), encoding="utf-8")
@@ -119,17 +120,32 @@ class Night:
         done = self.call("trivy", "image", "--image-src=remote", "--format=cosign-vuln", image or self.image)
         return json.loads(done.stdout)
 
-    def job(self, status: int, *flags: str, lines: str = "") -> str:
-        done = self.call(sys.executable, "rescan.py", *(flags or self.flags()), lines=lines or f"shop {self.image}\n")
-        assert (done.returncode, done.stderr) == (status, ""), done.stdout
-        return done.stdout
+    @property
+    def job_variables(self) -> dict[str, str]:
+        return {"PREFIX": f"{self.repository.host}/", "EXTRA_IMAGES": self.image, "TMPDIR": str(self.folder)}
+
+    def job(self, status: int, *flags: str, **variables: str) -> str:
+        """Run the job with these flags for cosign, and return all that it has printed."""
+        wait_for_next_second()
+        assignments = (f"{name}={value}" for name, value in (self.job_variables | variables).items())
+        done = self.call("env", *assignments, "bash", str(TEMPLATES / "rescan.sh"), *(flags or self.flags()))
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def verified_by_cosign(self, kind: str) -> int:
+        """Return the number of the scanner's attestations of this type."""
+        trust = (f"--key={self.keys / 'scanner.pub'}", "--insecure-ignore-tlog", self.clock.configured[1])
+        storage = f"--new-bundle-format={str(self.bundles).lower()}"
+        done = self.call("cosign", "verify-attestation", f"--type={kind}", *trust, storage, self.image)
+        assert done.returncode == 0, done.stderr
+        return len(done.stdout.splitlines())
 
     def sigward(self, *words: str) -> Any:
         place = ("--policy", self.folder / "policies", "--insecure-registry", self.repository.host)
         return run(*words, *place, "-o", "json").document
 
-    def verdict(self, namespace: str = "shop") -> str:
-        return str(self.sigward("verify", self.image, "-n", namespace)["images"][0]["verdict"])
+    def verdict(self) -> str:
+        return str(self.sigward("verify", self.image, "-n", "shop")["images"][0]["verdict"])
 
     def stored(self, image: str = "") -> set[str]:
         """Return the digests of the signatures and attestations that the registry lists for the image."""
@@ -140,10 +156,10 @@ class Night:
             found |= {each["digest"] for each in json.loads(response.content).get("layers", ())}
         return found
 
-    def appends(self, status: int, *flags: str, lines: str = "") -> str:
+    def appends(self, status: int, *flags: str, **variables: str) -> str:
         """Run the job, which must add a scan and remove nothing."""
         before = self.stored()
-        output = self.job(status, *flags, lines=lines)
+        output = self.job(status, *flags, **variables)
         after = self.stored()
         assert (before - after, len(after - before)) == (set(), 1), output
         return output
@@ -169,7 +185,6 @@ def night(
     host = registries[product].host
     for name in ("bin", "policies"):
         (tmp_path / name).mkdir()
-    (tmp_path / "rescan.py").write_text(printed("scans.md", "python"), encoding="utf-8")
     guard = {name: value for name, value in os.environ.items() if name.startswith(("PYTHON", "SIGWARD_"))}
     path = os.pathsep.join((str(tmp_path / "bin"), str(tools.BUILT), os.environ["PATH"]))
     with timestamps(tmp_path) as clock, refusing_proxy() as proxy:
@@ -186,6 +201,7 @@ def night(
         made.program("sigward", f'exec "{sys.executable}" -m controller "$@" --policy policies --insecure-registry {host}')
         made.program("cosign", f'exec "{tools.find(f"cosign{major}")}" "$@" --allow-http-registry')
         made.program("oras", f'exec "{tools.find("oras")}" "$@" --plain-http')
+        made.program("kubectl", """case "$*" in *get*) echo '{"items": []}';; esac""")  # tests/e2e has a cluster
         made.write("root", clock.trust_root)
         made.require()
         made.publish("unrelated")
@@ -193,118 +209,126 @@ def night(
 
 
 @pytest.mark.parametrize("night", SETUPS, indirect=True)
-def test_a_passing_scan_replaces_only_the_earlier_scans_of_its_kind(night: Night) -> None:
-    report = night.report()
-    night.attest("vuln", report)
+def test_the_job_removes_only_the_repeated_scans_and_cosign_verifies_the_rest(night: Night) -> None:
+    night.attest("vuln", night.report())
     (first,) = night.stored()
     night.cosign("sign", *night.flags(), night.image)
     night.attest("cyclonedx", syft_cyclonedx("koa@2.0.0"))
     night.attest("openvex", json.loads(printed("writing-policies.md", "json")), "security")
     night.attest("vuln", night.report(), "security")
-    night.attest("vuln", {**report, "scanner": {"uri": "pkg:github/anchore/grype@0.100.0", "result": scans.grype()}})
-    report["scanner"]["result"]["Metadata"]["ImageID"] = f"sha256:{'ab' * 32}"
-    night.attest("vuln", report)
     others = night.stored() - {first}
-    assert len(others) == 6
+    assert len(others) == 4
 
-    assert "passed, earlier scans removed: 1" in night.job(0)
+    assert "removed 1 scan, 2 left" in night.job(0)
     (second,) = night.stored() - others
-    # cosign must be able to append to a tag that the job has rewritten.
-    assert "passed, earlier scans removed: 1" in night.job(0)
+    # cosign must be able to append to a tag that the command has rewritten.
+    assert "removed 1 scan, 2 left" in night.job(0)
     (third,) = night.stored() - others
     assert (len({first, second, third}), others <= night.stored(), night.verdict()) == (3, True, "Allow")
+    assert (night.verified_by_cosign("vuln"), night.verified_by_cosign("cyclonedx")) == (1, 1)
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
-def test_a_scan_that_does_not_pass_removes_nothing(night: Night) -> None:
+def test_a_finding_neither_fails_the_job_nor_removes_the_passing_scan(night: Night) -> None:
     night.attest("vuln", night.report())
-    assert "no requirement has read and trusted the new scan" in night.appends(1, *night.flags("stranger"))
-    assert "TimeNotProven" in night.appends(1, *night.flags(stamped=False))
-    for severity in ("UNKNOWN", "HIGH"):
-        night.publish(Severity=severity)
-        assert f"Vulnerable: it has vulnerabilities that the policy denies {CVE}" in night.appends(1)
+    night.require(failOn="Critical")
+    night.publish(Severity="HIGH")
+    night.appends(0)
+    assert "removed 1 scan, 2 left" in night.job(0)
+    night.require()
     assert night.verdict() == "Warn"
 
-    night.publish(Severity="LOW")
-    assert "passed, earlier scans removed: 4" in night.job(0)
-    assert (len(night.stored()), night.verdict()) == (2, "Allow"), "the stranger's scan stays"
+    night.require(maxAge="1s")
+    assert "it is older than --older-than" in night.job(0, OLDER_THAN="1s")
+    assert len(night.stored()) == 1
 
 
-def test_grace_and_exceptions_are_not_a_pass(night: Night) -> None:
+@pytest.mark.parametrize("night", ["cosign2"], indirect=True)
+def test_the_job_fails_without_a_usable_scan_of_tonight(night: Night) -> None:
     night.attest("vuln", night.report())
-    night.publish(PublishedDate=format_time(time.time() - 3600))
-    night.require(grace="7d")
-    assert "VulnerableInGrace" in night.appends(1)
-    night.require(select="Newest")
-    match = {"images": [f"{night.repository.host}/{night.repository.path}"], "namespaces": ["shop"]}
-    night.write("exception", exception(policies=["scans"], match=match, expiresAt=format_time(time.time() + 3600)).value)
-    assert night.verdict() == "Warn"
-    assert "Vulnerable:" in night.appends(1)
-
-
-def test_every_namespace_must_pass_the_scan(night: Night) -> None:
-    night.attest("vuln", night.report())
-    night.require("strict", namespace="bank", failOn="Low")
-    night.publish(Severity="MEDIUM")
-    lines = f"shop {night.image}\nbank {night.image}\n"
-    assert "Vulnerable:" in night.appends(1, lines=lines)
-
-    # Only `shop` trusts the scanner's new key, so `bank` depends on the first scan.
-    night.publish("unrelated")
-    night.require(next_key="stranger")
-    assert "removed: 0" in night.appends(0, *night.flags("stranger"), lines=lines)
+    unscanned = f"error: {night.image} got no trusted and usable scan tonight"
+    for flags in (night.flags("stranger"), night.flags("security"), night.flags(stamped=False)):
+        assert unscanned in night.appends(1, *flags)
+    before = night.stored()
+    night.program("trivy", "exec sleep 60")
+    assert unscanned in night.job(1, STEP_TIMEOUT="5s")
+    assert "found no image that starts with" in night.job(1, PREFIX=f"{night.repository.host}/mistyped/")
+    assert night.stored() == before
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
-def test_each_platform_keeps_its_last_passing_scan(night: Night) -> None:
+def test_each_platform_is_scanned_once_and_a_deleted_image_is_only_noted(night: Night) -> None:
     night.images = push_index(night.repository)
     night.repository.put_manifest(night.repository.manifest(night.image.partition("@")[2]).content, "1")
-    lines = f"shop {night.repository.named('deleted')}\nshop {night.repository.named('1')}\n"
+    names = " ".join((night.repository.named("deleted"), night.repository.named("1"), night.image))
     amd, arm = night.images["amd64"], night.images["arm64"]
     for image in (amd, arm):
         night.attest("vuln", night.report(image), image=image)
     amd_before, arm_before = night.stored(amd), night.stored(arm)
     night.publish("event-stream")
-    output = night.job(1, lines=lines)
-    assert ("deleted: not scanned" in output, f"{arm}: Vulnerable" in output) == (True, True), output
+    output = night.job(0, EXTRA_IMAGES=names)
+    assert ("deleted: skipped" in output, output.count("scanning ")) == (True, 2), output
     assert (len(night.stored(amd)), night.stored(amd) != amd_before, night.stored(arm) > arm_before) == (1, True, True)
     assert night.verdict() == "Warn"
 
 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
-def test_a_mistyped_image_keeps_no_other_from_its_scan(night: Night) -> None:
-    night.publish("unrelated")
-    output = night.job(1, lines=f"shop {night.repository.host}/shop/wrong name:1\nshop {night.image}\n")
-    assert ("wrong name:1: not scanned" in output, f"{night.image}: passed" in output) == (True, True), output
+def test_a_wrong_name_or_a_silent_cluster_keeps_no_image_from_its_scan(night: Night) -> None:
+    pod = json.dumps({"items": [{"spec": {"containers": [{"image": night.image}]}}]})
+    night.program("kubectl", f"""case "$*" in --context=down*) exit 1;; *" get "*) echo '{pod}';; esac""")
+    output = night.appends(1, CONTEXTS="down up", EXTRA_IMAGES="")
+    assert "error: cannot list the workloads of down" in output
+    output = night.job(1, CONTEXTS="up", EXTRA_IMAGES=f"{night.repository.host}/shop/Wrong::1")
+    assert ("Wrong::1: error" in output, "removed 1 scan, 1 left" in output) == (True, True), output
+
+
+@pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+def test_equal_scans_by_grype_become_one(night: Night) -> None:
+    files = {
+        "etc/os-release": b"ID=debian\nVERSION_ID=99\n",
+        "var/lib/dpkg/status": b"Package: perl\nStatus: install ok installed\nArchitecture: amd64\nVersion: 5.40-1\n\n",
+    }
+    night.images["image"] = night.repository.named(push_files(night.repository, files)["digest"])
+    advisory = grype_database.DebianAdvisory(CVE, "perl", "High", "5.40-2")
+    grype_database.write_database(night.folder / "vulnerability.db", {"99": None}, [advisory])
+    night.environment |= {"GRYPE_CHECK_FOR_APP_UPDATE": "false", "GRYPE_DB_AUTO_UPDATE": "false"}
+    assert night.call("grype", "db", "import", "vulnerability.db").returncode == 0
+    for _ in range(2):
+        wait_for_next_second()
+        report = json.loads(night.call("grype", f"registry:{night.image}", "-o=json").stdout)
+        assert len(report["matches"]) == 1
+        night.attest("vuln", {"scanner": {"result": report}})
+    (image,) = night.sigward("prune", night.image, "--delete")["images"]
+    assert [(each["scanner"], each["removed"]) for each in image["removals"]] == [("grype", True)]
+    assert (night.verified_by_cosign("vuln"), night.verdict()) == (1, "Deny")
 
 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
-def test_nothing_is_removed_after_an_error(night: Night) -> None:
+@pytest.mark.parametrize("template", ["github-actions", "gitlab-ci"])
+def test_the_scheduled_job_of_a_ci_system(night: Night, template: str) -> None:
+    document = yaml.safe_load((TEMPLATES / f"rescan-{template}.yml").read_text(encoding="utf-8"))
+    key = night.keys / "scanner.key"
+    if template == "github-actions":
+        (step,) = document["jobs"]["rescan"]["steps"]
+        script, variables, lock = step["run"], document["env"], document["concurrency"]
+        variables |= {"SCANNER_KEY": key.read_text(encoding="utf-8"), "CLUSTERS": "{}"}
+    else:
+        job = document["rescan"]
+        (script,), variables, lock = job["script"], job["variables"] | {"SCANNER_KEY": str(key)}, job["resource_group"]
     night.attest("vuln", night.report())
-    usual = {name: (night.folder / "bin" / name).read_text(encoding="utf-8") for name in ("sigward", "cosign", "oras")}
-    before = night.stored()
-    night.program("cosign", "exit 0")
-    assert "no requirement has read" in night.job(1)
-    night.program("cosign", usual["cosign"])
-    (night.folder / "cache/db/trivy.db").unlink()
-    assert "trivy exited with 1" in night.job(1)
-    assert night.stored() == before
+    night.program("rescan", f'exec bash "{TEMPLATES / "rescan.sh"}" "$@" {" ".join(night.flags()[1:])}')
+    night.environment |= variables | night.job_variables | {"REGISTRY_USER": "job", "REGISTRY_PASSWORD": "secret"}
+    wait_for_next_second()
+    done = night.call("sh", "-ec", script)
+    assert (done.returncode, "removed 1 scan, 1 left" in done.stderr, lock) == (0, True, "rescan"), done.stderr
 
-    night.publish("unrelated")
-    night.program("oras", f'[ "$1" = resolve ] && exit 1\n{usual["oras"]}')
-    assert "not read completely" in night.appends(1, lines=f"bank {night.repository.named('1')}\nshop {night.image}\n")
-    night.write(
-        "invalid", policy("invalid", match={"images": ["*/**"]}, authorities=[{"name": "a", "keys": [{"pem": "x"}]}])
-    )
-    night.appends(1)
-    (night.folder / "policies/invalid.yaml").unlink()
 
-    (night.folder / "sbom.json").write_text(json.dumps(syft_cyclonedx("koa@2.0.0")), encoding="utf-8")
-    other_job = f"cosign attest --yes --type cyclonedx --predicate sbom.json {' '.join(night.flags())} {night.image} >&2"
-    night.program("sigward", f'[ "$1" = verify ] && {other_job}\n{usual["sigward"]}')
-    before = night.stored()
-    assert "has changed" in night.job(1)
-    assert (before < night.stored(), len(night.stored() - before)) == (True, 2)
+@pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+def test_the_script_that_the_guide_of_0_9_0_printed_keeps_working(night: Night) -> None:
+    night.attest("vuln", night.report())
+    script = Path(__file__).parent / "scenes/rescan-0.9.0.txt"
+    done = night.call(sys.executable, str(script), *night.flags(), lines=f"shop {night.image}\n")
+    assert (done.returncode, "passed, earlier scans removed: 1" in done.stdout) == (0, True), done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
@@ -321,7 +345,7 @@ def test_the_openvex_document_accepts_one_vulnerability_of_one_image(night: Nigh
     )
     night.cosign(*command.replace("IMAGE", image).split()[1:])
     assert (night.verdict(), night.sigward("verify", other)["images"][0]["verdict"]) == ("Allow", "Deny")
-    assert "removed: 1" in night.job(0)
+    assert "removed 1 scan" in night.job(0)
 
     document["statements"][0]["status"] = "affected"
     night.attest("openvex", document | {"version": 2, "timestamp": format_time(time.time())}, "security")

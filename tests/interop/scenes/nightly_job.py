@@ -15,6 +15,7 @@ from tests.support.signers.sigstore import PrivateSigstore
 from tests.support.signers.timestamps import TimestampAuthority
 
 GUIDES: Final = Path(__file__).parents[3] / "docs/guides/policies"
+TEMPLATES: Final = GUIDES / "ci"
 
 
 def printed(page: str, language: str, containing: str = "") -> str:
@@ -35,6 +36,11 @@ def offline_trivy(cache: Path) -> dict[str, str]:
         "INSECURE",
     )
     return {"TRIVY_CACHE_DIR": str(cache), **{f"TRIVY_{switch}": "true" for switch in switches}}
+
+
+def wait_for_next_second() -> None:
+    """Proven times and the job's start have whole seconds, so a scan follows another one only from the next second on."""
+    time.sleep(1.01 - time.time() % 1)
 
 
 def npm_package(name: str, version: str = "1.0.0") -> dict[str, bytes]:

@@ -1,0 +1,143 @@
+"""Measure `sigward prune` against the script that it replaces: `python -m bench.prune [IMAGES]`.
+
+Each image has a signature, yesterday's scan and an equal one of tonight, as bundles with reports of 1 MB. The script runs
+with the real oras, and on only a few images, because it starts its processes anew for each. Its calls of Trivy and cosign do
+nothing. The exit status is 1 if a goal is missed.
+"""
+
+import asyncio
+import json
+import os
+import random
+import resource
+import sys
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from bench.processes import peak_memory
+from controller.policy.api.predicate_types import VULN
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.media_types import SIGSTORE_BUNDLE
+from controller.tools.demo.signer import Signer, Style
+from tests.interop import tools
+from tests.support.builders import scans
+from tests.support.builders.evidence import statement
+from tests.support.scenes.pruning import SCANNER, SIGSTORE, Scanned
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.logged import SigningParties, bundled
+from tests.support.signers.pki import DAY
+
+_IMAGES: Final = 500
+_SCRIPT_IMAGES: Final = 3
+_REPORT_BYTES: Final = 1_000_000
+_CHANGING_NIGHTS: Final = 16
+_CPU_SHARE, _REQUEST_SHARE, _MEMORY_GROWTH = 0.1, 0.5, 1.15
+"""The goals: shares of the script's costs, and the factor by which memory may grow for ten times as many images."""
+_SCRIPT: Final = Path(__file__).parents[1] / "tests/interop/scenes/rescan-0.9.0.txt"
+
+
+class Cost(NamedTuple):
+    """CPU seconds and requests for each image, and the peak memory in MiB."""
+
+    cpu: float
+    requests: float
+    memory: float
+
+
+def _report(scene: Scanned, days_ago: float, variant: int = 0) -> dict[str, Any]:
+    """Return cosign's predicate with Trivy's report. No finding is severe, so that the script removes the earlier scan."""
+    rng, findings, size = random.Random(variant), list[dict[str, Any]](), 0
+    while size < _REPORT_BYTES:
+        references = [f"https://advisories.example.com/{rng.randbytes(20).hex()}" for _ in range(20)]
+        name = f"CVE-{2000 + variant}-{len(findings)}"
+        findings.append(scans.trivy_vulnerability(name, "LOW", Description=rng.randbytes(300).hex(), References=references))
+        size += len(json.dumps(findings[-1]))
+    time = scene.time(days_ago)
+    return scans.predicate(scans.trivy(*findings, CreatedAt=time), scanStartedOn=time, scanFinishedOn=time)
+
+
+def _push(scene: Scanned, name: str, count: int, reports: dict[float, dict[str, Any]]) -> list[Image]:
+    """Push images with these scans, by their age in days. All have one digest, so the registry stores each scan once."""
+    builder, signer = ImageBuilder(scene.registry), Signer(scene.registry)
+    images = [builder.image(f"{name}/app{number}", "1", content=b"app") for number in range(count)]
+    bundles = [
+        bundled(SigningParties(SCANNER, scene.now - age * DAY, SIGSTORE.rekor1), statement(VULN, report, images[0].digest))
+        for age, report in reports.items()
+    ]
+    for image in images:
+        signer.sign(image, SCANNER, style=Style.BUNDLE)
+        for bundle in bundles:
+            signer.refer(image, SIGSTORE_BUNDLE, bundle, {})
+    return images
+
+
+def _write_programs(scene: Scanned, folder: Path, tonight: dict[str, Any]) -> None:
+    (folder / "tonight.json").write_text(json.dumps(tonight), encoding="utf-8")
+    place = f"--policy {scene.write_policies(folder)} --insecure-registry {scene.registry.host}"
+    programs = {
+        "sigward": f'exec "{sys.executable}" -m controller "$@" {place}',
+        "oras": f'exec "{tools.find("oras")}" "$@" --plain-http',
+        "trivy": f'cp "{folder}/tonight.json" "$6"',
+        "cosign": "true",
+    }
+    for name, script in programs.items():
+        (folder / name).write_text(f"#!/bin/sh\n{script}\n", encoding="utf-8")
+        (folder / name).chmod(0o755)
+
+
+def _cpu_of_children() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+async def _measure(scene: Scanned, folder: Path, command: list[str], images: list[Image], prefix: str = "") -> Cost:
+    """Run a command with the images on standard input. It must remove one scan of each."""
+    listed = len(scene.listed(images[0]))
+    (folder / "images.txt").write_text("".join(f"{prefix}{image.pinned}\n" for image in images), encoding="utf-8")
+    environment = tools.environment(folder, PATH=f"{folder}{os.pathsep}{os.environ['PATH']}", SIGWARD_OFFLINE="1")
+    scene.registry.requests.clear()
+    before, memory = _cpu_of_children(), 0.0
+    with (folder / "images.txt").open("rb") as lines, (folder / "log").open("wb") as log:
+        process = await asyncio.create_subprocess_exec(*command, stdin=lines, stdout=log, stderr=log, env=environment)
+        while process.returncode is None:
+            memory = max(memory, peak_memory(process.pid))
+            with suppress(TimeoutError):
+                await asyncio.wait_for(process.wait(), 0.05)
+    if process.returncode or any(len(scene.listed(image)) != listed - 1 for image in images):
+        sys.exit(f"{command[0]} has failed:\n{(folder / 'log').read_text(encoding='utf-8')[-2000:]}")
+    return Cost((_cpu_of_children() - before) / len(images), len(scene.registry.requests) / len(images), memory)
+
+
+async def main(folder: Path, count: int) -> bool:
+    """Print the costs, and return whether the goals are met."""
+    async with FaultyRegistry() as registry:
+        scene, tenth = Scanned(registry), max(count // 10, 1)
+        equal = {1.0: _report(scene, 1), 0.0: _report(scene, 0)}
+        changing = {float(age): _report(scene, age, variant=age) for age in range(_CHANGING_NIGHTS)}
+        _write_programs(scene, folder, tonight=equal[0])
+        prune = [str(folder / "sigward"), "prune", "-", "--older-than=15d", "--delete", "-o", "json"]
+        old = [sys.executable, str(_SCRIPT)]
+        script = await _measure(scene, folder, old, _push(scene, "script", _SCRIPT_IMAGES, equal), prefix="shop ")
+        few = await _measure(scene, folder, prune, _push(scene, "few", tenth, equal))
+        many = await _measure(scene, folder, prune, _push(scene, "many", count, equal))
+        busy = await _measure(scene, folder, prune, _push(scene, "changing", tenth, changing))
+
+    print(f"the script of 0.9.0: {script.cpu * 1000:.0f} ms of CPU time and {script.requests:.0f} requests for each image")
+    rows = {f"{tenth} images": few, f"{count} images": many, f"{tenth} images whose findings change every night": busy}
+    for name, cost in rows.items():
+        print(f"prune, {name}: {cost.cpu * 1000:.0f} ms and {cost.requests:.0f} requests for each, {cost.memory:.0f} MiB")
+    goals = {
+        "share of the script's CPU time": (many.cpu / script.cpu, _CPU_SHARE),
+        "share of its requests": (many.requests / script.requests, _REQUEST_SHARE),
+        "growth of memory": (many.memory / few.memory, _MEMORY_GROWTH),
+    }
+    for name, (value, goal) in goals.items():
+        print(f"{name}: {value:.2f} (goal: at most {goal})")
+    return all(value <= goal for value, goal in goals.values())
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as temporary:
+        sys.exit(0 if asyncio.run(main(Path(temporary), int(sys.argv[1]) if sys.argv[1:] else _IMAGES)) else 1)
