@@ -13,7 +13,7 @@ from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Attachment
 from controller.base.model.evidence import Claim, Envelope, Evidence, Material
 from controller.base.model.reference import Digest
-from controller.base.model.verified import DistrustedSigner, EvidenceVerifier, Facts, NeedsStatus, Verified
+from controller.base.model.verified import DistrustedSigner, EvidenceVerifier, Facts, NeedsStatus, Verified, fail_closed
 from controller.base.settings import Limits, SecondOpinion, Settings
 from controller.gate.pipeline.checks.revocation import CertificateStatuses
 from controller.inspection.prune.rules import Acceptance, StoredScan
@@ -113,7 +113,7 @@ class ScanReader(Struct, frozen=True):
         must_stay = is_distrusted or has_unknown_signer or not stored.is_single
         try:
             return _reduce(stored, evidence, accepted, self.settings.limits, must_stay=must_stay)
-        except (Refused, NoScanError) as error:
+        except Refused as error:
             fact = accepted[0][1]
             claims_scan = _scan_type(fact.predicate_type) not in {None, CYCLONEDX}
             return OtherStatement(fact.payload_sha256, error.reason if claims_scan else None)
@@ -154,20 +154,23 @@ def _scan_type(predicate_type: str) -> str | None:
     return next((each for each in _READERS if matches_type(predicate_type, each)), None)
 
 
+@fail_closed
 def _reduce(
     stored: Stored, evidence: Evidence, accepted: Sequence[tuple[str, Verified]], limits: Limits, *, must_stay: bool
 ) -> StoredScan:
     """Read a verified statement. `accepted` has its facts, each with the fingerprint of the authority.
 
     Raises:
-        NoScanError: It is another kind of document.
-        Refused: It cannot be read completely.
+        Refused: It is another kind of document, or cannot be read completely.
     """
     fact, subject = accepted[0][1], stored.subject
     scan_type = _scan_type(fact.predicate_type)
     if scan_type is None:
-        raise NoScanError(fact.predicate_type)
-    report = _READERS[scan_type](fact.predicate)
+        raise Refused(Code.WRONG_PREDICATE_TYPE, "it is not a scan", found=fact.predicate_type)
+    try:
+        report = _READERS[scan_type](fact.predicate)
+    except NoScanError as error:
+        raise Refused(error.reason.code, error.reason.message, found=error.reason.found) from None
     findings = sorted(map(msgspec.msgpack.encode, islice(report.findings, limits.scan_vulnerabilities + 1)))
     if len(findings) > limits.scan_vulnerabilities:
         raise Refused(Code.LIMIT_EXCEEDED, "the scan is over limits.scanVulnerabilities")

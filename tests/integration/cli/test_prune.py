@@ -15,7 +15,7 @@ from controller.gate.decision.report import Verdict
 from controller.policy.api.predicate_types import CYCLONEDX, OPENVEX, VULN
 from controller.tools.demo import payloads
 from controller.tools.demo.images import ImageBuilder
-from controller.tools.demo.media_types import SIGSTORE_BUNDLE
+from controller.tools.demo.media_types import DSSE, SIGSTORE_BUNDLE
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from controller.tools.demo.signing_keys import SigningKey
@@ -31,11 +31,12 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.authentication import Account, TokenAuthentication
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers import rekor
-from tests.support.signers.authorities import SUBJECT, Identity
+from tests.support.signers.authorities import SUBJECT, Identity, b64
 from tests.support.signers.keyless import github_claims, trust_root_of, trusting
 from tests.support.signers.keys import signing_key
 from tests.support.signers.logged import SigningParties, attach
 from tests.support.signers.pki import DAY
+from tests.support.signers.sigstore import STAMP, PrivateSigstore
 
 CVE = "CVE-2026-1"
 WRITES = ("POST", "PUT", "DELETE")
@@ -165,6 +166,25 @@ async def test_a_scan_that_differs_in_one_way_is_no_successor(scene: Scanned, tm
     scene.storage = "referrers"
     scene.scan(0, CVE)
     assert 20 in await removed_days(scene, tmp_path, "--older-than", "15d")
+
+
+async def test_a_scan_that_another_cluster_may_trust_differently_stays(scene: Scanned, tmp_path: Path) -> None:
+    """The first scan also has a timestamp that is unknown here, and the second a signature by an unknown key."""
+    signer, unknown_clock = Signer(scene.registry), PrivateSigstore("production").tsa
+    by = SigningParties(SCANNER, scene.now - 4 * DAY, SIGSTORE.rekor1, unknown_clock)
+    attach(signer, scene.image, by, statement(VULN, scene.report(4), scene.image.digest))
+    content = statement(VULN, scene.report(3), scene.image.digest)
+    envelope = payloads.envelope(content, SCANNER)
+    envelope["signatures"] += payloads.envelope(content, signing_key("production"))["signatures"]
+    stored = payloads.encode(envelope)
+    stamp = {"SignedRFC3161Timestamp": b64(SIGSTORE.tsa.stamp(stored, scene.now - 3 * DAY))}
+    signer.append(scene.image, "att", DSSE, stored, {STAMP: json.dumps(stamp)})
+    stored = payloads.encode(payloads.envelope(statement(VULN, scene.report(2), scene.image.digest), SCANNER))
+    stamp = {"SignedRFC3161Timestamp": b64(SIGSTORE.tsa.stamp(stored, scene.now - 2 * DAY))}
+    signer.append(scene.image, "att", DSSE, stored, {STAMP: json.dumps(stamp)})
+    scene.scan(1)
+    (image,) = (await scene.prune(tmp_path, "-o", "json")).document["images"]
+    assert (image["removals"], image["kept"]) == ([], 4)
 
 
 async def test_every_visible_authority_must_accept_the_successor(scene: Scanned, tmp_path: Path) -> None:

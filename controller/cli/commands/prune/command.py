@@ -35,7 +35,7 @@ from controller.policy.compile.compiled import Snapshot
 _MAX_LIST_BYTES: Final = 16 * MIB
 _EXAMPLES: Final = """\
   sigward prune registry.example.com/shop/web:1.4                  print the scans that a later scan repeats
-  sigward prune - --older-than 15d --delete < images.txt           remove these, and also old scans
+  sigward prune - --older-than 15d --delete                        also remove old scans; reads images from standard input
 
 A scan goes only if a later scan by the same signer and scanner stays. Whether it passes a policy plays no part.
 Signatures, SBOMs, OpenVEX documents and scans that cannot be verified always stay.
