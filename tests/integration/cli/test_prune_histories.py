@@ -43,8 +43,8 @@ SYSTEMS: Final[Sequence[dict[str, Any]]] = (
     {"Metadata": {}, "Class": "lang-pkgs"},
 )
 """What Trivy says about the operating system: checked, without support, not checked, and not even looked for."""
-LATER_DAYS: Final = (0, 2.2, 6.1, 13.3, 45)
-POLICIES_PER_HISTORY: Final = 8
+LATER_DAYS: Final = (0, 2.2, 6.1, 13.3)
+POLICIES_PER_HISTORY: Final = 10
 _NUMBERS: Final = itertools.count(1)
 
 
@@ -56,12 +56,12 @@ class History:
         self.found: dict[str, dict[str, Any]] = {}
         self.system = SYSTEMS[0]
         self.signed: list[tuple[object, Image]] = []
-        if rng.random() < 0.25:
+        if rng.random() < 0.15:
             scene.image = ImageBuilder(scene.registry).index("shop/multi", "1")
 
     def write(self) -> None:
         rng, scene = self.rng, self.scene
-        days_ago = rng.choice((8, 20, 35))
+        days_ago = rng.choice((12, 24, 35))
         while days_ago > 0.1:
             self.change()
             for platform in scene.image.platforms or [scene.image]:
@@ -74,11 +74,11 @@ class History:
 
     def change(self) -> None:
         rng, name = self.rng, self.rng.choice(list(FINDINGS))
-        match rng.randrange(10):
+        match rng.randrange(8):
             case 0 | 1:
                 self.found[name] = {"severity": FINDINGS[name]}
-            case 2 if self.found:
-                del self.found[rng.choice(list(self.found))]
+            case 2 | 5:
+                self.found = {each: details for each, details in self.found.items() if rng.random() < 0.3}
             case 3 if self.found:
                 published = {"PublishedDate": self.scene.time(rng.choice((1, 5, 30)))}
                 detail = rng.choice(({"severity": "Low"}, {"FixedVersion": "", "Status": "affected"}, published))
@@ -96,7 +96,7 @@ class History:
             result = self.grype(made) if rng.random() < 0.1 else self.trivy(made, platform)
             predicate, subject = {"scanner": {"result": result}}, scene.image if rng.random() < 0.1 else platform
             self.signed.append((predicate, subject))
-        signed_days_ago = None if rng.random() < 0.03 else days_ago
+        signed_days_ago = None if rng.random() < 0.02 else days_ago
         scene.attest(signed_days_ago, predicate, on=subject, key=OTHER if rng.random() < 0.1 else SCANNER)
 
     def trivy(self, made: str | None, platform: Image) -> dict[str, Any]:
@@ -126,7 +126,7 @@ def unseen_policy(rng: random.Random, limits: Limits) -> Snapshot:
         "advisories": ["daily"],
     }
     rule |= {name: value for name, value in optional.items() if rng.random() < 0.35}
-    if rng.random() < 0.75:
+    if rng.random() < 0.65:
         rule["maxAge"] = rng.choice(("3d", "7d", "14d", "30d"))
     authorities = rng.choice(
         (
