@@ -273,7 +273,7 @@ async def test_the_index_and_each_platform_are_pruned(scene: Scanned, tmp_path: 
 @in_every_storage
 async def test_a_signature_repository_is_pruned_for_all_its_readers(scene: Scanned, tmp_path: Path) -> None:
     elsewhere = replace(scene.image, repository=Repository(scene.registry.host, "sigs/all"))
-    places = {"signatureRepositories": [str(elsewhere.repository)]}
+    places: dict[str, Any] = {"signatureRepositories": [str(elsewhere.repository)]}
     other_name = {"images": [f"{scene.registry.host}/production/**"]}
     scene.policies = [scan_policy(**places), scan_policy("production", {"select": "Any"}, match=other_name, **places)]
     for day, found in {20: [CVE], 3: [], 2: []}.items():

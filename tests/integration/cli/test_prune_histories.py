@@ -61,7 +61,7 @@ class History:
 
     def write(self) -> None:
         rng, scene = self.rng, self.scene
-        days_ago = rng.choice((12, 24, 35))
+        days_ago: float = rng.choice((12, 24, 35))
         while days_ago > 0.1:
             self.change()
             for platform in scene.image.platforms or [scene.image]:
@@ -85,6 +85,8 @@ class History:
                 self.found[rng.choice(list(self.found))] |= detail
             case 4:
                 self.system = rng.choice(SYSTEMS)
+            case _:
+                pass
 
     def scan(self, days_ago: float, platform: Image) -> None:
         rng, scene = self.rng, self.scene
