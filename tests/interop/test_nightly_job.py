@@ -229,6 +229,7 @@ def test_the_job_removes_only_the_repeated_scans_and_cosign_verifies_the_rest(ni
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+@pytest.mark.release
 def test_a_finding_neither_fails_the_job_nor_removes_the_passing_scan(night: Night) -> None:
     night.attest("vuln", night.report())
     night.require(failOn="Critical")
@@ -244,6 +245,7 @@ def test_a_finding_neither_fails_the_job_nor_removes_the_passing_scan(night: Nig
 
 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
+@pytest.mark.release
 def test_the_job_fails_without_a_usable_scan_of_tonight(night: Night) -> None:
     night.attest("vuln", night.report())
     unscanned = f"error: {night.image} got no trusted and usable scan tonight"
@@ -257,6 +259,7 @@ def test_the_job_fails_without_a_usable_scan_of_tonight(night: Night) -> None:
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+@pytest.mark.release
 def test_each_platform_is_scanned_once_and_a_deleted_image_is_only_noted(night: Night) -> None:
     night.images = push_index(night.repository)
     night.repository.put_manifest(night.repository.manifest(night.image.partition("@")[2]).content, "1")
@@ -273,6 +276,7 @@ def test_each_platform_is_scanned_once_and_a_deleted_image_is_only_noted(night: 
 
 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
+@pytest.mark.release
 def test_a_wrong_name_or_a_silent_cluster_keeps_no_image_from_its_scan(night: Night) -> None:
     pod = json.dumps({"items": [{"spec": {"containers": [{"image": night.image}]}}]})
     night.program("kubectl", f"""case "$*" in --context=down*) exit 1;; *" get "*) echo '{pod}';; esac""")
@@ -283,6 +287,7 @@ def test_a_wrong_name_or_a_silent_cluster_keeps_no_image_from_its_scan(night: Ni
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+@pytest.mark.release
 def test_equal_scans_by_grype_become_one(night: Night) -> None:
     files = {
         "etc/os-release": b"ID=debian\nVERSION_ID=99\n",
@@ -305,6 +310,7 @@ def test_equal_scans_by_grype_become_one(night: Night) -> None:
 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
 @pytest.mark.parametrize("template", ["github-actions", "gitlab-ci"])
+@pytest.mark.release
 def test_the_scheduled_job_of_a_ci_system(night: Night, template: str) -> None:
     document = yaml.safe_load((TEMPLATES / f"rescan-{template}.yml").read_text(encoding="utf-8"))
     key = night.keys / "scanner.key"
@@ -324,6 +330,7 @@ def test_the_scheduled_job_of_a_ci_system(night: Night, template: str) -> None:
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+@pytest.mark.release
 def test_the_script_that_the_guide_of_0_9_0_printed_keeps_working(night: Night) -> None:
     night.attest("vuln", night.report())
     script = Path(__file__).parent / "scenes/rescan-0.9.0.txt"
@@ -332,6 +339,7 @@ def test_the_script_that_the_guide_of_0_9_0_printed_keeps_working(night: Night) 
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+@pytest.mark.release
 def test_the_openvex_document_accepts_one_vulnerability_of_one_image(night: Night) -> None:
     image, other = night.image, night.repository.named(push_files(night.repository, npm_package(PACKAGE, "2.0.0"))["digest"])
     night.publish()

@@ -22,7 +22,7 @@ from controller.policy.api.predicate_types import CYCLONEDX, IN_TOTO_VULNS, VULN
 from controller.policy.predicates.scans import reports
 from controller.policy.predicates.scans.model import NoScanError, Scan
 from controller.verify import formats, second_opinion
-from controller.verify.formats import statement
+from controller.verify.formats import log_entry, statement, timestamp
 
 _READERS: Final[dict[str, Callable[[object], Scan]]] = {
     VULN: reports.read_cosign,
@@ -177,9 +177,9 @@ def _reduce(
     hashes = report.subject_digests
     series = (
         (evidence.origin.repository, subject.digest, evidence.format),
-        (fact.predicate_type, report.scanner, hashes),
+        (fact.predicate_type, report.scanner, hashes, report.names_system),
         frozenset(digest for each in fact.statement["statement.subject"] for digest in each["digest"].items()),
-        _proofs_of(evidence.material),
+        _proofs_of(evidence.material, limits),
     )
     return StoredScan(
         entry=stored.entry,
@@ -207,7 +207,8 @@ def _acceptance(authority: str, fact: Verified) -> Acceptance:
     return Acceptance(authority, fact.signer.id, fact.depends_on - fact.signer.own_ids, claims, fact.signed_at is not None)
 
 
-def _proofs_of(material: Material) -> Hashable:
-    """Return which proofs come with a signature. Another cluster may depend on one that no visible authority reads."""
-    logs = frozenset(entry.log_id for entry in material.log_entries)
-    return logs, bool(material.log_annotation), len(material.timestamps), bool(material.certificate)
+def _proofs_of(material: Material, limits: Limits) -> Hashable:
+    """Return whose proofs come with a signature. Another cluster may depend on one that no visible authority reads."""
+    logs = frozenset(entry.log_id for entry in log_entry.entries(material, limits))
+    timestamp_authorities = frozenset(timestamp.read_sender(raw, limits).signer for raw in material.timestamps)
+    return logs, timestamp_authorities, bool(material.certificate)

@@ -27,6 +27,7 @@ class Trust(Struct, frozen=True):
         repositories: The image's repository, and the `signatureRepositories` of the policies that match it.
         verifiers: All their distinct authorities.
         for_scans: The fingerprints of the authorities that their requirements for scans name; all, if there are none.
+            Those of TrustPolicies count only if no cluster policy requires a scan.
         indispensable: Those of them that a cluster policy names. If one cannot verify, nothing is removed.
         revoked: The IDs of the revoked keys and certificates.
     """
@@ -53,7 +54,9 @@ def find_trust(snapshot: Snapshot, settings: Settings, reference: Reference) -> 
         if any(map(policy.scope.matches, (*names, *repositories))) or repositories.keys() & policy.repositories
     ]
     verifiers = {each.verifier.fingerprint: each.verifier for policy in policies for each in policy.authorities}
-    for_scans = frozenset(each for policy in matching for each in _scan_authorities(policy))
+    # A scan that only a tenant trusts does not meet a cluster policy.
+    for_scans = frozenset(each for policy in matching if policy.is_cluster for each in _scan_authorities(policy))
+    for_scans = for_scans or frozenset(each for policy in matching for each in _scan_authorities(policy))
     return Trust(
         tuple(policies),
         tuple(repositories),

@@ -143,7 +143,8 @@ async def test_everything_else_stays(scene: Scanned, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "difference", ["signer", "scanner", "storage", "timestamp authority", "gap", "image", "old report", "no time"]
+    "difference",
+    ["signer", "scanner", "storage", "timestamp authority", "gap", "no system", "image", "old report", "no time"],
 )
 async def test_a_scan_that_differs_in_one_way_is_no_successor(scene: Scanned, tmp_path: Path, difference: str) -> None:
     other = signing_key("other")
@@ -152,6 +153,7 @@ async def test_a_scan_that_differs_in_one_way_is_no_successor(scene: Scanned, tm
     report = {
         "scanner": {"scanner": {"result": scans.grype(descriptor={"name": "grype", "timestamp": scene.time(1)})}},
         "gap": scene.report(1, Metadata=scans.END_OF_LIFE),
+        "no system": scene.report(1, Results=[{"Class": "lang-pkgs"}]),
         "image": scene.report(1, Metadata={"ImageID": f"sha256:{'ab' * 32}"}),
         "old report": scene.report(21),
         "no time": scene.report(1, CreatedAt=None),
@@ -185,6 +187,25 @@ async def test_a_scan_that_another_cluster_may_trust_differently_stays(scene: Sc
     scene.scan(1)
     (image,) = (await scene.prune(tmp_path, "-o", "json")).document["images"]
     assert (image["removals"], image["kept"]) == ([], 4)
+
+
+async def test_unknown_timestamp_authorities_are_told_apart(scene: Scanned, tmp_path: Path) -> None:
+    production, other = PrivateSigstore("production").tsa, PrivateSigstore("other").tsa
+    for day, clock in ((3, production), (2, production), (1, other)):
+        by = SigningParties(SCANNER, scene.now - day * DAY, SIGSTORE.rekor1, clock)
+        attach(Signer(scene.registry), scene.image, by, statement(VULN, scene.report(day), scene.image.digest))
+    assert await removed_days(scene, tmp_path) == [3]
+
+
+async def test_a_tenants_scanner_hides_no_missing_scan(scene: Scanned, tmp_path: Path) -> None:
+    own = signing_key("tenant")
+    scene.policies.append(
+        scan_policy("own", kind="TrustPolicy", namespace="team", authorities=[timed_authority("own", own)])
+    )
+    scene.scan(9)
+    scene.scan(0, key=own)
+    (image,) = (await scene.prune(tmp_path, "-o", "json")).document["images"]
+    assert image["platforms"][0]["signedAt"] == scene.time(9)
 
 
 async def test_every_visible_authority_must_accept_the_successor(scene: Scanned, tmp_path: Path) -> None:

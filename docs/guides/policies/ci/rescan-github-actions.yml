@@ -15,6 +15,7 @@ permissions: {}
 jobs:
   rescan:
     runs-on: ubuntu-24.04
+    timeout-minutes: 1200 # GitHub's own runners stop after 6 hours. For a longer run, use one of yours
     container:
       image: registry.example.com/tools/rescan:1
       options: --user 0 # the runner's directories do not belong to the image's user

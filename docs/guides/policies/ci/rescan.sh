@@ -52,17 +52,17 @@ while read -r image; do
 done < "$work/images" | sort -u > "$work/platforms"
 [ -s "$work/platforms" ] || { fail "found no image that starts with $PREFIX"; exit 1; }
 
-# 2. Attest a scan of each platform, whatever it has found. Step 3 reports the images that got none.
+# 2. Attest a scan of each platform, whatever it has found.
 while read -r image; do
   echo "scanning $image"
   limited trivy image --quiet --image-src=remote --scanners=vuln --format=cosign-vuln -o "$work/scan.json" "$image" &&
-    limited cosign attest --yes --type=vuln --predicate "$work/scan.json" "$@" "$image"
+    limited cosign attest --yes --type=vuln --predicate "$work/scan.json" "$@" "$image" || fail "cannot scan and attest $image"
 done < "$work/platforms"
 
 # 3. Remove the replaced scans, and check that Sigward can use tonight's scans.
 sigward prune - ${OLDER_THAN:+"--older-than=$OLDER_THAN"} --delete -o json < "$work/images" > "$work/result.json" ||
   fail "sigward prune: $(jq -r '.reason.message // "see the lines above"' "$work/result.json")"
 unscanned=$(jq -r --arg started "$started" \
-  '.images[]? | select(any(.platforms[]; (.scannedAt // "") < $started)) | .image' "$work/result.json")
+  '.images[]? | select(any(.platforms[]; ([.scannedAt, .signedAt] | min) < $started)) | .image' "$work/result.json")
 for image in $unscanned; do fail "$image got no trusted and usable scan tonight"; done
 exit "$status"
