@@ -62,6 +62,16 @@ The labels by which Sigward selects or its manual searches win over both.
 {{- toYaml (merge $fixed $own ($top.Values.commonLabels | default dict) (include "sigward.otherLabels" $top | fromYaml)) -}}
 {{- end }}
 
+{{/*
+Labels of an object that Prometheus or Grafana selects. The argument is a list of the context and the object's own labels.
+Sigward never searches these objects, so users may replace every label.
+*/}}
+{{- define "sigward.monitoringLabels" -}}
+{{- $top := first . -}}
+{{- $defaults := include "sigward.labels" (list $top "monitoring") | fromYaml -}}
+{{- toYaml (merge dict (last . | default dict) ($top.Values.commonLabels | default dict) $defaults) -}}
+{{- end }}
+
 {{/* Labels of a Pod. The argument is a list of the context, the component, and defaults. Nothing searches Pods by part-of, so users may set it. */}}
 {{- define "sigward.podLabels" -}}
 {{- $top := first . -}}

@@ -6,7 +6,7 @@ metadata:
   name: {{ include "sigward.name" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "sigward.labels" (list . "monitoring" .Values.serviceMonitor.labels) | nindent 4 }}
+    {{- include "sigward.monitoringLabels" (list . .Values.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:
@@ -26,7 +26,7 @@ metadata:
   name: {{ include "sigward.name" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "sigward.labels" (list . "monitoring" .Values.prometheusRule.labels) | nindent 4 }}
+    {{- include "sigward.monitoringLabels" (list . .Values.prometheusRule.labels) | nindent 4 }}
 spec:
   groups:
     {{- range (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
@@ -53,7 +53,7 @@ metadata:
   name: {{ include "sigward.name" . }}-dashboard
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "sigward.labels" (list . "monitoring" .Values.grafana.dashboard.labels) | nindent 4 }}
+    {{- include "sigward.monitoringLabels" (list . .Values.grafana.dashboard.labels) | nindent 4 }}
   {{- with .Values.grafana.dashboard.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

@@ -46,15 +46,18 @@ def test_a_user_may_repeat_every_label_and_annotation_and_replaces_none_that_sel
         "podAnnotations": dict.fromkeys(annotations, "pod"),
         "serviceMonitor": {"enabled": True, "labels": dict.fromkeys(labels, "own")},
         "prometheusRule": {"enabled": True, "labels": dict.fromkeys(labels, "own")},
+        "grafana": {"dashboard": {"enabled": True, "labels": dict.fromkeys(labels, "own")}},
     }
     for (kind, name, is_pod), after in metadata(EVERYTHING | own).items():
+        if kind in {"ServiceMonitor", "PrometheusRule"} or name == "sigward-dashboard":  # only the user's tools select them
+            assert after["labels"] == dict.fromkeys(labels, "own"), kind
+            continue
         earlier = before[kind, name, is_pod]
         kept = SELECTED | {"sigward.dev/metrics", "sidecar.istio.io/inject"} | (set() if is_pod else {PART_OF})
         kept |= {key for key in labels if key.startswith("rbac.")}
         for key in kept & earlier["labels"].keys():
             assert after["labels"][key] == earlier["labels"][key], (kind, name, key)
-        expected = "pod" if is_pod else "own" if kind in {"ServiceMonitor", "PrometheusRule"} else "common"
-        assert after["labels"]["team"] == expected, (kind, name)
+        assert after["labels"]["team"] == ("pod" if is_pod else "common"), (kind, name)
         assert not is_pod or after["labels"][PART_OF] == "pod"
         assert not (is_pod and kind == "Deployment") or after["annotations"]["checksum/settings"] != "pod"
 

@@ -29,6 +29,12 @@ def texts(values: Mapping[str, Any] | None = None, kube: str = NEWEST, namespace
     return _rendered(json.dumps(values or {}), options)
 
 
+def texts_of(loaded: Chart, values: Mapping[str, Any]) -> dict[str, str]:
+    """Like `texts`, for any version of the chart."""
+    options = json.dumps({"name": "sigward", "namespace": NAMESPACE, "kube_version": NEWEST, "is_install": True})
+    return _render(loaded, json.dumps(values), options)
+
+
 def documents(values: Mapping[str, Any] | None = None, kube: str = NEWEST) -> list[Document]:
     """All objects including hooks, without the resource definitions, which are slow to parse."""
     return list(_parsed(texts({**(values or {}), "crds": {"install": False}}, kube)))
@@ -83,7 +89,11 @@ def _pickled(text: str) -> bytes:
 
 @functools.lru_cache(maxsize=256)
 def _rendered(values: str, options: str) -> dict[str, str]:
-    made = json.loads(_native.call_string("helm_render", _chart()._raw(), values, options))
+    return _render(_chart(), values, options)
+
+
+def _render(loaded: Chart, values: str, options: str) -> dict[str, str]:
+    made = json.loads(_native.call_string("helm_render", loaded._raw(), values, options))
     return {name.removeprefix("sigward/templates/"): text for name, text in made.items()}
 
 
