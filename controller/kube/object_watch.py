@@ -10,9 +10,8 @@ from controller.base.errors import Code, Reason
 from controller.base.settings import Limits
 from controller.base.telemetry import Telemetry
 from controller.kube.client import ClusterClient
-from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
-from controller.kube.watch import Gone, Watch, WatchEvent
+from controller.kube.watch import Watch, WatchEvent
 
 _LONG_PAUSE: Final = 60.0
 """Seconds before the next attempt after an internal error."""
@@ -61,7 +60,6 @@ class ObjectWatch:
             received=self._receive,
             failed=self._note_failure,
             resumed=resumed,
-            check_version=self._check_version,
         )
         self._task: asyncio.Task[None] | None = None
 
@@ -100,16 +98,6 @@ class ObjectWatch:
             _LOG.exception("watching %ss failed", self.resource.kind)
             await asyncio.sleep(_LONG_PAUSE)
         self._missed()
-
-    async def _check_version(self, version: str) -> None:
-        """Raise `Gone` if the cluster is behind this version, as after a restore of etcd. A watch from it would be silent.
-
-        A quiet cluster is silent, too, and must not be listed for that. The shortest page of a list has the current version.
-        """
-        response = await self._client.get(self.resource.path(), {"limit": "1"}, accept=METADATA_MEDIA_TYPE.format("List"))
-        current = str((response.shallow_json().get("metadata") or {}).get("resourceVersion"))
-        if current.isdecimal() and version.isdecimal() and int(current) < int(version):
-            raise Gone
 
     def _receive(self, event: WatchEvent) -> None:
         if event.type != "BOOKMARK":

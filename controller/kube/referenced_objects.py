@@ -25,9 +25,8 @@ from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import CLUSTER, ReferencedObject, apply_size_limits, unread_placeholder
-from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.responses import NOT_FOUND, ApiResponse, unexpected_response
-from controller.kube.watch import FIRST_RETRY_PAUSE
+from controller.kube.watch import FIRST_RETRY_PAUSE, METADATA_MEDIA_TYPE
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import (
     KeysByObject,

@@ -29,15 +29,13 @@ from controller.kube.responses import (
     status_error,
     unexpected_response,
 )
-from controller.kube.watch import Gone, Watch, WatchEvent
+from controller.kube.watch import METADATA_MEDIA_TYPE, Gone, Watch, WatchEvent
 
 V = TypeVar("V")
 V_co = TypeVar("V_co", covariant=True)
 Key = tuple[str, str]
 """Namespace (empty for cluster-scoped objects) and name."""
 
-METADATA_MEDIA_TYPE: Final = "application/json;as=PartialObjectMetadata{};g=meta.k8s.io;v=v1"
-"""The media type of objects without spec and status. For a list, format it with `List`, otherwise with an empty text."""
 _MAX_PAGES: Final = 10_000
 _LOG: Final = logging.getLogger("sigward.watch")
 
@@ -153,14 +151,10 @@ class Reflector(Generic[V]):
         await cancel(task)
 
     async def _run(self) -> None:
-        """List, and watch until a new list is needed.
-
-        That includes a copy that the API server has not confirmed for `watch_resume` seconds: after a restore of etcd, a
-        watch from a version that does not exist yet is silent.
-        """
+        """List, and watch until a new list is needed."""
         while True:
             try:
-                await self._watch.follow(await self._list(), lambda: self.age > self._limits.watch_resume)
+                await self._watch.follow(await self._list(), self._needs_list)
                 continue
             except Gone:
                 pass  # the API server has forgotten the earlier pages
@@ -172,6 +166,13 @@ class Reflector(Generic[V]):
                 _LOG.exception("watching %s failed", self.watched)
                 self._note_failure(Reason(Code.INTERNAL, f"{type(error).__name__} while watching {self.watched}"))
             await asyncio.sleep(self._watch.pause.next())
+
+    def _needs_list(self) -> bool:
+        """Whether etcd may have been restored: the watch was interrupted, or has been silent for `watch_resume` seconds.
+
+        A restored cluster uses the versions again. Once it has passed ours, a resumed watch would skip changes unnoticed.
+        """
+        return self._watch.interruption is not None or self.age > self._limits.watch_resume
 
     async def _list(self) -> str:
         """Read all pages, and return their version. The copy is replaced only after the last page."""

@@ -9,7 +9,7 @@ import itertools
 import math
 import random
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from controller.base.errors import Code, Reason, SigwardError
@@ -17,6 +17,8 @@ from controller.base.settings import Limits
 from controller.kube.client import ClusterClient
 from controller.kube.responses import GONE, OK, read_shallow, status_error, unexpected_response
 
+METADATA_MEDIA_TYPE: Final = "application/json;as=PartialObjectMetadata{};g=meta.k8s.io;v=v1"
+"""The media type of objects without spec and status. For a list, format it with `List`, otherwise with an empty text."""
 FIRST_RETRY_PAUSE: Final = 0.2
 """Seconds before the first retry of a failed request."""
 _MAX_DOUBLINGS: Final = 16
@@ -73,7 +75,6 @@ class Watch:
         received: Called with every event, including bookmarks.
         failed: Called after every failure.
         resumed: Called at the end of an interruption.
-        check_version: Called before each request but the first after a list. It raises `Gone` if the version is lost.
 
     Attributes:
         interruption: The last failure since the watch has last worked; None without one.
@@ -94,7 +95,6 @@ class Watch:
         received: Callable[[WatchEvent], None],
         failed: Callable[[Reason], None],
         resumed: Callable[[], None] = lambda: None,
-        check_version: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self._client = client
         self._limits = limits
@@ -106,7 +106,6 @@ class Watch:
         self._received = received
         self._failed = failed
         self._resumed = resumed
-        self._check_version = check_version
         self._interrupted_at = math.inf  # monotonic seconds
         self.interruption: Reason | None = None
         self.version = ""
@@ -126,8 +125,8 @@ class Watch:
         self.version, listed_at = version, time.monotonic()
         for earlier_requests in itertools.count():
             try:
-                if earlier_requests and self._check_version:
-                    await self._check_version(self.version)
+                if earlier_requests:
+                    await self._check_version()
                 started = time.monotonic()
                 await self._request()
             except Gone:
@@ -147,6 +146,17 @@ class Watch:
             is_list_old = time.monotonic() - listed_at >= self._limits.watch_resume
             if not self.version or (self.keeps_failing and is_list_old) or needs_list():
                 return
+
+    async def _check_version(self) -> None:
+        """Raise `Gone` if the cluster is behind `version`, as after a restore of etcd. A watch from it would be silent.
+
+        A quiet cluster is silent, too, and must not be listed for that. The shortest page of a list has the current version.
+        """
+        query = {**self._query, "limit": "1"}
+        response = await self._client.get(self._path, query, accept=METADATA_MEDIA_TYPE.format("List"))
+        current = str((response.shallow_json().get("metadata") or {}).get("resourceVersion"))
+        if current.isdecimal() and self.version.isdecimal() and int(current) < int(self.version):
+            raise Gone
 
     async def _request(self) -> None:
         """Pass on the events of one request.

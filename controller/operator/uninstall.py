@@ -20,9 +20,10 @@ from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_items
 from controller.kube.policies import SIGWARD_RESOURCES
-from controller.kube.reflector import METADATA_MEDIA_TYPE, Reflector, WatchedObjects
+from controller.kube.reflector import Reflector, WatchedObjects
 from controller.kube.resources import ApiResource
 from controller.kube.responses import NOT_FOUND
+from controller.kube.watch import METADATA_MEDIA_TYPE
 from controller.kube.writer import MANAGER, Writer
 from controller.operator.status.calculate import with_times
 from controller.policy.api.status import READY

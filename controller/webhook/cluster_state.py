@@ -27,10 +27,10 @@ from controller.kube.options import ClusterOptions
 from controller.kube.owners import Owners
 from controller.kube.policies import Compile, PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
-from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.responses import NOT_FOUND, status_error
 from controller.kube.serving_certificate import CertificateSecret
 from controller.kube.shared_evidence import EvidenceSecrets
+from controller.kube.watch import METADATA_MEDIA_TYPE
 from controller.kube.writer import Writer
 from controller.policy.compile.compiled import Namespace, Snapshot
 from controller.registry.auth.credentials import Credentials

@@ -9,7 +9,7 @@ import pytest
 from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.client import ClusterClient
-from controller.kube.reflector import METADATA_MEDIA_TYPE
+from controller.kube.watch import METADATA_MEDIA_TYPE
 from tests.e2e.cluster import Own
 from tests.e2e.objects import Document, workload_object
 from tests.e2e.processes import until

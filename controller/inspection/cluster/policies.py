@@ -24,9 +24,9 @@ from controller.kube.discovery import is_not_installed
 from controller.kube.object_limits import ReferencedObject
 from controller.kube.paging import read_items
 from controller.kube.referenced_objects import document_of
-from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
 from controller.kube.responses import FORBIDDEN, ApiResponse, status_error, unexpected_response
+from controller.kube.watch import METADATA_MEDIA_TYPE
 from controller.messages.remedies import cluster_remedy
 from controller.policy.api.files import ADVISORY_FEED, SECRET, TRUST_ROOT, Document
 from controller.policy.api.resources import TrustPolicyResource

@@ -100,17 +100,34 @@ async def test_objects_deleted_during_a_disconnection_are_removed_afterwards(
             await until(lambda: reflector.failure)
             assert names(reflector) == ["corp", "old"]
         await until(lambda: names(reflector) == ["corp", "new"])
-        assert len(api.asked(CTP, watch=False)) == (2 if compacted else 1)
+        assert len(api.asked(CTP, watch=False)) == 2
         await until(lambda: reflector.failure is None)
 
 
-async def test_after_a_long_disconnection_all_objects_are_listed_again(api: ApiServer, tmp_path: Path) -> None:
-    api.put(CTP, ctp("corp"))
-    async with reflecting(api, tmp_path, limits=QUICK.model_copy(update={"watch_resume": 0.0})) as reflector:
+@pytest.mark.parametrize("later_writes", [0, 1000], ids=["the cluster is behind", "it has passed the version"])
+async def test_changes_after_a_quick_restore_of_etcd_are_seen(api: ApiServer, tmp_path: Path, later_writes: int) -> None:
+    api.put(CTP, ctp("old"))
+    api.version += 600
+    async with reflecting(api, tmp_path, limits=QUICK.model_copy(update={"watch_resume": 3600.0})) as reflector:
         await until(lambda: api.watching)
-        api.cut()
-        await until(lambda: len(api.asked(CTP, watch=False)) == 2)
-        assert names(reflector) == ["corp"]
+        async with cut_off(api):
+            api.version -= 600
+            api.delete(CTP, "old")
+            api.put(CTP, ctp("new"))
+            api.version += later_writes
+            api.put("other", ctp("later"))
+        await until(lambda: names(reflector) == ["new"])
+
+
+@pytest.mark.slow
+async def test_a_restore_of_etcd_is_noticed_although_no_connection_breaks(api: ApiServer, tmp_path: Path) -> None:
+    api.version += 600
+    limits = QUICK.model_copy(update={"watch_resume": 3600.0, "watch_time": 2.5})
+    async with reflecting(api, tmp_path, limits=limits) as reflector:
+        await until(lambda: api.watching)
+        api.version -= 600
+        api.put(CTP, ctp("new"))
+        await until(lambda: names(reflector) == ["new"])
 
 
 async def test_a_watch_that_receives_410_lists_again(api: ApiServer, tmp_path: Path) -> None:
