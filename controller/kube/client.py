@@ -9,6 +9,7 @@ An *identity* (`ApiLogin`) is the address of the API server, its trusted CA, and
 
 import asyncio
 import math
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from functools import partial
@@ -29,6 +30,7 @@ from aiohttp import (
 from msgspec import Struct
 from yarl import URL
 
+from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE
 from controller.base.concurrency.load import lag_error
 from controller.base.errors import API_SERVER, Code, Invalid
 from controller.base.extras import install_command
@@ -107,6 +109,7 @@ class ClusterClient:
         self._renewing = asyncio.Lock()
         self._renewed_at = asyncio.get_running_loop().time()  # when the identity was last read
         self._retry_at = -math.inf  # the end of the latest delay that the API server has asked for
+        self._clock_offset: float | None = None  # the API server's time minus the monotonic time
         self.namespace = namespace
         self.context = context
 
@@ -114,6 +117,11 @@ class ClusterClient:
     def server(self) -> str:
         """The API server's URL."""
         return self._identity.host
+
+    def checked_time(self, own_time: float) -> float:
+        """Return `own_time` (POSIX seconds), or the API server's time if that differs by more than clocks ordinarily do."""
+        server_time = own_time if self._clock_offset is None else time.monotonic() + self._clock_offset
+        return own_time if abs(own_time - server_time) <= ORDINARY_DIFFERENCE else server_time
 
     @classmethod
     async def connect(
@@ -226,8 +234,13 @@ class ClusterClient:
             headers["Content-Type"] = content_type
         request = _Request(method, path, query or {}, headers, timeout, data)
         async with self._respond(request) as response:
+            received_at = time.monotonic()
             raw = await read_body(response, limit or self._limits.cluster_object_bytes, str(request))
-            return ApiResponse(str(request), response.status, raw, response.headers.get("Date", ""))
+        result = ApiResponse(str(request), response.status, raw, response.headers.get("Date", ""))
+        # An error may come from a load balancer, which has a clock of its own.
+        if result.ok and (server_time := result.server_time):
+            self._clock_offset = server_time - received_at
+        return result
 
     @asynccontextmanager
     async def stream(

@@ -7,6 +7,7 @@ error messages, such as `GET /api/v1/namespaces`.
 
 import re
 from collections.abc import AsyncIterator
+from email.utils import parsedate_to_datetime
 from typing import Any, Final
 
 import msgspec
@@ -52,6 +53,14 @@ class ApiResponse(Struct, frozen=True):
     def ok(self) -> bool:
         """Whether the request succeeded."""
         return 200 <= self.status < 300  # noqa: PLR2004 - success in HTTP
+
+    @property
+    def server_time(self) -> float | None:
+        """The time of the API server in whole POSIX seconds; None if the response does not state it."""
+        try:
+            return parsedate_to_datetime(self.date).timestamp()
+        except ValueError:
+            return None
 
     def json(self) -> dict[str, Any]:
         """Return the JSON object of the response.

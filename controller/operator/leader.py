@@ -162,14 +162,21 @@ class Leader:
         if not outage_gate:
             return
         secrets = EvidenceSecrets(self._client, self._places.namespace, settings.cache.shared_secrets, settings.limits)
-        self._evidence = EvidenceWriter(secrets, self._writer, self._engine, settings, self._telemetry, self._clock)
+        self._evidence = EvidenceWriter(secrets, self._writer, self._engine, settings, self._telemetry, self._storage_time)
         self._evidence.on_coverage = self._coverage_changed
+
+    def _storage_time(self) -> float:
+        """Return the time for evidence and histories. A clock that is ahead must neither delete nor prolong them."""
+        now = self._clock()
+        return min(now, self._client.checked_time(now))
 
     def _set_up_reverification(self, election: LeaderElection) -> None:
         """Create the re-verification of running images, and the tasks that store its results."""
         client, engine, settings, limits = self._client, self._engine, self._settings, self._settings.limits
         self._pull_secrets = PullSecretSources(client, engine.credentials, engine.source, engine.source_with, limits)
-        self._history = HistoryWriter(client, self._writer, self._policies, settings, self._warn_of_change, self._clock)
+        self._history = HistoryWriter(
+            client, self._writer, self._policies, settings, self._warn_of_change, self._storage_time
+        )
         announcers = Announcers(self._warn_of_deadline, self._notify_of_deadlines)
         deadlines = Deadlines(announcers, self._wake_workload_publisher, self._telemetry, self._clock)
         self._reverification = Reverification(

@@ -10,7 +10,7 @@ import math
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache, lru_cache, partial
 from pathlib import Path as File
@@ -22,6 +22,7 @@ from msgspec import Struct
 from msgspec.structs import astuple, replace
 
 from controller.base import settings as settings_file
+from controller.base.concurrency.clock_changes import corrected
 from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.settings import Limits, Settings
 from controller.base.telemetry import Telemetry
@@ -46,12 +47,13 @@ _SNAPSHOT_NUMBERS: Final = itertools.count(1)
 
 
 class State(Struct, frozen=True):
-    """The registry and the speed of the CPU from the time `since`."""
+    """The registry, the speed of the CPU and the clocks from the time `since`."""
 
     since: float
     views: Mapping[Location, View]
     faults: tuple[Fail, ...]
     turn_seconds: float = 0.0
+    has_wrong_clock: bool = False
 
 
 class Admission(Struct, frozen=True):
@@ -246,7 +248,7 @@ class SharedCacheServer:
 class _Running:
     """A replica or the operator, from its start to its end."""
 
-    def __init__(self, name: str, setup: Setup, secrets: Any, *, is_replica: bool) -> None:
+    def __init__(self, name: str, setup: Setup, secrets: Any, clock: Callable[[], float], *, is_replica: bool) -> None:
         self.name = name
         self.requests: list[asyncio.Task[None]] = []
         self._is_replica = is_replica
@@ -254,13 +256,15 @@ class _Running:
         self._writing: asyncio.Task[None] | None = None
         self._writer: EvidenceWriter | None = None
         settings = _settings(setup)
-        self._engine = Engine(settings, _telemetry(), time.time, in_cluster=setup.has_operator, is_replica=is_replica)
+        self._engine = Engine(settings, _telemetry(), clock, in_cluster=setup.has_operator, is_replica=is_replica)
         self._measures_load = False
         if gate := self._engine.outage_gate:
             stored = EvidenceSecrets(secrets, "sigward", "evidence", settings.limits)
             gate.read = stored.answer
             if not is_replica:
-                self._writer = writer = EvidenceWriter(stored, secrets, self._engine, settings, _telemetry(), time.time)
+                self._writer = writer = EvidenceWriter(
+                    stored, secrets, self._engine, settings, _telemetry(), lambda: corrected(clock(), time.time())
+                )
                 self._writing = self.start(writer.run())
 
     def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -339,6 +343,7 @@ class _Cluster:
         self._revoked = Revoke()
         self._renewals: Counter[Renew] = Counter()
         self._turn_seconds = 0.0
+        self._clock_errors: dict[Process, float] = {}
         self._admissions: list[Admission] = []
 
     async def run(self, steps: Sequence[Step]) -> Trace:
@@ -348,7 +353,8 @@ class _Cluster:
         states = [State(0.0, dict(registry.views), ())]
         for position, step in enumerate(steps):
             await self._do(position, step)
-            state = State(loop.time(), dict(registry.views), tuple(registry.faults), self._turn_seconds)
+            has_wrong_clock = any(self._clock_errors.values())
+            state = State(loop.time(), dict(registry.views), tuple(registry.faults), self._turn_seconds, has_wrong_clock)
             if astuple(state)[1:] != astuple(states[-1])[1:]:
                 states.append(state)
             await asyncio.sleep(0.001)  # no two steps have the same time
@@ -393,6 +399,8 @@ class _Cluster:
                 virtual_time.slow_down(turn_seconds)
                 for running in self._running.values():
                     running.measure_load()
+            case history.SetClock(seconds, process):
+                self._clock_errors[process] = seconds
             case history.Restart(process):
                 if process in self._running:
                     self._stops[self._running[process].name] = asyncio.get_running_loop().time()
@@ -400,7 +408,10 @@ class _Cluster:
             case Ask(process=process):
                 if process not in self._running:
                     name = f"{process}-{next(self._starts)}"
-                    self._running[process] = _Running(name, self._setup, self._secrets, is_replica=process != "operator")
+                    clock = partial(self._time_of, process)
+                    self._running[process] = _Running(
+                        name, self._setup, self._secrets, clock, is_replica=process != "operator"
+                    )
                 running = self._running[process]
                 gc.collect()  # what the store refers to only weakly may end at any time
                 if self._turn_seconds:
@@ -410,6 +421,9 @@ class _Cluster:
                     await running.requests[-1]
             case _:
                 assert_never(step)
+
+    def _time_of(self, process: Process) -> float:
+        return time.time() + self._clock_errors.get(process, 0.0)
 
     async def _ask(self, position: int, ask: Ask, running: _Running) -> None:
         now = asyncio.get_running_loop().time

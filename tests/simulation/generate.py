@@ -44,6 +44,7 @@ from tests.simulation.history import (
     Requirement,
     Restart,
     Revoke,
+    SetClock,
     Setup,
     Step,
     Wait,
@@ -95,6 +96,23 @@ def generate_short(seed: int) -> History:
 
 def generate_half_down(seed: int) -> History:
     return _HalfDownGenerator(random.Random(f"known images {seed}")).history()
+
+
+def generate_wrong_clock(seed: int) -> History:
+    """Let one clock jump during a history. After its correction, evidence changes, and the requests are repeated."""
+    chance, story = random.Random(f"clock {seed}"), generate(seed)
+    steps = list(story.steps)
+    asks = {position: step for position, step in enumerate(steps) if isinstance(step, Ask)}
+    position = chance.choice(list(asks))
+    process, jump = asks[position].process, chance.choice((2 * EVIDENCE_TTL, 2 * MAX_STALE, 365 * 86400))
+    steps.insert(position, SetClock(chance.choice((jump, jump, -jump)), process))
+    steps += [Heal(), Wait(LOOKUP_TIMEOUT), *asks.values(), Wait(LOOKUP_TIMEOUT), SetClock(0, process)]
+    pieces = [step.piece for step in steps if isinstance(step, Push | Delete)]
+    # The second wait lets the right time catch up with the wrong one.
+    for seconds in chance.sample((EVIDENCE_TTL + LOOKUP_TIMEOUT + 5, min(jump, 2 * MAX_STALE) - LOOKUP_TIMEOUT), 2):
+        steps += [chance.choice((Push, Delete))(piece) for piece in chance.sample(pieces, min(len(pieces), 3))]
+        steps += [Wait(seconds), *asks.values()]
+    return replace(story, steps=tuple(steps))
 
 
 def _with_half_down_registry(story: History, chance: random.Random) -> History:

@@ -227,6 +227,13 @@ class SlowDown(Value, frozen=True):
     turn_seconds: float
 
 
+class SetClock(Value, frozen=True):
+    """From here on, the clock of a process is so many seconds ahead, or behind. 0 corrects it."""
+
+    seconds: float = 0
+    process: Process = "first"
+
+
 class Restart(Value, frozen=True):
     process: Process = "first"
 
@@ -260,6 +267,7 @@ Step = (
     | LoseEntries
     | Heal
     | SlowDown
+    | SetClock
     | Restart
     | Ask
 )

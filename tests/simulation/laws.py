@@ -226,6 +226,11 @@ class _Judge:
             if admission.report.verdict is not Verdict.DENY:
                 yield "law 4: a revoked image is admitted", str(admission.report.verdict)
             return
+        # Exception: a wrong clock, and a fault after it, because the ages of earlier responses are then unknown.
+        if any(state.has_wrong_clock for state in self._states(0)):
+            return
+        if self._faults and any(state.has_wrong_clock for state in self._states(admission.started)):
+            return
         if turn_seconds := max(state.turn_seconds for state in self._states(LOOKUP_TIMEOUT)):
             yield from self._check_under_load(turn_seconds)
             return

@@ -9,7 +9,7 @@ from msgspec.structs import fields, replace
 
 from tests.simulation import cluster, laws
 from tests.simulation.cluster import Trace
-from tests.simulation.generate import fault_at, generate, generate_half_down, generate_short
+from tests.simulation.generate import fault_at, generate, generate_half_down, generate_short, generate_wrong_clock
 from tests.simulation.history import (
     EVIDENCE_TTL,
     LOOKUP_TIMEOUT,
@@ -31,6 +31,8 @@ _SLOWED: Final = 0.25
 """The share of the seeds in which a request is repeated on a slow CPU."""
 _HALF_DOWN: Final = 0.3
 """The share of the seeds with an additional history, in which a registry with known images is half down."""
+_WRONG_CLOCK: Final = 0.15
+"""The share of the seeds with an additional history, in which a clock jumps and is corrected."""
 _TURNS: Final = (0.01, 0.03, 0.1, 0.2, 0.3, 0.5, 1.0, 4.0)
 
 
@@ -51,6 +53,9 @@ def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
     if random.Random(f"half down {seed}").random() > 1 - _HALF_DOWN:
         half_down = generate_half_down(seed)
         yield half_down, cluster.run(half_down)
+    if random.Random(f"wrong clock {seed}").random() < _WRONG_CLOCK:
+        wrong_clock = generate_wrong_clock(seed)
+        yield wrong_clock, cluster.run(wrong_clock)
     history = generate(seed)
     trace = cluster.run(history)
     yield history, trace

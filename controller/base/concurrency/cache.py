@@ -86,6 +86,10 @@ class LruCache(Generic[K, V]):
         if entry is not None:
             self._weight -= self._charged_bytes(entry)
 
+    def entries(self) -> dict[K, Entry[V]]:
+        """Return all entries. That does not count as their use."""
+        return dict(self._entries)
+
     def _charged_bytes(self, entry: Entry[V]) -> int:
         """Return the bytes that an entry is charged.
 

@@ -25,6 +25,7 @@ from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.concurrency.cache import gather
+from controller.base.concurrency.clock_changes import ClockSetbacks
 from controller.base.concurrency.load import Load
 from controller.base.errors import Invalid, Refused, Undecided
 from controller.base.model.attachments import EvidenceKind
@@ -126,6 +127,7 @@ class Gate:
         self._pins_pods = pins
         self._settings = settings
         self._clock = clock
+        self._setbacks = ClockSetbacks(clock())
         self._count = count
         self._observe = observe
         self._pings = pings
@@ -161,6 +163,7 @@ class Gate:
 
         No registry is contacted for an image that no policy matches.
         """
+        self._follow_clock()
         index = self._index_of(snapshot)
         selector: PolicySelector | None = None
         # Every int is the position of an image in `subjects`.
@@ -204,6 +207,13 @@ class Gate:
             for new_reports in await self._gather(evaluations):
                 reports |= new_reports
         return tuple([explain_copy(reports[position], self._settings, index) for position in range(len(subjects))])
+
+    def _follow_clock(self) -> None:
+        """If the clock was set back, forget what was cached while it was ahead."""
+        if (wrong_from := self._setbacks.wrong_from(self._clock())) is not None:
+            self._reports.clear()
+            self._digests.forget_after(wrong_from)
+            self._store.forget_after(wrong_from)
 
     async def _gather(self, work: Sequence[Awaitable[T]]) -> list[T]:
         """Run all work at once. A replica awaits a single item directly: an additional turn of its loop can take seconds."""
@@ -351,6 +361,7 @@ class Gate:
         Nothing is verified. The author of a Pod chooses the registry, so it is only contacted for images that a policy
         matches.
         """
+        self._follow_clock()
         index = self._index_of(snapshot)
         digests: list[Digest | None] = [None] * len(subjects)
         unresolved: dict[int, Reference] = {}  # by the position in `subjects`

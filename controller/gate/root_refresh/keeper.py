@@ -16,6 +16,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE, corrected
 from controller.base.concurrency.refresh_schedule import RefreshSchedule
 from controller.base.errors import Code, Invalid, Reason, Undecided
 from controller.base.settings import Limits, RootSettings
@@ -154,9 +155,16 @@ class RootKeeper:
         while True:
             results = await self.refresh()
             has_failed = any(result.failure for result in results)
-            await asyncio.sleep(
-                schedule.next_pause(has_failed=has_failed, longest_retry=self._longest_retry_pause(interval))
-            )
+            await self._wait(schedule.next_pause(has_failed=has_failed, longest_retry=self._longest_retry_pause(interval)))
+
+    async def _wait(self, seconds: float) -> None:
+        """Wait for the next refresh. A change of the clock ends the wait, because it makes the ages of the roots wrong."""
+        loop_time = asyncio.get_running_loop().time
+        end, offset = loop_time() + seconds, self._clock() - loop_time()
+        while loop_time() < end:
+            await asyncio.sleep(min(end - loop_time(), ORDINARY_DIFFERENCE))
+            if abs(self._clock() - loop_time() - offset) > ORDINARY_DIFFERENCE:
+                return
 
     async def close(self) -> None:
         """Wait a moment for a running refresh, cancel it, and delete the temporary directory."""
@@ -207,7 +215,7 @@ class RootKeeper:
         """Record a failed refresh. If the first version of a root is invalid, `current` reports the reason."""
         state = self._states.get(name)
         if state is not None:
-            state.failure = reason
+            state.failure, state.confirmed = reason, corrected(state.confirmed, self._clock())
         elif reason.code is Code.INVALID_ROOT:
             self._invalid_roots[name] = reason
         return Refreshed(name, changed=False, failure=reason)

@@ -95,7 +95,7 @@ class ValkeyCache:
         self._writes: set[asyncio.Task[None]] = set()
         self._buffered_bytes = 0
         self._full_server_pause = _FULL_SERVER_PAUSE * settings.cache.evidence_ttl if cache_settings.outages else 0.0
-        self._stores_from = -math.inf  # before this time, the server's memory is left to the operator
+        self._full_at = -math.inf  # for the pause after this time, the server's memory is left to the operator
 
     async def run(
         self,
@@ -260,7 +260,7 @@ class ValkeyCache:
         """
         commands: list[Command] = [("DEL", key.entry_name(lookup_hash)) for key in keys]
         size = _WRITE_OVERHEAD_BYTES
-        if sealed and self._clock() < self._stores_from:
+        if sealed and 0 <= self._clock() - self._full_at < self._full_server_pause:
             self._count_write("failed")
             sealed = None
         if sealed:
@@ -274,7 +274,7 @@ class ValkeyCache:
                 replies = await self._server.send(*commands)
             self._buffered_bytes -= size
             if self._full_server_pause and any(isinstance(reply, OutOfMemoryError) for reply in replies):
-                self._stores_from = self._clock() + self._full_server_pause
+                self._full_at = self._clock()
             if sealed:  # only SET returns "OK"
                 self._count_write("stored" if b"OK" in replies else "failed")
 

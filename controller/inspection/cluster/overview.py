@@ -9,7 +9,6 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from email.utils import parsedate_to_datetime
 from typing import Any, Final
 
 import yaml
@@ -307,8 +306,7 @@ async def read_namespaces(client: ClusterClient, name: str, limits: Limits, over
 
 async def _read_lease(client: ClusterClient, installation: Installation, overview: Overview) -> None:
     response = await client.get(resources.LEASES.path(installation.namespace, f"{installation.name}-operator"))
-    with suppress(ValueError):
-        overview.now = parsedate_to_datetime(response.date).timestamp()
+    overview.now = response.server_time or overview.now
     spec = response.json().get("spec") or {}
     overview.leader = str(spec.get("holderIdentity") or "").partition("_")[0]  # "<pod>_<uuid>"
     with suppress(KeyError, TypeError, ValueError):  # an operator writes all these fields

@@ -51,7 +51,8 @@ _RETRY: Final = 1.0
 """Seconds before a failed step is repeated; doubled with each failure."""
 _RETRY_LONGEST: Final = 30.0
 _TLS_SECRET_TYPE: Final = "kubernetes.io/tls"  # noqa: S105 - a type
-_LONGEST_WAIT: Final = 3600.0
+_LONGEST_WAIT: Final = 60.0
+"""Seconds after which the certificates are checked again, because a clock may have been corrected."""
 _CATCH_UP: Final = 60.0
 """Seconds within which a watch is expected to report a write of this process."""
 _LAST_SIGNER_KEY: Final = "signed.sha256"
@@ -128,7 +129,7 @@ class CertificateIssuer:
         settings: `certificates`, `warn_before`, limits.
         telemetry: Exports when certificates expire.
         warn: Called before a certificate expires.
-        clock: POSIX seconds.
+        clock: POSIX seconds. If it is wrong, the time of the API server applies, because that checks the certificate.
     """
 
     def __init__(
@@ -146,7 +147,7 @@ class CertificateIssuer:
         self._settings = settings
         self._telemetry = telemetry
         self._warn = warn
-        self._clock = clock
+        self._clock: Callable[[], float] = lambda: client.checked_time(clock())
         self._changed = asyncio.Event()
         self._trusted_ca: _TrustedCa | None = None
         self._new_ca: KeyPair | None = None  # set by the step `CreateCa`, cleared by `IssueCertificate`

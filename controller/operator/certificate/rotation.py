@@ -111,10 +111,10 @@ def next_step(
     if newest_ca is None:
         return CreateCa(_limit_older_cas(unexpired_cas, last_signer), "no CA was stored", last_signer)
 
-    # Step 1, if a new certificate is needed and this process does not have the key of the newest CA.
+    # Step 1, if a new certificate is needed and the newest CA cannot sign it: its key is lost, or it is not valid.
     other_cas = tuple(issuer for issuer in unexpired_cas if issuer.sha256 != newest_ca.sha256)
     renewal_reason = _why_unusable(serving, unexpired_cas, names, now) or _why_outdated(serving, newest_ca, now)
-    if renewal_reason and not _has_ca_key(stored):
+    if renewal_reason and not (_has_ca_key(stored) and newest_ca.valid_from <= now < newest_ca.expires):
         # If a different CA signed last, the newest CA lost its key before it signed anything, and need not stay trusted.
         newest_is_unused = bool(last_signer) and last_signer != newest_ca.sha256
         needed_cas = other_cas if newest_is_unused else unexpired_cas
@@ -174,7 +174,9 @@ def _why_unusable(serving: Issued | None, trusted: tuple[Issued, ...], names: Se
         return "no usable certificate was stored"
     if now >= serving.expires:
         return "the last certificate has expired"
-    if not any(serving.signed_by(ca) for ca in trusted):
+    if now < serving.valid_from:  # it was issued while a clock was ahead
+        return "the last certificate is not valid yet"
+    if not any(serving.signed_by(ca) and ca.valid_from <= now for ca in trusted):
         return "no trusted CA signed the last certificate"
     missing = [name for name in names if name not in serving.names]
     return f"the last certificate is not valid for {missing[0]}" if missing else ""

@@ -11,6 +11,7 @@ from typing import Final
 
 from cachetools import TTLCache
 
+from controller.base.concurrency.clock_changes import corrected
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
@@ -91,6 +92,7 @@ class HeldAnswers:
 
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         """Store an answer that a registry gave to `namespace` at `time` (POSIX seconds)."""
+        time = corrected(time, self._clock())
         is_long = len(content.raw) > self._settings.limits.large_payload_bytes
         packed, content_fingerprint = await asyncio.to_thread(_pack, content.raw) if is_long else _pack(content.raw)
         if self._early_absences:
@@ -124,6 +126,7 @@ class HeldAnswers:
 
     def confirm(self, blob: bytes, time: float) -> None:
         """Record that the registry still serves a blob, as `put` would."""
+        time = corrected(time, self._clock())
         if self._early_absences:
             self._early_absences.pop(blob, None)
         if (held := self._held.get(blob)) and not _is_later(held.answer, time):

@@ -35,6 +35,7 @@ from functools import partial
 from typing import Final
 
 from controller.base.concurrency.background import run_with_restarts, yielding
+from controller.base.concurrency.clock_changes import is_in_future
 from controller.base.errors import Code
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -285,7 +286,11 @@ class Reverification:
 
     def _is_round_due(self) -> bool:
         last, interval = self._last_round, self._settings.reverification.interval or math.inf
-        return last is None or max(time.monotonic() - last.began, self._clock() - last.began_at) >= interval
+        if last is None:
+            return True
+        if is_in_future(last.began_at, self._clock()):  # its results were decided for a wrong time
+            return True
+        return max(time.monotonic() - last.began, self._clock() - last.began_at) >= interval
 
     async def _start_rounds(self) -> None:
         while True:
@@ -330,7 +335,10 @@ class Reverification:
         if ended.cause is not Cause.CHANGE:
             self._evidence_from = ended.began_at
             cached_age = 0.0 if ended.requests else self._settings.cache.evidence_ttl
-            self.evidence_as_of = max(self.evidence_as_of or 0.0, ended.began_at - cached_age)
+            earlier = self.evidence_as_of or 0.0
+            if is_in_future(earlier, self._clock()):
+                earlier = 0.0
+            self.evidence_as_of = max(earlier, ended.began_at - cached_age)
         if self._reports is not None:
             self._reports.update(None)
 

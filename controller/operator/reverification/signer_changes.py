@@ -12,10 +12,11 @@ The age of an image comes from its `date`: its earliest proven signing time, or 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, TypeVar
 
 from msgspec import Struct
 
+from controller.base.concurrency.clock_changes import is_in_future
 from controller.base.settings import Limits
 from controller.policy.api.history import RepositoryHistory, SeenImage, SeenSigner
 
@@ -27,6 +28,7 @@ _RECENT: Final = timedelta(days=30)
 _SPREADING_MINIMUM: Final = 5
 """`SignerSpreading` needs at least this many repositories that a signer began to sign within a day."""
 
+_Seen = TypeVar("_Seen", SeenSigner, SeenImage)
 SignerKey = tuple[str, str]
 """The name of a signer and its issuer."""
 
@@ -104,7 +106,7 @@ class Histories:
         image's predecessor is the last image that its namespace ran from the repository before this call. A repository that
         first appears in this call causes no `SignerChanged`.
         """
-        self._reported = {key: at for key, at in self._reported.items() if now - at < _RECENT}
+        self._reported = {key: at for key, at in self._reported.items() if abs(now - at) < _RECENT}
         self._reach = None
         last_images: dict[tuple[str, str], SeenImage] = {}  # by namespace and repository, before any sighting is stored
         seen_repositories = {sighting.repository for sighting in sightings}
@@ -173,7 +175,7 @@ class Histories:
             return
         # If the history knows this image with an earlier date, that date applies: signing it again does not make it younger.
         date = min(image.date, known.date) if known else image.date
-        age = predecessor.date - date
+        age = min(predecessor.date, now) - date
         if age > _DAY:
             days = _format_days(age)
             text = f"{sighting.repository}@{image.digest} is {days} older than its predecessor {predecessor.digest}"
@@ -186,8 +188,8 @@ class Histories:
             self.full.add(sighting.namespace)
             return
         old = histories.get(repository)
-        signers = {entry.key: entry for entry in old.signers} if old else {}
-        images = {entry.digest: entry for entry in old.images} if old else {}
+        signers = {entry.key: _without_future(entry, now) for entry in old.signers} if old else {}
+        images = {entry.digest: _without_future(entry, now) for entry in old.images} if old else {}
         for signer in sighting.signers:
             known = signers.setdefault(signer.key, signer)
             is_new_image = sighting.image.digest not in images
@@ -266,6 +268,13 @@ def _signer_changed(
     # repository, so that the rotation is reported only once.
     about = (*signer.key, *predecessor.key) if is_recent_signer else (*signer.key, sighting.repository)
     return Change("SignerChanged", about, text, sighting)
+
+
+def _without_future(entry: _Seen, now: datetime) -> _Seen:
+    """Replace the times from a clock that was ahead. Otherwise they would outlast every entry that is really in use."""
+    times = {name: value for name, value in entry if isinstance(value, datetime)}
+    wrong = {name: now for name, value in times.items() if is_in_future(value.timestamp(), now.timestamp())}
+    return entry.model_copy(update=wrong) if wrong else entry
 
 
 def _advance_last_seen(last_seen: datetime, now: datetime) -> datetime:

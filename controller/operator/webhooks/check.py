@@ -42,6 +42,9 @@ _CAUSES: Final = {
         "the CA is not injected: caBundle does not verify the serving certificate. Check the operator, the cainjector of "
         "cert-manager, or tls.caBundle"
     ),
+    r"x509:.*current time \S+ is before": (
+        "the serving certificate is not valid yet. Compare the clocks of the API servers with that of its issuer"
+    ),
     r"x509:": "the serving certificate has expired, or is not valid for the name of the Service",
     r"Address is not allowed": "the control plane cannot reach the Pod network. Set webhook.hostNetwork",
     r"No agent available": "the control plane has no tunnel to the nodes. Look at the konnectivity-agent Pods",

@@ -107,6 +107,15 @@ async def test_a_rule_about_the_age_is_evaluated_again(gate: RunningGate, builde
     assert codes(await gate.evaluate(image.pinned, policies)) == ["WrongConfig"]
 
 
+async def test_a_result_from_a_clock_that_was_ahead_is_not_kept(gate: RunningGate, builder: ImageBuilder) -> None:
+    image = builder.image("shop/web", "1")
+    policies = snapshot(requiring(f"now - config.created < duration('{gate.clock.now + 1:.0f}s')"))
+    gate.clock.pass_(1200)
+    assert not (await gate.evaluate(image.pinned, policies)).passed
+    gate.clock.pass_(-1200)
+    assert (await gate.evaluate(image.pinned, policies)).passed
+
+
 async def test_a_record_has_the_configuration_only_with_such_a_policy(
     builder: ImageBuilder, faulty_registry: FaultyRegistry, tmp_path: Path
 ) -> None:

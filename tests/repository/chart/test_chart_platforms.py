@@ -215,6 +215,7 @@ def test_when_an_installation_may_start_open(values: dict[str, Any], kube: str, 
         ("No agent available", "konnectivity"),
         ("remote error: tls: certificate required", "client certificate"),
         ("x509: certificate has expired or is not yet valid", "has expired"),
+        ("x509: certificate has expired or is not yet valid: current time 2026-03-02T09:14:00Z is before 2027", "clocks"),
         ("EOF", "the connection breaks"),
     ],
 )

@@ -45,6 +45,7 @@ class Installation:
 
     def __init__(self, api: ApiServer, registry: FaultyRegistry, folder: Path) -> None:
         self.api, self.registry, self.clock = api, registry, Clock(time.time())
+        api.clock = self.clock
         self._folders = (folder / str(number) for number in itertools.count())
         self.settings = local(
             registry.host,

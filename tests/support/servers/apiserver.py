@@ -11,6 +11,7 @@ import json
 import ssl
 from collections.abc import AsyncIterator, Callable, Mapping
 from dataclasses import dataclass, field
+from email.utils import formatdate
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -60,6 +61,7 @@ class ApiServer:
         largest_page: The maximum number of objects in a page, regardless of the requested limit.
         verbatim: JSON that replaces a string in lists and events. It can be deeper than Python's encoder allows.
         proxied: The target of `pods/NAME:PORT/proxy` by pod and port, as the start of a URL.
+        clock: The time in the header `Date`, if it is not that of this machine.
     """
 
     requests: RequestLog = field(default_factory=RequestLog)
@@ -75,6 +77,7 @@ class ApiServer:
     port: int = 0
     tls: ssl.SSLContext | None = None
     gone_as_event: bool = False
+    clock: Callable[[], float] | None = None
 
     def __post_init__(self) -> None:
         self._objects: dict[tuple[str, str, str], dict[str, Any]] = {}
@@ -98,6 +101,7 @@ class ApiServer:
         """Listen. After `stop`, use the same port again."""
         application = web.Application(client_max_size=3 * 1024 * 1024)  # the limit of a real API server
         application.router.add_route("*", "/{path:.*}", self._answer)
+        application.on_response_prepare.append(self._set_date)
         self._runner = web.AppRunner(application, access_log=None, handle_signals=False, shutdown_timeout=0.1)
         await self._runner.setup()
         await web.TCPSite(self._runner, "127.0.0.1", self.port, ssl_context=self.tls).start()
@@ -210,6 +214,10 @@ class ApiServer:
 
         with contextlib.suppress(RuntimeError):  # without a running loop there are no watches
             self._telling = asyncio.get_running_loop().create_task(tell())
+
+    async def _set_date(self, _: web.Request, response: web.StreamResponse) -> None:
+        if self.clock:
+            response.headers["Date"] = formatdate(self.clock(), usegmt=True)
 
     async def _answer(self, request: web.Request) -> web.StreamResponse:
         where = _where(request.path)

@@ -10,6 +10,8 @@ from controller.gate.root_refresh.keeper import RootKeeper
 from controller.verify import roots
 from controller.verify.roots.trusted_root import TrustedRoot
 from tests.support.builders.evidence import LIMITS
+from tests.support.drivers.clocks import set_forward, settled
+from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.root_keeper import PLACE, fake_mirror, shipped, unavailable
 from tests.support.signers.sigstore import PrivateSigstore
 
@@ -113,3 +115,34 @@ async def test_a_canceled_caller_does_not_stop_the_refresh(monkeypatch: pytest.M
         await caller
     await kept.close()
     assert kept.current("private").authorities
+
+
+@pytest.mark.parametrize("error", [-1e6, 1e6])
+async def test_the_correction_of_the_clock_starts_a_refresh(monkeypatch: pytest.MonkeyPatch, error: float) -> None:
+    refreshed, clock = fake_mirror(monkeypatch, shipped("github")), Clock()
+    clock.now += error
+    kept = keeper(clock=clock, refresh=21600, max_stale=86400.0)
+    task = asyncio.create_task(kept.run())
+    await until(lambda: kept.was_fetched("private"))
+    await settled()
+    clock.now -= error
+    set_forward(31)
+    await until(lambda: kept.age("private") == 0)
+    assert (len(refreshed), kept.current("private").name) == (2, "private")
+    task.cancel()
+    await kept.close()
+
+
+async def test_a_root_from_the_future_still_becomes_stale(monkeypatch: pytest.MonkeyPatch) -> None:
+    fake_mirror(monkeypatch, shipped("github"), unavailable())
+    clock = Clock()
+    kept = keeper(clock=clock, max_stale=100.0)
+    clock.now += 1e6
+    await kept.refresh()
+    clock.now -= 1e6
+    await kept.refresh()
+    assert kept.current("private").authorities
+    clock.now += 101
+    with pytest.raises(Undecided):
+        kept.current("private")
+    await kept.close()

@@ -147,3 +147,13 @@ def test_a_ca_is_created_for_the_longest_names_of_a_service_and_a_namespace() ->
     name = f"{'s' * 63}.{'n' * 63} CA"
     first, second = (x509.load_pem_x509_certificate(new_ca(name, 3600, NOW).certificate) for _ in range(2))
     assert first.subject != second.subject
+
+
+@pytest.mark.parametrize("has_key", [False, True])
+@pytest.mark.parametrize(("ca_ahead", "serving_ahead"), [(0, 1200), (1200, 1200), (1200, 0), (-200_000, -200_000)])
+def test_what_a_wrong_clock_has_issued_is_replaced(ca_ahead: int, serving_ahead: int, *, has_key: bool) -> None:
+    ca = new_ca("wrong", 100_000, NOW + ca_ahead)
+    serving = served(ca, now=NOW + serving_ahead)
+    stored = StoredCertificates(ca.certificate, ca.key if has_key else b"", ca.certificate, serving, (ca.certificate,))
+    stored = replace(stored, last_signer=read_bundle(ca.certificate)[0].sha256)
+    assert isinstance(step(stored), IssueCertificate if has_key and not ca_ahead else CreateCa)

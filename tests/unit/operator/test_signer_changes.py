@@ -95,3 +95,15 @@ def test_a_small_simulated_year_has_few_needless_reports_and_finds_other_branche
     year = simulate(0, 30)
     assert 0 < year.needless.total() < 30
     assert year.reported["another branch"] == 30
+
+
+def test_times_in_the_future_displace_no_signer_that_is_in_use() -> None:
+    history = Histories(Limits(history_signers=2))
+    run(history, 9000, "shop/first.yml@refs/heads/main", built=0)
+    run(history, 9000, "shop/second.yml@refs/heads/main", built=0)
+    assert len(run(history, 1)) == 1
+    assert run(history, 40) == [], "the signer was stored, and is not new again"
+
+
+def test_an_image_from_the_future_makes_no_later_one_older(history: Histories) -> None:
+    assert run(history, 9000) == run(history, 1) == []

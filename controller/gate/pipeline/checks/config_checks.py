@@ -15,6 +15,7 @@ from itertools import product
 
 from controller.base.concurrency.budgets import Budget, Share
 from controller.base.concurrency.cache import LruCache, SharedLookups, gather
+from controller.base.concurrency.clock_changes import is_in_future
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest
@@ -65,7 +66,7 @@ class ConfigChecks:
         """Return the result of the rules for a configuration: from the cache, or from the thread for such rules."""
         key = (rules.fingerprint, config.digest, image)  # rules can read `image.digest`, so the result depends on it
         cached = self._results.get(key)
-        if cached and self._clock() < cached.value.valid_until:
+        if cached and self._clock() < cached.value.valid_until and not is_in_future(cached.since, self._clock()):
             return cached.value
         thread = self._namespaced_thread if rules.is_namespaced else self._cluster_thread
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from controller.base import on_demand
 from controller.base.concurrency.cache import LruCache
+from controller.base.concurrency.clock_changes import is_in_future
 from controller.base.concurrency.load import Load, in_backlog
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
@@ -189,8 +190,8 @@ class Verification:
         return results
 
     def _find_cached(self, key: CheckKey) -> Facts | Refused | None:
-        entry = self._results.get(key)
-        if entry and self._clock() < expiry(entry.value):
+        entry, now = self._results.get(key), self._clock()
+        if entry and now < expiry(entry.value) and not is_in_future(entry.since, now):
             return entry.value
         return None
 

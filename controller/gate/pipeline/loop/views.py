@@ -283,7 +283,7 @@ class View:
         """Return what applies if the registry was asked to confirm an answer, and has failed (ADR 0039)."""
         known = self._known
         # A failure does not turn into an outage while it may still be cached, or if the registry had too little time.
-        is_recent = known.now - answer.since < known.settings.cache.refusal_ttl
+        is_recent = answer.is_younger_than(known.settings.cache.refusal_ttl, known.now)
         is_usable = answer.is_current and location not in self._inquiry.without_payload
         if is_usable and (is_recent or RenewalNeed(location) in known.late):
             return answer

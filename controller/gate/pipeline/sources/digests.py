@@ -58,6 +58,13 @@ class DigestResolver:
         """Resolve every tag anew when it is needed next."""
         self._expired_at = self._clock()
 
+    def forget_after(self, time: float) -> None:
+        """Forget the tags that were resolved while the clock was ahead."""
+        self._expired_at = min(self._expired_at, self._clock())
+        for key, entry in self._tags.entries().items():
+            if entry.since > time:
+                self._tags.forget(key)
+
     async def resolve(self, caller: Caller, reference: Reference, *, will_be_pinned: bool) -> Resolved:
         """Return the digest in `reference`, or the digest that its tag names.
 

@@ -1,0 +1,71 @@
+"""An operator whose clock differs from that of the API server."""
+
+import base64
+import time
+from pathlib import Path
+from typing import Final
+
+import pytest
+
+from controller.base.net.webhook_ca import Issued, read_bundle
+from controller.base.settings import Settings
+from controller.base.settings.operator import CertificateSettings
+from tests.support.drivers.cluster import NAMESPACE, QUICK, VALIDATING, operating, webhook_configuration
+from tests.support.drivers.gates import Clock
+from tests.support.drivers.webhook_in_cluster import until
+from tests.support.scenes.shared_evidence import ADMITTED, Installation, until_stored
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
+
+pytestmark = pytest.mark.slow
+
+DAY: Final = 86400
+SETTINGS: Final = Settings(limits=QUICK, certificates=CertificateSettings(propagation=0.1))
+
+
+def valid_certificate(api: ApiServer, now: float) -> Issued | None:
+    secret = api.get("secrets", "sigward-tls", NAMESPACE)
+    certificates = read_bundle(base64.b64decode(secret["data"]["tls.crt"])) if secret else ()
+    return next((each for each in certificates if each.valid_from <= now < each.expires), None)
+
+
+@pytest.mark.parametrize("error", [1200, 1000 * DAY, -1000 * DAY])
+async def test_the_certificate_is_valid_for_the_api_server(api: ApiServer, tmp_path: Path, error: float) -> None:
+    api.put(VALIDATING, webhook_configuration("validate.sigward.dev"))
+    async with operating(api, tmp_path, SETTINGS, clock=lambda: time.time() + error):
+        await until(lambda: api.get("secrets", "sigward-tls", NAMESPACE))
+    assert valid_certificate(api, time.time())
+
+
+async def test_a_certificate_that_is_not_valid_yet_is_replaced(api: ApiServer, tmp_path: Path) -> None:
+    api.put(VALIDATING, webhook_configuration("validate.sigward.dev"))
+    api.clock = lambda: time.time() + 100 * DAY
+    async with operating(api, tmp_path / "ahead", SETTINGS, clock=api.clock):
+        await until(lambda: valid_certificate(api, time.time() + 100 * DAY))
+    api.clock = None
+    async with operating(api, tmp_path / "right", SETTINGS):
+        await until(lambda: valid_certificate(api, time.time()))
+
+
+async def test_an_operator_that_is_ahead_deletes_no_stored_evidence(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path
+) -> None:
+    site = Installation(api, faulty_registry, tmp_path)
+    await site.operate()
+    site.fail()
+    right_clock, site.clock = site.clock, Clock(site.clock() + 100 * DAY)
+    await site.operate()
+    site.clock = right_clock
+    assert await site.verdict() == ADMITTED
+
+
+async def test_the_correction_of_the_clock_starts_a_round(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path
+) -> None:
+    site = Installation(api, faulty_registry, tmp_path)
+    site.clock.pass_(100 * DAY)
+    async with site.operator() as operator:
+        site.clock.pass_(-100 * DAY)
+        await until_stored(operator, rounds=2)
+    site.fail()
+    assert await site.verdict() == ADMITTED
