@@ -1,7 +1,8 @@
 """The step that installs policies which a command has printed.
 
 `kubectl apply`, or a new version of a file in Git, replaces an installed policy of the same name with its mode and edits.
-`kubectl create` leaves that policy alone.
+`kubectl create` leaves that policy alone. Git has no such check: of two files with the same policy, Argo CD applies the
+last. `sigward lint` fails for a directory that has both.
 """
 
 from typing import Final
@@ -11,8 +12,12 @@ from controller.base.settings import Unmatched
 _CREATE: Final = "kubectl create --save-config -f"
 _ENFORCE: Final = rf"sed 's/^\( *mode:\) .*/\1 Enforce/' FILE | {_CREATE} -"
 """Also changes the entries of `namespaceModes`, which an import may have."""
-_NEVER_REPLACE: Final = "or commit them as a new file. Applying them, or overwriting a file, may replace an installed policy"
-CREATE: Final = f"next: install the policies with `{_CREATE} FILE`, {_NEVER_REPLACE}"
+_NEVER_REPLACE: Final = "Applying them, or overwriting a file, may replace an installed policy"
+WITH_GIT: Final = (
+    "With GitOps, add them as a new file to the directory with your other policies instead, and commit when "
+    "`sigward lint DIRECTORY` passes. If a name occurs twice, keep the old copy, and remove the new one"
+)
+CREATE: Final = f"next: install the policies with `{_CREATE} FILE`. {_NEVER_REPLACE}. {WITH_GIT}"
 """The step for policies that admit no additional image under any setting."""
 _WHY: Final = "because in Audit or Warn mode they would admit unsigned images"
 UNDER_DENY: Final = f"next: under unmatchedImages: Deny, run `{_ENFORCE}` instead, {_WHY}"
@@ -21,7 +26,7 @@ UNDER_DENY: Final = f"next: under unmatchedImages: Deny, run `{_ENFORCE}` instea
 def for_unenforced_policies(unmatched: Unmatched | None) -> list[str]:
     """Return the steps for policies in mode Audit or Warn. `unmatched` is the setting `unmatchedImages`, if it is known."""
     if unmatched is Unmatched.DENY:
-        return [f"next: install the policies in Enforce mode, {_WHY}. Run `{_ENFORCE}`, {_NEVER_REPLACE}"]
+        return [f"next: install the policies in Enforce mode, {_WHY}. Run `{_ENFORCE}`. {_NEVER_REPLACE}. {WITH_GIT}"]
     if unmatched is None:
         return [CREATE, UNDER_DENY]
     return [CREATE]

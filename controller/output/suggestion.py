@@ -46,6 +46,7 @@ def _steps(document: Suggestion) -> list[str]:
     steps = list(document.next)
     if steps and _unchanged(document):
         steps.append("kubectl reports AlreadyExists for the installed policies in the file, and still creates the new ones")
+        steps.append("with GitOps, leave the policies that are printed unchanged out of the new file")
     return [*steps, *_steps_for_unsigned(document)]
 
 

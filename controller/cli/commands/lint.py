@@ -30,7 +30,8 @@ _EXAMPLES: Final = """\
 exit status: 0 no error was found, 1 an error was found (with --strict, also a warning), 2 wrong usage or input, or a policy
              is invalid
 """
-_EXPIRED: Final = "exception-expired"
+_NEVER_FAILING: Final = frozenset({"exception-expired", "duplicate-name"})
+"""An exception expires without a change of the files, and then admits nothing. Copies may be for different clusters."""
 _LEVELS: Final[dict[LintSeverity, Level]] = {
     LintSeverity.ERROR: "error",
     LintSeverity.WARNING: "warning",
@@ -55,7 +56,9 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help="policies, exceptions and trusted roots, also in the directories below DIR (- for standard input)",
     )
     options.add_config(parser, "; only its limits, remap and matchOriginalNames are used")
-    parser.add_argument("--strict", action="store_true", help="treat warnings as errors, except for expired exceptions")
+    parser.add_argument(
+        "--strict", action="store_true", help="treat warnings as errors, except for expired exceptions and duplicate names"
+    )
     parser.add_argument("--ignore", action="append", default=[], metavar="NAME", help="ignore this rule; may be repeated")
     parser.add_argument(
         "--within",
@@ -81,8 +84,9 @@ def run(arguments: argparse.Namespace) -> int:
     findings = _lint_folders(arguments)
 
     failing_severities = {LintSeverity.ERROR, LintSeverity.WARNING} if arguments.strict else {LintSeverity.ERROR}
-    # An exception expires without any change of the files, and then admits nothing. That must not fail every pull request.
-    failing = [finding for finding in findings if finding.severity in failing_severities and finding.rule != _EXPIRED]
+    failing = [
+        finding for finding in findings if finding.severity in failing_severities and finding.rule not in _NEVER_FAILING
+    ]
     code: output_models.ExitCode = exit_codes.PASS
     # An invalid policy is wrong input (status 2), as in the other commands, and not only a finding (status 1).
     if any(finding.rule == INVALID for finding in findings):

@@ -2,10 +2,12 @@
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
+from typing import Final
 
 from controller.base.errors import Invalid
 from controller.base.model.reference import Reference
 from controller.base.settings import Settings
+from controller.base.wording import first_few
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.matching import match_policies
 from controller.inspection.evaluation.workloads import OwnedWorkload
@@ -14,6 +16,10 @@ from controller.json_models.output_models import LeftOut
 from controller.policy.compile.compiled import Snapshot
 from controller.tools.pinning.operators import is_listed, pinning_note
 
+_KINDS_WITH_TEMPLATE: Final = frozenset(
+    {"CronJob", "DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController", "StatefulSet"}
+)
+
 
 def pinning_risks(
     workloads: Iterable[OwnedWorkload], policies: Snapshot | None, settings: Settings, suggested: Collection[str] = ()
@@ -21,31 +27,43 @@ def pinning_risks(
     """Return one entry if the policies, or new ones for the `suggested` repositories, would pin such an image in Enforce."""
     if not settings.mutate:
         return []
-    note = pinning_note(
-        str(reference.repository)
-        for subject, reference in _listed_tags(workloads)
-        if str(reference.repository) in suggested or (policies and _would_pin(subject, reference, policies, settings))
-    )
+    by_tag, maybe_pinned = set(), set()
+    for subject, reference in _listed_tags(workloads):
+        repository = str(reference.repository)
+        matched = (
+            match_policies(policies, subject.workload, reference, second_name=settings.second_name).all if policies else ()
+        )
+        pinning = [policy for policy in matched if not policy.keep_tag_reason]
+        if reference.digest:
+            if any(policy.would_pin for policy in pinning):
+                maybe_pinned.add(repository)
+        # Nothing advises to enforce a policy that only revokes signers.
+        elif repository in suggested or any(policy.would_pin or not policy.only_revokes_signers for policy in pinning):
+            by_tag.add(repository)
+    note = pinning_note(by_tag | maybe_pinned)
+    if doubtful := sorted(maybe_pinned - by_tag):
+        note = (
+            f"{note}. The Pods of {first_few(doubtful)} have digests, but Sigward cannot tell whether it added them itself"
+        )
     return [left_out.entry("Pinning", note)] if note else []
 
 
-def _would_pin(subject: Subject, reference: Reference, policies: Snapshot, settings: Settings) -> bool:
-    matched = match_policies(policies, subject.workload, reference, second_name=settings.second_name).all
-    # Nothing advises to enforce a policy that only revokes signers.
-    return any(not each.keep_tag_reason and (each.would_pin or not each.only_revokes_signers) for each in matched)
-
-
 def _listed_tags(workloads: Iterable[OwnedWorkload]) -> Iterator[tuple[Subject, Reference]]:
-    """Yield the images of listed operators that a Pod or template names without a digest."""
+    """Yield the images of listed operators that may have been written without a digest.
+
+    That includes `name:tag@digest` in a running Pod, unless a template shows how the name was written.
+    """
     is_listed_by_name: dict[str, bool] = {}
-    for subject, written in (each for workload in workloads for each in _written_names(workload)):
-        if "@" in written or is_listed_by_name.get(written) is False:
-            continue
-        with suppress(Invalid):  # the evaluation reports an invalid name
-            reference = Reference.parse(written)
-            is_listed_by_name[written] = is_listed(str(reference.repository))
-            if is_listed_by_name[written]:
-                yield subject, reference
+    for workload in workloads:
+        has_no_template = bool(workload.pods) and workload.kind not in _KINDS_WITH_TEMPLATE
+        for subject, written in _written_names(workload):
+            if ("@" in written and not has_no_template) or is_listed_by_name.get(written) is False:
+                continue
+            with suppress(Invalid):  # the evaluation reports an invalid name
+                reference = Reference.parse(written)
+                is_listed_by_name[written] = is_listed(str(reference.repository))
+                if is_listed_by_name[written] and (reference.tag or not reference.digest):
+                    yield subject, reference
 
 
 def _written_names(workload: OwnedWorkload) -> Iterator[tuple[Subject, str]]:

@@ -22,6 +22,7 @@ from controller.policy.lint import (
     authorities,
     conflicts,
     copies,
+    duplicates,
     expressions,
     feeds,
     fingerprints,
@@ -62,7 +63,7 @@ def lint(
         soon: Report keys and certificates that expire within this time (seconds).
         remap: `Settings.copies_with_one_name`.
     """
-    distinct_findings = dict.fromkeys(_check_documents(documents, limits, now, soon, remap))
+    distinct_findings = dict.fromkeys(map(duplicates.explain, _check_documents(documents, limits, now, soon, remap)))
     return tuple(sorted(distinct_findings, key=_sort_key))
 
 
@@ -74,6 +75,7 @@ def _check_documents(
     documents: Sequence[Document], limits: Limits, now: float, soon: float, remap: Mapping[str, str]
 ) -> Iterator[LintFinding]:
     """Yield the findings of all rules. An invalid policy gets only `invalid`, and is not compared with valid policies."""
+    yield from duplicates.check(documents)
     roots = Roots.read(documents, limits)
     policies: list[LintedPolicy] = []
     for document in documents:

@@ -479,6 +479,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "there is no such policy or requirement, so this entry has no effect",
             "correct the name",
         ),
+        "duplicate-name": LintRule(
+            _WARNING,
+            "another file has an object of this name, and in a cluster that gets both files, one copy replaces the other",
+            "unless the files are for different clusters, keep the copy that is installed, and remove the new one",
+        ),
         "unused-trust-root": LintRule(
             _INFO, "no policy refers to this TrustRoot, so it has no effect", "remove it, or set trustRoot in an authority"
         ),

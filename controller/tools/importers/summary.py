@@ -36,7 +36,8 @@ def closing_lines(notes: Iterable[Note], results: Sequence[Imported]) -> Iterato
         yield "next: read the laxer notes: they describe images that Sigward admits and the other tool refuses"
     if results:
         yield "next: see which running workloads the policies would refuse: sigward report --policy FILE"
-        yield "next: install them with `kubectl create`: `apply` would replace another import's policy of the same name"
+        create = "next: install them with `kubectl create`: `apply` would replace another import's policy of the same name"
+        yield f"{create}. {install_steps.WITH_GIT}"
     specs = [result.value["spec"] for result in results]
     modes = {part.get("mode", Mode.ENFORCE) for spec in specs for part in (spec, *spec.get("namespaceModes", ()))}
     if modes - {Mode.ENFORCE}:

@@ -1,11 +1,11 @@
 # Operators that compare the image of a live Pod with the name that they wrote. `operators.py` describes the fields.
-# The entries come from the operators' source code and bug reports. None was run with Sigward, and the list is incomplete.
+# The entries come from the operators' source code and bug reports. Only CloudNativePG was run with Sigward, and the list is incomplete.
 # After a change, run `make docs`, which writes the table in docs/explanation/pinning.md.
 
 - name: CloudNativePG
   repositories: [cloudnative-pg/postgresql, cloudnative-pg/postgis, cloudnative-pg/cloudnative-pg]
   effect: The database's Pods restart again and again
-  fix: Name both the database's image and the operator's image by digest
+  fix: Write `name:tag@digest` both in the `imageName` of every Cluster and in the operator's variable `OPERATOR_IMAGE_NAME`
   evidence: https://github.com/cloudnative-pg/cloudnative-pg/blob/a95a534db/internal/controller/cluster_upgrade.go#L562
 
 - name: CockroachDB

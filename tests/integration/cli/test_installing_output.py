@@ -1,9 +1,11 @@
 """Generated sequences of Sigward's outputs, installed as their steps say, weaken nothing."""
 
 import random
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
@@ -17,7 +19,7 @@ from controller.tools.demo.signer import Signer
 from controller.tools.publishers import entries
 from tests.support.builders.policies import at
 from tests.support.drivers.cluster import CTP
-from tests.support.drivers.commandline import sigward
+from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import RunningGate, authority, local, snapshot
 from tests.support.scenes.adoption import PLURALS, RELEASE, Adoption
 from tests.support.scenes.publishers import entry, run_of
@@ -33,11 +35,52 @@ STEPS = 14
 
 
 @dataclass
+class GitOps:
+    """A directory that a GitOps tool applies. Of two copies of a name, the one in the last file wins."""
+
+    site: Adoption
+    folder: Path
+
+    def files(self) -> dict[Path, list[dict[str, Any]]]:
+        return {path: list(yaml.safe_load_all(path.read_text())) for path in sorted(self.folder.iterdir())}
+
+    def sync(self) -> None:
+        for documents in self.files().values():
+            for each in documents:
+                self.site.api.put(PLURALS[each["kind"]], each)
+
+    def edit_first_copy(self, edited: Mapping[str, Any]) -> None:
+        for path, documents in self.files().items():
+            for each in documents:
+                if (each["kind"], each["metadata"]["name"]) == (edited["kind"], edited["metadata"]["name"]):
+                    each["spec"] = edited["spec"]
+                    path.write_text(yaml.safe_dump_all(documents))
+                    return
+
+    async def follow(self, ran: CommandResult) -> None:
+        """Add the output as a new file, and do what its step for GitOps says."""
+        steps = " ".join(ran.err.split())
+        if "kubectl create" not in steps:
+            return
+        documents = list(yaml.safe_load_all(self.site.text_to_install(ran)))
+        path = self.folder / f"{len(self.files()):03}.yaml"
+        path.write_text(yaml.safe_dump_all(documents))
+        while "`sigward lint DIRECTORY`" in steps and "keep the old copy" in steps:
+            twice = re.search(r"(\w+) (\S+) occurs twice", " ".join((await sigward("lint", self.folder)).err.split()))
+            if not twice:
+                break
+            documents = [each for each in documents if (each["kind"], each["metadata"]["name"]) != twice.groups()]
+            path.write_text(yaml.safe_dump_all(documents))
+        self.sync()
+
+
+@dataclass
 class History:
     """Each repository has a release, an unsigned image, and one by the key that only an edit trusts."""
 
     site: Adoption
     random: random.Random
+    git: GitOps | None = None
     images: dict[tuple[str, str], Image] = field(default_factory=dict)
     running: dict[str, str] = field(default_factory=dict)
     suggested: set[str] = field(default_factory=set)
@@ -78,19 +121,30 @@ class History:
             if self.random.random() < 0.5 and spec["authorities"][-1]["name"] != "next":
                 spec["authorities"].append(authority("next", NEXT))
                 spec["require"][0]["signature"]["of"].append("next")
-            self.site.api.put(CTP, document)
+            if self.git:
+                self.git.edit_first_copy(document)
+                self.git.sync()
+                assert (self.site.api.get(CTP, document["metadata"]["name"]) or {})["spec"] == spec, "a copy hides the edit"
+            else:
+                self.site.api.put(CTP, document)
 
     # Sigward's outputs
+
+    async def follow(self, ran: CommandResult) -> None:
+        if self.git:
+            await self.git.follow(ran)
+        else:
+            self.site.follow(ran)
 
     async def suggest(self) -> None:
         team = self.random.choice([*sorted(set(self.running.values())), ""])
         ran = await self.site.suggest(*(("-n", team) if team else ()))
         assert ran.code == 0, ran.err
         before = self._names()
-        if not team and self.site.unmatched != "Deny" and self.random.random() < 0.5:
+        if not team and not self.git and self.site.unmatched != "Deny" and self.random.random() < 0.5:
             self._replace_file_in_git(ran.out)
         else:
-            self.site.follow(ran)
+            await self.follow(ran)
         self.suggested |= self._names() - before
 
     def _names(self) -> set[str]:
@@ -107,11 +161,11 @@ class History:
     async def print_policy(self) -> None:
         image = self.images[self.random.choice(WITH_KEY), "release"]
         ran = await sigward("verify", image.reference, "--key", self.site.key, "--print-policy")
-        self.site.follow(ran)
+        await self.follow(ran)
         assert any(str(image.repository) in each["spec"]["match"]["images"] for each in self.site.api.all(CTP))
 
     async def publishers(self) -> None:
-        self.site.follow(await sigward("publishers", "acme"))
+        await self.follow(await sigward("publishers", "acme"))
 
     async def import_policy(self) -> None:
         images = [{"glob": f"{self.images[self.random.choice(WITH_KEY), 'release'].repository}**"}]
@@ -120,7 +174,7 @@ class History:
         metadata = {"name": "config-policy-controller", "namespace": "cosign-system"}
         settings = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"no-match-policy": "allow"}}
         file = self.site.write("old.yaml", yaml.safe_dump_all([original | {"spec": spec}, settings]))
-        self.site.follow(await sigward("import", file))
+        await self.follow(await sigward("import", file))
 
     async def print_exception(self) -> None:
         image = self.images[self.random.choice(PATHS), "unsigned"]
@@ -142,14 +196,17 @@ def check(before: Report, after: Report, history: History, output: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize(("seed", "tool"), [(seed, "kubectl" if seed < 6 else "git") for seed in range(9)])
 async def test_no_output_weakens_the_cluster(
-    api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
+    api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int, tool: str
 ) -> None:
     site = Adoption(api, registry, tmp_path, unmatched=("Allow", "Deny")[seed % 2])
     publisher = entry(registry.host, images=[f"{registry.host}/acme/pay"], keys=[RELEASE.public_pem])
     monkeypatch.setattr(entries, "BUILT_IN_LIST", site.write("publishers.yaml", yaml.safe_dump([publisher])))
     history = History(site, random.Random(seed))
+    if tool == "git":
+        history.git = GitOps(site, tmp_path / "policies")
+        history.git.folder.mkdir()
     history.push_images()
     history.deploy()
     for _ in range(STEPS):

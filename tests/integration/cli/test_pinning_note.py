@@ -79,11 +79,41 @@ async def test_only_an_image_that_would_be_pinned_gets_the_note(
     assert (ran.code, NOTE in ran.out) == (0, has_note), ran.out
 
 
+@pytest.mark.parametrize(
+    ("mode", "owner", "tag", "has_note"),
+    [
+        ("Warn", "Cluster", ":1", True),
+        ("Audit", "Cluster", ":1", False),
+        ("Warn", "Cluster", "", False),
+        ("Warn", "ReplicaSet", ":1", False),
+    ],
+)
+async def test_the_note_stays_for_a_pod_that_sigward_may_have_pinned(
+    site: Adoption, mode: str, owner: str, tag: str, *, has_note: bool
+) -> None:
+    image = site.push("cloudnative-pg/postgresql")
+    Signer(site.registry).sign(image, RELEASE)
+    pod = running_pod("db-1", f"{image.repository}{tag}@{image.digest}")
+    if owner == "Cluster":
+        pod["metadata"]["ownerReferences"][0] |= {"apiVersion": "postgresql.cnpg.io/v1", "kind": owner}
+    site.api.put("namespaces", {"metadata": {"name": "shop"}})
+    site.api.put("pods", pod)
+    corp = signed()
+    corp["spec"]["mode"] = mode
+    site.api.put(CTP, corp)
+    said = (await site.run("report", "-o", "markdown")).out.lower()
+    assert ("ready to enforce" in said, NOTE in said, "cannot tell whether it added them" in said) == (
+        True,
+        has_note,
+        has_note,
+    )
+
+
 async def test_suggest_and_publishers_give_the_note(site: Adoption) -> None:
     run_pod(site, "cloudnative-pg/postgresql")
     for ran in (await site.suggest(), await sigward("publishers", "cloudnative-pg", "--mode", "Enforce")):
         for text in (ran.out.replace("\n# ", " "), ran.err):
-            assert (NOTE in text, "both the database's image and the operator's" in text) == (True, True), text
+            assert (NOTE in text, "OPERATOR_IMAGE_NAME" in text) == (True, True), text
         assert "unsafeKeepTag" not in next(yaml.safe_load_all(ran.out))["spec"]
     ran = await sigward("publishers", "dex")
     assert NOTE not in ran.out + ran.err

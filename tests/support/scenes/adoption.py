@@ -56,16 +56,19 @@ class Adoption:
     async def suggest(self, *arguments: object) -> CommandResult:
         return await self.run("suggest", *arguments, "--key", self.key, "--trusted-root", self.root)
 
-    def follow(self, ran: CommandResult) -> list[str]:
-        """Install the output as its steps say for this cluster. Return the names that exist already."""
-        steps, text = " ".join(ran.err.split()), ran.out
-        if "kubectl create" not in steps:
-            return []
+    def text_to_install(self, ran: CommandResult) -> str:
+        """Return the output, in Enforce mode if its steps ask for that in this cluster."""
         script = re.search(r"`sed '(.*?)' FILE \| kubectl create", ran.err)
         if script and self.unmatched == "Deny":
-            text = subprocess.run(["sed", script[1]], input=text, capture_output=True, text=True, check=True).stdout
+            return subprocess.run(["sed", script[1]], input=ran.out, capture_output=True, text=True, check=True).stdout
+        return ran.out
+
+    def follow(self, ran: CommandResult) -> list[str]:
+        """Install the output as its steps say for this cluster. Return the names that exist already."""
+        if "kubectl create" not in " ".join(ran.err.split()):
+            return []
         existing = []
-        for document in yaml.safe_load_all(text):
+        for document in yaml.safe_load_all(self.text_to_install(ran)):
             if self.api.get(PLURALS[document["kind"]], document["metadata"]["name"]):
                 existing.append(document["metadata"]["name"])
             else:
