@@ -153,9 +153,9 @@ webhook:
   # Do not send updates that leave the Pod template unchanged (Kubernetes 1.28). So scaling and labeling work while no replica
   # responds. Sigward would admit these updates anyway.
   skipUnchanged: true
-  # Namespaces that are not checked, in addition to Sigward's own. Add the namespaces of everything that Sigward needs to start:
-  # the network plugin, storage drivers (calico-system, kube-flannel, …), and a registry or mirror in this cluster that serves
-  # Sigward's image, with its ingress, DNS and database. Otherwise they can wait for Sigward while Sigward waits for them.
+  # Namespaces that are not checked, in addition to Sigward's own. Add the namespaces of everything that Sigward needs to start
+  # or to verify: the network plugin, storage drivers, cert-manager, Vault, a TUF server, and a registry, mirror or proxy that serves
+  # Sigward's image or its own, with its ingress, DNS and database. Otherwise they can wait for Sigward while Sigward waits for them.
   excludedNamespaces: [kube-system]
   # Whether the namespaces of `platform` (files/platforms.yaml) are excluded too. FirstInstall: those that exist at `helm install`;
   # upgrades add none, and tools that render without a cluster (Argo CD) exclude none. Always: the list `namespaces`.

@@ -145,6 +145,11 @@ class Telemetry:
             ("kind",),
             registry=registry,
         )
+        self.cluster_policies_lost = Gauge(
+            "sigward_cluster_policies_lost",
+            "1 while there is no ClusterTrustPolicy, although this process has had one.",
+            registry=registry,
+        )
         self.snapshot_number = Gauge("sigward_policy_snapshot_number", "Number of the current snapshot.", registry=registry)
         self.snapshot_hash = Gauge(
             "sigward_policy_snapshot_hash",

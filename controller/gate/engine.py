@@ -120,6 +120,7 @@ class Engine:
         self._saves_pulls = not is_replica  # the operator asks for the same manifests in every round, and has the time
         self._settings = settings
         self._telemetry = telemetry
+        self._had_cluster_policy = False
         self._clock = clock
 
         # Compilation.
@@ -318,6 +319,9 @@ class Engine:
         self._telemetry.set_policies(snapshot.number, snapshot.policy_fingerprint, ready, broken)
         self._telemetry.broken_policies.labels("ClusterTrustPolicy").set(broken_in_cluster)
         self._telemetry.broken_policies.labels("TrustPolicy").set(broken - broken_in_cluster)
+        has_cluster_policy = any(policy.is_cluster for policy in snapshot.policies)
+        self._had_cluster_policy |= has_cluster_policy
+        self._telemetry.cluster_policies_lost.set(self._had_cluster_policy and not has_cluster_policy)
         fields = {"number": snapshot.number, "fingerprint": snapshot.fingerprint, "ready": ready, "broken": broken}
         _LOG.info("policies loaded", extra={"fields": fields})
 

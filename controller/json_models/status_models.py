@@ -93,7 +93,7 @@ class Running(Shape, frozen=True):
     - `policyAge`: seconds since the API server last confirmed the Pod's copy of the policies.
     - `snapshot`: a hash of the Pod's compiled policies. It is equal on Pods with the same policies.
     - `node`: empty until the Pod is scheduled.
-    - `why`, `next`: the reason why the Pod is not ready, and the next step if it is known.
+    - `why`, `next`: the reason why the Pod is not ready or needs attention, and the next step if it is known.
 
     `policyAge` and `snapshot` are null if the Pod's metrics could not be read.
     """

@@ -213,6 +213,23 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardNoPolicies", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{}', value: 1}]}
 
+  - name: the cluster policies are deleted while all Pods are replaced, and a tenant has a policy
+    interval: 30s
+    input_series:
+      - {series: 'sigward_policies{instance="b", state="ready"}', values: '_x10 1x60'}
+      - {series: 'sigward_listing_share{instance="a", resource="clustertrustpolicies"}', values: '0.001x9 stale'}
+      - {series: 'sigward_listing_share{instance="b", resource="clustertrustpolicies"}', values: '_x10 0x60'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardNoPolicies", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: only tenants have ever had policies
+    interval: 30s
+    input_series:
+      - {series: 'sigward_policies{instance="a", state="ready"}', values: '1x60'}
+      - {series: 'sigward_cluster_policies_lost{instance="a"}', values: '0x60'}
+      - {series: 'sigward_listing_share{instance="a", resource="clustertrustpolicies"}', values: '0x60'}
+    alert_rule_test: [{eval_time: 20m, alertname: SigwardNoPolicies}]
+
   - name: the policy of a tenant is invalid
     interval: 30s
     input_series:

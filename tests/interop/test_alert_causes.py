@@ -1,11 +1,11 @@
-"""Every alert fires after its real cause, and not before. Real replicas and operators supply the metrics."""
+"""Every alert fires after its real cause, and not before, and `status` agrees. Real processes supply the metrics."""
 
 import datetime as dt
 import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -27,7 +27,17 @@ from tests.interop.situations import SITUATIONS
 from tests.support.builders.evidence import statement
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.clocks import starve
-from tests.support.drivers.cluster import CTP, QUICK, VALIDATING, operating, put_installation, running_pod
+from tests.support.drivers.cluster import (
+    CTP,
+    NAMESPACE,
+    QUICK,
+    VALIDATING,
+    operating,
+    put_installation,
+    replica_pod,
+    running_pod,
+)
+from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import holding, named, put, until, webhook_in_cluster
@@ -62,6 +72,7 @@ class Site:
     replay: Replay
     stack: AsyncExitStack
     monkeypatch: pytest.MonkeyPatch
+    metrics_ports: dict[str, int] = field(default_factory=dict)
 
     def settings(self, **changes: Any) -> Settings:
         quickly = ReverificationSettings(delay=0.05, follow=0.05)
@@ -71,14 +82,24 @@ class Site:
         name = f"replica-{len(self.replay.processes)}"
         starting = webhook_in_cluster(api or self.api, self.folder / name, self.settings(**changes), ready=ready)
         webhook = await self.stack.enter_async_context(starting)
-        self.replay.processes[name] = webhook.app.telemetry
+        self.replay.processes[name], self.metrics_ports[name] = webhook.app.telemetry, webhook.app.metrics_port
         return webhook
 
     async def operator(self, **changes: Any) -> OperatorProcess:
         operator = await self.stack.enter_async_context(operating(self.api, self.folder, self.settings(**changes)))
-        self.replay.processes["operator"] = operator.telemetry
+        self.replay.processes["operator"], self.metrics_ports["operator"] = operator.telemetry, operator.metrics_port
         await until(operator.election.held)
         return operator
+
+    async def status(self) -> CommandResult:
+        """Run `status` with a Pod for each process. One that is not scraped is not ready."""
+        self.api.delete("pods", "sigward-1", NAMESPACE)
+        for name, port in self.metrics_ports.items():
+            made = replica_pod(name) if name in self.replay.processes else replica_pod(name, phase="Failed")
+            made["metadata"]["labels"]["app.kubernetes.io/component"] = "operator" if name == "operator" else "webhook"
+            self.api.put("pods", made)
+            self.api.proxied[f"{name}:9090"] = f"http://127.0.0.1:{port}"
+        return await sigward("status", "--kubeconfig", str(self.api.kubeconfig(self.folder / "user")))
 
     def image(self, name: str, *, signed: bool = True) -> Image:
         image = ImageBuilder(self.registry).image(f"shop/{name}", "1", content=name.encode())
@@ -103,6 +124,27 @@ class Site:
 async def admits(webhook: Webhook, image: Image, **query: str) -> bool:
     return (await webhook.validate(review(pod(str(image.pinned))), **query)).allowed
 
+
+PROBLEMS = {
+    "SigwardDown": "replicas not ready",
+    "SigwardNoPolicies": "all ClusterTrustPolicies were deleted",
+    "SigwardPolicyBroken": "a ClusterTrustPolicy is invalid",
+    "SigwardReplicasDisagree": "different sets of policies",
+    "SigwardListingLong": "trustpolicies use more than half",
+    "SigwardCertificateExpires": "the serving certificate has less than 14 days left",
+    "SigwardAuthorityExpires": "the CA of the serving certificate has less than 30 days left",
+    "SigwardFeedStale": "feed daily is missing or stale",
+    "SigwardVerifiersDisagree": "sigstore-python refuses",
+    "SigwardCredentialsRejected": "registries reject the credentials",
+    "SigwardWebhookWeakened": "no webhook enforces",
+}
+"""What the headline of `status` says after each cause of an alert."""
+NOT_CHECKED = {
+    "SigwardWebhookCallsFail": "earlier requests that failed",
+    "SigwardWebhookFailsOpen": "passed unchecked",
+    "SigwardNotJudging": "earlier requests that failed",
+    "SigwardUndecided": "were undecided",
+}
 
 Cause = Callable[[Site], Awaitable[None]]
 CAUSES: list[tuple[str, Cause]] = []
@@ -179,6 +221,12 @@ async def the_replica_gets_no_processor_time(site: Site) -> None:
 async def the_policy_is_deleted(site: Site) -> None:
     await site.working_replica()
     site.api.delete(CTP, "corp")
+
+
+@cause_of("SigwardNoPolicies")
+async def only_the_policy_of_a_tenant_remains(site: Site) -> None:
+    put(site.api, policy("own", kind="TrustPolicy", namespace="shop", authorities=[authority("release", KEY)]))
+    await the_policy_is_deleted(site)
 
 
 @cause_of("SigwardPolicyBroken")
@@ -297,6 +345,16 @@ async def sigward_accepts_a_forged_signature(site: Site) -> None:
     site.api.put("pods", running_pod("web", str(image.pinned)))
 
 
+@cause_of("SigwardCredentialsRejected")
+async def a_shared_password_expires(site: Site) -> None:
+    await site.working_operator()
+    image = site.image("private")
+    site.registry.inject(faults.status(401))
+    for namespace in ("shop", "bank"):
+        put(site.api, named(namespace))
+        site.api.put("pods", running_pod("web", str(image.pinned), namespace=namespace))
+
+
 @cause_of("SigwardOutageStoreFull")
 async def the_signature_of_a_new_pod_does_not_fit(site: Site) -> None:
     await site.working_operator(cache=CacheSettings(shared_bytes=32 * 200))
@@ -373,9 +431,22 @@ async def site(
 
 
 @pytest.mark.parametrize(("alert", "cause"), CAUSES, ids=lambda value: getattr(value, "__name__", value))
-async def test_the_cause_fires_the_alert(site: Site, cause: Cause) -> None:
+async def test_the_cause_fires_the_alert_and_status_agrees(site: Site, alert: str, cause: Cause) -> None:
     await cause(site)
     await site.replay.fires()
+    if alert in PROBLEMS:
+        done = await site.status()
+        assert (done.code, PROBLEMS[alert] in " ".join(done.out.split()).rpartition("needs attention")[2]) == (1, True), (
+            done.out
+        )
+    elif alert in NOT_CHECKED:
+        assert NOT_CHECKED[alert] in " ".join((await site.status()).out.split()).partition("not checked")[2]
+
+
+def test_status_reports_every_critical_alert_or_says_that_it_has_not_checked() -> None:
+    critical = {alert for alert, rule in RULES.items() if rule["labels"]["severity"] == "critical"}
+    in_situations = {alert for situation in SITUATIONS if situation.exit_code == 1 for alert in situation.alerts}
+    assert critical - PROBLEMS.keys() - NOT_CHECKED.keys() - in_situations == set()
 
 
 async def test_a_broken_mirror_fires_the_alert_for_stale_roots(

@@ -134,13 +134,19 @@ groups:
   - name: sigward.policies
     rules:
       - alert: SigwardNoPolicies
-        expr: max(sum by (instance) (sigward_policies)) == 0
+        # A cluster that has only ever had TrustPolicies does not get it. The last part is for Pods that were replaced at the time of the deletion.
+        expr: >-
+          max(sum by (instance) (sigward_policies)) == 0
+          or max(sigward_cluster_policies_lost) > 0
+          or max(sigward_listing_share{resource="clustertrustpolicies"}) == 0
+          and max(max_over_time(sigward_listing_share{resource="clustertrustpolicies"}[1d])) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardnopolicies
-          summary: No policy is in force.
-          description: No policy matches any image. This is normal only right after the installation.
+          summary: No ClusterTrustPolicy is in force.
+          description: >-
+            No signature is required, except by the TrustPolicies of single namespaces. This is normal only right after the installation.
       - alert: SigwardPolicyBroken
         expr: max(sigward_broken_policies{kind="ClusterTrustPolicy"}) > 0
         for: 5m

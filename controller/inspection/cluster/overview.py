@@ -18,13 +18,14 @@ from controller.base.errors import Code, Reason, SigwardError
 from controller.base.net.webhook_ca import read_bundle
 from controller.base.parsing.strict_json import kubernetes_bytes
 from controller.base.settings import Limits
-from controller.inspection.cluster import signing_overview
+from controller.inspection.cluster import dependencies, pod_alerts, signing_overview
 from controller.inspection.cluster.installation import (
     COMPONENT_LABEL,
     NAME_LABEL,
     Installation,
     find_installation,
 )
+from controller.inspection.cluster.pod_alerts import AlertCause
 from controller.inspection.cluster.revoked_keys import read_revoked_keys
 from controller.json_models.status_models import RevokedKey, SigningService
 from controller.kube import resources
@@ -34,6 +35,7 @@ from controller.kube.paging import read_all
 from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
 from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
+from controller.operator.certificate.rotation import renewal_time
 from controller.operator.reverification import deadlines, failing_workloads
 from controller.operator.reverification.deadlines import DeadlineList
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
@@ -55,6 +57,15 @@ _POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
 _METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)
 _SHORTAGE_METRIC: Final = "sigward_processor_shortage_ratio"
 """Replicas of earlier versions do not have it."""
+_READ_METRICS: Final = {*_METRICS, _SHORTAGE_METRIC, *pod_alerts.METRICS}
+_ALERTS_BY_KIND: Final = {"ClusterTrustPolicy": "SigwardPolicyBroken", "AdvisoryFeed": "SigwardFeedStale"}
+"""The alerts whose cause the status of a resource describes better than the metrics do."""
+_NO_REPLICA: Final = AlertCause(
+    "SigwardDown", "the webhook is scaled to 0 replicas", "run helm upgrade with a replicaCount above 0, or sync the chart"
+)
+_RESTORE_DEFINITIONS: Final = (
+    "run helm upgrade, or sync the chart (with crds.install false: `sigward crds`), and then apply your policies again"
+)
 _WEBHOOK_RESOURCES: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
 _NOT_FOUND: Final = 404
 _MAX_METRICS_BYTES: Final = 1024 * 1024
@@ -121,7 +132,7 @@ class ResourceState(Struct, frozen=True):
 
 
 class PodState(Struct, frozen=True):
-    """A Pod of Sigward with its metrics. `metrics` is empty if they could not be read."""
+    """A Pod of Sigward with its metrics. `metrics` is empty if they could not be read. Its keys include the labels."""
 
     name: str
     component: str
@@ -142,6 +153,7 @@ class Overview:
     Attributes:
         namespace: Empty if the installation was not found.
         is_installed: Whether the Deployment of the replicas exists; None if that could not be read.
+        settings: The settings of the installation as YAML; empty if they could not be read.
         reverifies: False if the settings of the installation turn re-verification off.
         excluded_namespaces: The namespaces that these settings exclude from re-verification.
         platform_namespaces: The system namespaces that the chart has excluded for the platform.
@@ -157,6 +169,9 @@ class Overview:
         namespaces: The metadata of the namespaces that `read_namespaces` found, by name; None if they were not read.
         certificate: The label of the certificate that was read: "serving certificate", "authority in caBundle", or empty.
         expires: When that certificate expires (POSIX seconds); None if no certificate was read.
+        is_renewal_due: Whether the serving certificate is in the last third of its lifetime; None if it was not read.
+        missing_definitions: The kinds that replicas need and the cluster does not define, by their plural.
+        checked_dependencies: The services that Sigward needs, in namespaces that it checks.
         drift: Differences of the webhook configurations that admit more than the chart does.
         checked: Whether the installation check ran, which tests that the API server gets a response from the webhook.
         failure: Why that check failed.
@@ -168,6 +183,7 @@ class Overview:
 
     namespace: str = ""
     is_installed: bool | None = None
+    settings: str = ""
     reverifies: bool = True
     excluded_namespaces: tuple[str, ...] = ()
     platform_namespaces: tuple[str, ...] = ()
@@ -183,6 +199,9 @@ class Overview:
     namespaces: dict[str, Mapping[str, Any]] | None = None
     certificate: str = ""
     expires: float | None = None
+    is_renewal_due: bool | None = None
+    missing_definitions: list[str] = field(default_factory=list)
+    checked_dependencies: list[dependencies.Dependency] = field(default_factory=list)
     drift: list[Difference] = field(default_factory=list)
     checked: bool = False
     failure: Failure | None = None
@@ -208,10 +227,35 @@ class Overview:
         """The namespaces that the webhook excludes by name."""
         return excluded_namespaces(self.webhook or {})
 
+    def alert_causes_of(self, pod: PodState) -> list[AlertCause]:
+        """Return the problems that the metrics of a ready Pod show, except those that a resource reports."""
+        ignored = {
+            _ALERTS_BY_KIND.get(state.kind) for state in self.resources if state.ready == "False" and not state.healthy
+        }
+        metrics = pod.metrics if pod.ready else {}
+        if self.is_renewal_due is False and metrics.get("sigward_certificate_expiry_timestamp_seconds") == self.expires:
+            ignored.add(pod_alerts.CERTIFICATE_EXPIRES.alert)  # its whole lifetime is short
+        return [cause for cause in pod_alerts.causes(metrics, self.now) if cause.alert not in ignored]
+
+    @property
+    def alert_causes(self) -> list[AlertCause]:
+        """The causes of alerts that neither a resource, the readiness of a replica, nor the webhook configuration shows."""
+        causes = []
+        if self.missing_definitions and self.namespace:
+            text = (
+                f"resource definitions are missing, so no new replica becomes ready: {', '.join(self.missing_definitions)}"
+            )
+            causes.append(AlertCause("SigwardPoliciesOld", text, _RESTORE_DEFINITIONS))
+        if self.replica_count and not self.replica_count.wanted:
+            causes.append(_NO_REPLICA)
+        if self.is_renewal_due and self.expires and self.expires < self.now + pod_alerts.CERTIFICATE_NOTICE:
+            causes.append(pod_alerts.CERTIFICATE_EXPIRES)
+        return list(dict.fromkeys([*causes, *(cause for pod in self.pods for cause in self.alert_causes_of(pod))]))
+
     @property
     def healthy(self) -> bool:
         """Whether everything that could be read is in order, and all replicas have the same policies."""
-        if self.is_installed is False or self.drift or self.failure is not None:
+        if self.is_installed is False or self.drift or self.failure is not None or self.alert_causes:
             return False
         if not all(state.healthy for state in self.resources) or not all(pod.ready for pod in self.replicas):
             return False
@@ -247,7 +291,7 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
     objects: dict[str, list[dict[str, Any]]] = {}
     for resource in SIGWARD_RESOURCES:
         with overview.part(resource.plural):
-            items = objects[resource.kind] = await _list_own(client, resource, limits)
+            items = objects[resource.kind] = await _list_own(client, resource, limits, overview)
             overview.resources += [_resource_state(resource, item) for item in items]
             versions = failing_workloads.resource_versions((resource.kind, item["metadata"]) for item in items)
             overview.versions[resource.kind] = versions.get(resource.kind, {})
@@ -287,6 +331,10 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
                 overview.deadlines = deadlines.decode(config_map)
     await _read_certificate(client, installation, overview)
     await _read_drift(client, installation, overview)
+    if overview.webhook:
+        for each in dependencies.named_in(overview.settings, objects.get(resources.TRUST_ROOTS.kind, ())):
+            if await dependencies.is_checked(client, overview.webhook, each.namespace):
+                overview.checked_dependencies.append(each)
     overview.signing = await signing_overview.read_signing(
         client, installation.namespace, installation.name, overview.part, limits
     )
@@ -315,13 +363,17 @@ async def _read_lease(client: ClusterClient, installation: Installation, overvie
             overview.leading_since = acquired
 
 
-async def _list_own(client: ClusterClient, resource: ApiResource, limits: Limits) -> list[dict[str, Any]]:
+async def _list_own(
+    client: ClusterClient, resource: ApiResource, limits: Limits, overview: Overview
+) -> list[dict[str, Any]]:
     """List a resource of Sigward. An installation of an earlier version has no definition of feeds, and so no feeds."""
     try:
         return await read_all(client, resource.path(), {}, limits)
     except SigwardError as error:
-        if resource is resources.ADVISORY_FEEDS and await is_not_installed(client, resource, error.reason):
-            return []
+        if await is_not_installed(client, resource, error.reason):
+            if resource is resources.ADVISORY_FEEDS:
+                return []
+            overview.missing_definitions.append(resource.plural)
         raise
 
 
@@ -404,7 +456,7 @@ async def _read_metrics(client: ClusterClient, namespace: str, pod_name: str, po
     metrics: dict[str, float] = {}
     for line in response.body.decode(errors="replace").splitlines():
         metric, _, value = line.partition(" ")
-        if metric in _METRICS or metric == _SHORTAGE_METRIC:
+        if metric.partition("{")[0] in _READ_METRICS:
             with suppress(ValueError):
                 metrics[metric] = float(value.partition(" ")[0])
     return metrics
@@ -417,6 +469,7 @@ async def _read_certificate(client: ClusterClient, installation: Installation, o
         certificates = read_bundle(kubernetes_bytes((secret.get("data") or {}).get("tls.crt")) or b"")
         if certificates:
             overview.certificate, overview.expires = "serving certificate", certificates[0].expires
+            overview.is_renewal_due = overview.now >= renewal_time(certificates[0])
             return
     # This is reached if the Secret has no certificate, or if it could not be read: `overview.part` suppresses that error.
     with overview.part("caBundle"):
@@ -440,7 +493,7 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
     with overview.part("configmap"):
         config_map = await _get(client, resources.CONFIG_MAPS.path(installation.namespace, installation.name))
         files = config_map.get("data") or {}
-        settings = str(files.get("config.yaml") or "")
+        settings = overview.settings = str(files.get("config.yaml") or "")
         overview.reverifies = _is_reverification_enabled(settings)
         overview.excluded_namespaces = _excluded_namespaces(settings)
         annotations = config_map["metadata"].get("annotations") or {}

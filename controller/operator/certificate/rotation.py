@@ -186,7 +186,7 @@ def _why_outdated(serving: Issued | None, newest_ca: Issued, now: float) -> str:
     """Return why a usable certificate is due for renewal; empty if it is not."""
     if serving is None:
         return ""
-    if now >= _renewal_time(serving):
+    if now >= renewal_time(serving):
         return "two thirds of the last certificate's lifetime are over"
     if not serving.signed_by(newest_ca):
         return "there is a newer CA"
@@ -202,7 +202,7 @@ def _next_due(trusted: tuple[Issued, ...], serving: Issued | None, overlap: floa
     """Return when the first CA expires, the certificate is to be renewed, or the old CAs can be removed (POSIX seconds)."""
     times = [ca.expires for ca in trusted]
     if serving is not None:
-        times.append(_renewal_time(serving))
+        times.append(renewal_time(serving))
         if len(trusted) > 1:
             times.append(serving.valid_from + overlap)
     return min(times)
@@ -224,7 +224,8 @@ def pem(certificates: Iterable[Issued]) -> bytes:
     return b"".join(certificate.pem for certificate in certificates)
 
 
-def _renewal_time(certificate: Issued) -> float:
+def renewal_time(certificate: Issued) -> float:
+    """Return when a certificate is due for renewal (POSIX seconds)."""
     return certificate.valid_from + (certificate.expires - certificate.valid_from) * _RENEW_AFTER
 
 

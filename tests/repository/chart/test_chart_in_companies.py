@@ -101,3 +101,11 @@ async def test_a_host_of_both_families_works_on_a_kernel_without_ipv6(monkeypatc
         listener = await listen(asyncio.Protocol, "", 0)
     assert listener.port
     listener.close()
+
+
+@pytest.mark.parametrize(
+    ("enabled", "excluded", "is_noted"), [(True, [], True), (True, ["cert-manager"], False), (False, [], False)]
+)
+def test_the_notes_name_a_checked_cert_manager(excluded: list[str], *, enabled: bool, is_noted: bool) -> None:
+    values = {"certManager": {"enabled": enabled}, "webhook": {"excludedNamespaces": ["kube-system", *excluded]}}
+    assert ("Add the namespace of cert-manager" in chart.texts(values)["NOTES.txt"]) is is_noted

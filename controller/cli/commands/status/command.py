@@ -43,7 +43,7 @@ The first lines say whether anything is wrong, and what to do. Then the output h
   - differences from the chart that let the webhook check less, each with a kubectl command that restores the chart's
     value (copy it as one line)
   - the signing service: its webhooks, Signers and waiting requests
-It also lists the parts that you may not read.
+It also lists the parts that you may not read, and the alerts whose causes it has not checked.
 
 exit status: 0 Sigward is installed, its webhook is intact, and no problem was found; 1 a problem was found;
 2 wrong usage; 3 the cluster did not respond, the webhook could not be seen, or the state of the workloads is unknown
@@ -93,7 +93,14 @@ def run(arguments: argparse.Namespace) -> int:
     document = build_status(overview, _kubectl_prefix(arguments), workloads)
     may_be_installed = overview.is_installed is not False  # None means that it is not known
     with_mistakes = count_with_mistakes(document, overview)
-    text = as_text(document, workloads, _cluster_flags(arguments), with_mistakes, may_be_installed=may_be_installed)
+    text = as_text(
+        document,
+        workloads,
+        _cluster_flags(arguments),
+        with_mistakes,
+        overview.alert_causes,
+        may_be_installed=may_be_installed,
+    )
     print_result(document, text, arguments)
     return document.exit_code
 

@@ -5,12 +5,13 @@ The JSON output calls it `let_past`.
 """
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final, Literal
 
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.cli.commands.status import doubts
+from controller.inspection.cluster.pod_alerts import AlertCause
 from controller.json_models import output_models, status_models
 from controller.output import exit_codes, json
 from controller.policy.api.status import LINT_PASSED
@@ -52,7 +53,7 @@ def build_status(
         certificate=overview.certificate,
         certificate_ends=expires,
         resources=[_describe_resource(state) for state in overview.resources],
-        pods=[_describe_pod(pod) for pod in overview.pods],
+        pods=[_describe_pod(pod, overview.alert_causes_of(pod)) for pod in overview.pods],
         let_past=_with_cluster_flags(drift, kubectl_prefix),
         # Until the operator has evaluated all workloads, the counts may be too low, so they are left out.
         workloads=workloads.counts if workloads and workloads.complete else None,
@@ -142,7 +143,7 @@ def _lint_findings(state: "ResourceState") -> list[str]:
     return []
 
 
-def _describe_pod(pod: "PodState") -> status_models.Running:
+def _describe_pod(pod: "PodState", causes: Sequence[AlertCause]) -> status_models.Running:
     """Describe a Pod of Sigward. Replicas with the same policies have the same `snapshot`, a hash of the policies."""
     snapshot = pod.metrics.get("sigward_policy_snapshot_hash")
     age = pod.metrics.get("sigward_policy_age_seconds")
@@ -154,8 +155,8 @@ def _describe_pod(pod: "PodState") -> status_models.Running:
         # The metric holds the hash as a number. Print it as 13 hex digits.
         snapshot=None if snapshot is None else f"{int(snapshot):013x}",
         node=pod.node,
-        why=pod.problem.why if pod.problem else "",
-        next=pod.problem.next if pod.problem else "",
+        why=pod.problem.why if pod.problem else "; ".join(cause.text for cause in causes),
+        next=pod.problem.next if pod.problem else "; ".join(cause.step for cause in causes),
     )
 
 

@@ -51,7 +51,16 @@ def unknown_reasons(overview: "Overview", why_list_is_unknown: str) -> list[str]
 def warnings(overview: "Overview") -> list[str]:
     """Return warnings about a setup that is risky, but may be intended."""
     notices = overview.workloads.notices if overview.workloads else ()
-    return [*_shared_node_warnings(overview), *_stuck_rollout_warnings(overview), *_shortage_warnings(overview), *notices]
+    of_replicas = [*_shared_node_warnings(overview), *_stuck_rollout_warnings(overview), *_shortage_warnings(overview)]
+    return [*of_replicas, *_dependency_warnings(overview), *notices]
+
+
+def _dependency_warnings(overview: "Overview") -> list[str]:
+    return [
+        f"Sigward needs {each.what} at {each.host}, and checks its namespace. If a policy covers its images, each can wait "
+        f"for the other after a restart: consider adding {each.namespace} to webhook.excludedNamespaces"
+        for each in overview.checked_dependencies
+    ]
 
 
 def _stuck_rollout_warnings(overview: "Overview") -> list[str]:

@@ -1,7 +1,7 @@
 """The first lines of `sigward status`: whether anything is wrong, and what to do."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from controller.base.errors import Code
@@ -9,6 +9,7 @@ from controller.base.wording import first_few
 from controller.cli.commands.status import caveats, deadlines_text, workloads_text
 from controller.cli.commands.status.doubts import UNFINISHED
 from controller.inspection.cluster import signing_overview
+from controller.inspection.cluster.pod_alerts import AlertCause
 from controller.inspection.inputs import left_out
 from controller.json_models.status_models import FailingWorkloads, Resource, Status
 from controller.output import exit_codes
@@ -69,7 +70,13 @@ def not_installed(document: Status) -> list[Line]:
     ]
 
 
-def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: str, with_mistakes: int) -> list[Line]:
+def lines(
+    document: Status,
+    workloads: FailingWorkloads | None,
+    cluster_flags: str,
+    with_mistakes: int,
+    alert_causes: Sequence[AlertCause],
+) -> list[Line]:
     """Return the findings, the worst first, and then the next steps. The first line can stand alone.
 
     `workloads` is None if the operator's list could not be read. `cluster_flags` is empty or like ` --context prod`.
@@ -82,13 +89,18 @@ def lines(document: Status, workloads: FailingWorkloads | None, cluster_flags: s
         # What a stopped operator has reported may be over, so it follows the cause and gets no next step.
         old = [problem for problem in problems if stopped and problem.is_reported]
         current = [problem for problem in problems if problem not in old]
-        causes = (left_out.NO_WEBHOOK if document.unenforced else "", stopped, _listed(current))
+        causes = (
+            left_out.NO_WEBHOOK if document.unenforced else "",
+            stopped,
+            _listed(current),
+            *(cause.text for cause in alert_causes),
+        )
         findings.append(Line(Mark.BAD, "needs attention: " + "; ".join(filter(None, causes))))
         if old:
             findings.append(Line(Mark.OPEN, f"according to the operator's last results, {_listed(old)}"))
         if not stopped and not document.unenforced:
             findings += _feed_effects(document)
-        steps += [problem.step for problem in current]
+        steps += [problem.step for problem in current] + [cause.step for cause in alert_causes]
     elif stopped:
         findings.append(Line(Mark.OPEN, f"unknown: {stopped}"))
 

@@ -4,20 +4,27 @@ Failing workloads are the running workloads that would be denied if every policy
 lists the drift: changes of a webhook configuration by which some requests are not checked.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from controller.base.errors import Code
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.cli.commands.status import account_text, caveats, deadlines_text, headline, revoked_keys_text
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
+from controller.inspection.cluster.pod_alerts import AlertCause
 from controller.json_models import status_models
 from controller.messages import mirror_notes, outage_coverage
 from controller.output.tree import Branch, Field, Mark, draw
 
 _MARKS: Final = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}
 _SKIPPED: Final = "the policy is valid, but the API server skips the webhook"
+_MAX_NAMES: Final = 3
+_IN_METRICS: Final = (
+    "whether each Pod has current policies, feeds and certificates, the size of its lists, rejected credentials, and "
+    "second opinions"
+)
 _KINDS: Final = {
     "ClusterTrustPolicy": "Cluster policies",
     "TrustPolicy": "Policies of namespaces",
@@ -32,6 +39,7 @@ def as_text(
     workloads: status_models.FailingWorkloads | None,
     cluster_flags: str,
     with_mistakes: int,
+    alert_causes: Sequence[AlertCause],
     *,
     may_be_installed: bool,
 ) -> str:
@@ -43,7 +51,7 @@ def as_text(
     """
     terminal = style()
     if may_be_installed:
-        lines = headline.lines(document, workloads, cluster_flags, with_mistakes)
+        lines = headline.lines(document, workloads, cluster_flags, with_mistakes, alert_causes)
     else:
         lines = headline.not_installed(document)
     first_lines = "\n".join(terminal.sign(mark) + terminal.wrap(text) for mark, text in lines)
@@ -79,6 +87,21 @@ def _branches(document: status_models.Status, workloads: status_models.FailingWo
             continue  # the documented role has no access to the Secret, and the field "expires" says what was read instead
         why = f"{gap.reason.message} {gap.reason.found}"
         yield Branch(f"could not be read: {gap.place}", Mark.OPEN, (Field("why", why),))
+    if document.namespace:
+        yield _unchecked_branch(document)
+
+
+def _unchecked_branch(document: status_models.Status) -> Branch:
+    """Name the causes of critical alerts that the command has not seen."""
+    fields = [Field("requests", "earlier requests that failed, were undecided, or passed unchecked; the alerts count them")]
+    if document.check is None:
+        fields.append(Field("webhook", "whether the API server reaches it"))
+    if unread := [pod.name for pod in document.pods if pod.ready and pod.policy_age is None]:
+        names = first_few(unread, _MAX_NAMES)
+        fields.append(Field("metrics", f"{_IN_METRICS}. No metrics came from {names} through pods/proxy"))
+    elif not document.pods:
+        fields.append(Field("metrics", f"{_IN_METRICS}. No Pod was found"))
+    return Branch("not checked", Mark.NOTE, tuple(fields))
 
 
 def _installation_branch(document: status_models.Status, caveat: str) -> Branch:
@@ -136,7 +159,7 @@ def _pod_branch(pod: status_models.Running) -> Branch:
     policies = "" if pod.policy_age is None else f"{pod.snapshot or 'none'}, confirmed {pod.policy_age} s ago"
     texts = {"node": pod.node, "why": pod.why, "next": pod.next, "policies": policies}
     fields = tuple(Field(name, text, no_wrap=text.startswith("kubectl ")) for name, text in texts.items() if text)
-    return Branch(f"{pod.name} ({pod.component})", Mark.GOOD if pod.ready else Mark.BAD, fields)
+    return Branch(f"{pod.name} ({pod.component})", Mark.GOOD if pod.ready and not pod.why else Mark.BAD, fields)
 
 
 def _resource_branch(resource: status_models.Resource, caveat: str, *, is_old: bool, has_list: bool) -> Branch:

@@ -1,3 +1,41 @@
+# NOTES.txt
+Sigward VERSION checks the images of workloads and Pods. Excluded namespaces: sigward-system, kube-system.
+
+An image that no policy matches starts without a check. Next steps:
+
+  kubectl -n sigward-system rollout status deployment/sigward
+  helm test sigward -n sigward-system
+  kubectl apply -f policy.yaml        # docs/tutorial/quickstart.md has an example; start with spec.mode: Warn
+  kubectl get clustertrustpolicies
+  kubectl sigward status              # a plugin; in a checkout of this version, run: pipx install '.[cluster]' (docs/guides/operations/access.md)
+
+Before you enforce a policy, prepare for developers whose images are refused:
+
+  Set settings.refusals.helpUrl to a page that says whom to ask. Refusals link it. You can copy docs/guides/my-pod-was-refused.md.
+  List their groups in rbac.explainers, if they may run sigward explain. They can then read all cluster policies and settings.
+
+A first installation checks no image until the API server has reached the webhook. kubectl sigward status shows the state.
+
+In an emergency, turn Sigward off. All images then start without a check:
+
+  kubectl delete validatingwebhookconfiguration sigward
+
+The next helm upgrade sigward … turns it on again. To admit single images for a limited time, use a TrustException.
+
+Sigward does not check its own namespace. Use it for nothing else, and protect it:
+
+  kubectl label namespace sigward-system pod-security.kubernetes.io/enforce=restricted
+
+WARNING: webhook.clientCaConfigMap is not set, and neither is networkPolicy.webhookFrom. Every Pod that reaches port 8443 can pose as the API server. It cannot admit an image. But it can make Sigward use the pull secrets of other namespaces, learn the results for their images, and create false audit lines, Events and notifications. Give the API server a client certificate: see docs/guides/operations/access.md, "Let only the API server call the webhook".
+
+NOTE: rbac.secrets is Cluster: both ServiceAccounts may read every Secret of the cluster by name, but cannot list Secrets. Sigward needs this for private images if the Pods name the pull secrets. Namespaces and None allow less.
+
+NOTE: Sigward's own image is set by tag. Set image.digest to pin it.
+
+NOTE: Add the namespace of cert-manager to webhook.excludedNamespaces, unless it is excluded already. Otherwise, if Sigward's certificate has expired, cert-manager cannot start in order to renew it.
+
+NOTE: crds.install is false. Before each upgrade, run: sigward crds | kubectl apply --server-side -f -
+
 # certificate.yaml
 # Without an issuer in the values, create a CA that signs only this certificate.
 apiVersion: cert-manager.io/v1
