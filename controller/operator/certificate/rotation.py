@@ -111,10 +111,10 @@ def next_step(
     if newest_ca is None:
         return CreateCa(_limit_older_cas(unexpired_cas, last_signer), "no CA was stored", last_signer)
 
-    # Step 1, if a new certificate is needed and this process does not have the key of the newest CA.
+    # Step 1, if a new certificate is needed and the newest CA cannot sign it: its key is lost, or it is not valid.
     other_cas = tuple(issuer for issuer in unexpired_cas if issuer.sha256 != newest_ca.sha256)
     renewal_reason = _why_unusable(serving, unexpired_cas, names, now) or _why_outdated(serving, newest_ca, now)
-    if renewal_reason and not _has_ca_key(stored):
+    if renewal_reason and not (_has_ca_key(stored) and newest_ca.valid_from <= now < newest_ca.expires):
         # If a different CA signed last, the newest CA lost its key before it signed anything, and need not stay trusted.
         newest_is_unused = bool(last_signer) and last_signer != newest_ca.sha256
         needed_cas = other_cas if newest_is_unused else unexpired_cas
@@ -174,7 +174,9 @@ def _why_unusable(serving: Issued | None, trusted: tuple[Issued, ...], names: Se
         return "no usable certificate was stored"
     if now >= serving.expires:
         return "the last certificate has expired"
-    if not any(serving.signed_by(ca) for ca in trusted):
+    if now < serving.valid_from:  # it was issued while a clock was ahead
+        return "the last certificate is not valid yet"
+    if not any(serving.signed_by(ca) and ca.valid_from <= now for ca in trusted):
         return "no trusted CA signed the last certificate"
     missing = [name for name in names if name not in serving.names]
     return f"the last certificate is not valid for {missing[0]}" if missing else ""
@@ -184,7 +186,7 @@ def _why_outdated(serving: Issued | None, newest_ca: Issued, now: float) -> str:
     """Return why a usable certificate is due for renewal; empty if it is not."""
     if serving is None:
         return ""
-    if now >= _renewal_time(serving):
+    if now >= renewal_time(serving):
         return "two thirds of the last certificate's lifetime are over"
     if not serving.signed_by(newest_ca):
         return "there is a newer CA"
@@ -200,7 +202,7 @@ def _next_due(trusted: tuple[Issued, ...], serving: Issued | None, overlap: floa
     """Return when the first CA expires, the certificate is to be renewed, or the old CAs can be removed (POSIX seconds)."""
     times = [ca.expires for ca in trusted]
     if serving is not None:
-        times.append(_renewal_time(serving))
+        times.append(renewal_time(serving))
         if len(trusted) > 1:
             times.append(serving.valid_from + overlap)
     return min(times)
@@ -222,7 +224,8 @@ def pem(certificates: Iterable[Issued]) -> bytes:
     return b"".join(certificate.pem for certificate in certificates)
 
 
-def _renewal_time(certificate: Issued) -> float:
+def renewal_time(certificate: Issued) -> float:
+    """Return when a certificate is due for renewal (POSIX seconds)."""
     return certificate.valid_from + (certificate.expires - certificate.valid_from) * _RENEW_AFTER
 
 

@@ -46,15 +46,18 @@ def test_a_user_may_repeat_every_label_and_annotation_and_replaces_none_that_sel
         "podAnnotations": dict.fromkeys(annotations, "pod"),
         "serviceMonitor": {"enabled": True, "labels": dict.fromkeys(labels, "own")},
         "prometheusRule": {"enabled": True, "labels": dict.fromkeys(labels, "own")},
+        "grafana": {"dashboard": {"enabled": True, "labels": dict.fromkeys(labels, "own")}},
     }
     for (kind, name, is_pod), after in metadata(EVERYTHING | own).items():
+        if kind in {"ServiceMonitor", "PrometheusRule"} or name == "sigward-dashboard":  # only the user's tools select them
+            assert after["labels"] == dict.fromkeys(labels, "own"), kind
+            continue
         earlier = before[kind, name, is_pod]
         kept = SELECTED | {"sigward.dev/metrics", "sidecar.istio.io/inject"} | (set() if is_pod else {PART_OF})
         kept |= {key for key in labels if key.startswith("rbac.")}
         for key in kept & earlier["labels"].keys():
             assert after["labels"][key] == earlier["labels"][key], (kind, name, key)
-        expected = "pod" if is_pod else "own" if kind in {"ServiceMonitor", "PrometheusRule"} else "common"
-        assert after["labels"]["team"] == expected, (kind, name)
+        assert after["labels"]["team"] == ("pod" if is_pod else "common"), (kind, name)
         assert not is_pod or after["labels"][PART_OF] == "pod"
         assert not (is_pod and kind == "Deployment") or after["annotations"]["checksum/settings"] != "pod"
 
@@ -98,3 +101,11 @@ async def test_a_host_of_both_families_works_on_a_kernel_without_ipv6(monkeypatc
         listener = await listen(asyncio.Protocol, "", 0)
     assert listener.port
     listener.close()
+
+
+@pytest.mark.parametrize(
+    ("enabled", "excluded", "is_noted"), [(True, [], True), (True, ["cert-manager"], False), (False, [], False)]
+)
+def test_the_notes_name_a_checked_cert_manager(excluded: list[str], *, enabled: bool, is_noted: bool) -> None:
+    values = {"certManager": {"enabled": enabled}, "webhook": {"excludedNamespaces": ["kube-system", *excluded]}}
+    assert ("Add the namespace of cert-manager" in chart.texts(values)["NOTES.txt"]) is is_noted
