@@ -26,7 +26,7 @@ ALICE = Account("alice", "wonderland")
 
 @pytest.fixture
 async def gate(registry: EmbeddedRegistry, faulty_registry: FaultyRegistry) -> AsyncIterator[RunningGate]:
-    async with RunningGate(local(registry.host, faulty_registry.host)) as running:
+    async with RunningGate(local(registry.host, faulty_registry.host, limits=Limits(**PATIENT))) as running:
         yield running
 
 
