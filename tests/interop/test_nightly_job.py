@@ -284,6 +284,8 @@ def test_a_wrong_name_or_a_silent_cluster_keeps_no_image_from_its_scan(night: Ni
     assert "error: cannot list the workloads of down" in output
     output = night.job(1, CONTEXTS="up", EXTRA_IMAGES=f"{night.repository.host}/shop/Wrong::1")
     assert ("Wrong::1: error" in output, "removed 1 scan, 1 left" in output) == (True, True), output
+    output = night.appends(1, *night.flags("stranger"), CONTEXTS="up", EXTRA_IMAGES="elsewhere/web:1\r\n")
+    assert "error: elsewhere/web:1 in EXTRA_IMAGES does not start with" in output
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)

@@ -7,6 +7,7 @@ servers are one port on loopback, which records connections. Helper programs rec
 import json
 import os
 import shlex
+import shutil
 import socket
 import subprocess
 import sys
@@ -128,6 +129,9 @@ def _files(home: Path) -> dict[str, bytes]:
 
 
 def main() -> int:
+    if len(sys.argv) < 2 or not shutil.which(sys.argv[1]):
+        sys.stderr.write("usage: python -m tests.support.decoys PROGRAM [ARGUMENT...]\n")
+        return 2
     status, uses = run(sys.argv[1:])
     sys.stderr.writelines(f"DECOY {use}\n" for use in dict.fromkeys(uses))
     return 1 if uses else status

@@ -453,6 +453,7 @@ async def test_an_image_without_a_usable_scan_says_why(
     scene.attest(day, scene.report(1), key=signing_key(key))
     ran = await scene.prune(tmp_path)
     assert (ran.code, f"it has no trusted and usable scan (found {found}" in ran.out) == (1, True), ran.out
+    assert "0 left" not in ran.out
 
 
 async def test_an_image_that_no_policy_matches_is_not_looked_up(scene: Scanned, tmp_path: Path) -> None:

@@ -30,6 +30,8 @@ def _summary(image: PrunedImage, *, deletes: bool) -> str:
         return f"error: {problem}"
     if not image.digest:
         return problem
+    if problem and not image.kept:  # "0 left" would hide the scans that are not verified, and that all stay
+        return f"nothing to remove; {problem}"
     counts = f"{'removed' if deletes else 'would remove'} {counted(len(image.removals), 'scan')}, {image.kept} left"
     return f"{counts}; {problem}" if problem else counts
 

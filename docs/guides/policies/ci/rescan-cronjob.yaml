@@ -77,7 +77,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: sigward-rescan, namespace: sigward-system}
 rules:
-  # Sigward's settings, and the public keys that your policies name
+  # Sigward's settings, and the public keys that your policies name. Add your ConfigMaps, and a rule for Secrets with keys
   - {apiGroups: [""], resources: [configmaps], resourceNames: [sigward, trusted-keys], verbs: [get]}
   - {apiGroups: [""], resources: [pods/log], verbs: [get]}
 ---

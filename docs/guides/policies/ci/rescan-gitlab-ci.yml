@@ -1,6 +1,7 @@
 # Include this file in .gitlab-ci.yml, set the variables there under the same key, and add a nightly pipeline schedule.
 # Define these protected CI/CD variables: REGISTRY_USER, REGISTRY_PASSWORD, COSIGN_PASSWORD, and the files SCANNER_KEY and
 # KUBECONFIG. The kubeconfig needs the roles of rescan-cronjob.yaml, and its current context supplies the policies.
+# The runner needs DOCKER_AUTH_CONFIG to pull a private image. Every schedule of the project starts this job.
 rescan:
   variables:
     OLDER_THAN: 15d # longer than the longest maxAge of any cluster that uses these images

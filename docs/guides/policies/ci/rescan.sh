@@ -6,7 +6,7 @@ PREFIX=${PREFIX:?must be the start of the image names, such as registry.example.
 CONTEXTS=${CONTEXTS-}         # the kubeconfig contexts of all clusters. If empty, the current cluster
 EXTRA_IMAGES=${EXTRA_IMAGES-} # images that start rarely, or that you keep for a rollback
 SIGWARD_NAMESPACE=${SIGWARD_NAMESPACE:-sigward-system}
-STEP_TIMEOUT=${STEP_TIMEOUT:-15m}
+STEP_TIMEOUT=${STEP_TIMEOUT:-15m} # for each call of kubectl, crane, Trivy and cosign
 
 set -uo pipefail
 started=$(date -u +%Y-%m-%dT%H:%M:%SZ)
@@ -40,7 +40,10 @@ platforms() {
 }
 
 # 1. List the images.
-xargs -n 1 <<< "$EXTRA_IMAGES" > "$work/all"
+tr -d '\r' <<< "$EXTRA_IMAGES" | xargs -r -n 1 > "$work/all"
+while read -r image; do
+  [[ $image == "$PREFIX"* ]] || fail "$image in EXTRA_IMAGES does not start with $PREFIX"
+done < "$work/all"
 for context in ${CONTEXTS:-""}; do
   workload_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot list the workloads of ${context:-the cluster}"
   admitted_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot read the audit log of ${context:-the cluster}"
