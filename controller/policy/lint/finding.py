@@ -301,7 +301,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "keeps-tag": LintRule(
             _WARNING,
             "nodes pull these images by tag, so anyone with push access can run an unverified image by moving the tag",
-            "name the images by digest and remove unsafeKeepTag, or make their tags immutable, except tags that match sha256-*",
+            "name the images by digest and remove unsafeKeepTag, or make all tags but sha256-* immutable",
         ),
         "allows-unsigned": LintRule(
             _WARNING,
