@@ -162,13 +162,19 @@ class Leader:
         if not outage_gate:
             return
         secrets = EvidenceSecrets(self._client, self._places.namespace, settings.cache.shared_secrets, settings.limits)
-        self._evidence = EvidenceWriter(secrets, self._writer, self._engine, settings, self._telemetry, self._storage_time)
+        self._evidence = EvidenceWriter(
+            secrets, self._writer, self._engine, settings, self._telemetry, self._storage_time, self._clock_error
+        )
         self._evidence.on_coverage = self._coverage_changed
 
     def _storage_time(self) -> float:
-        """Return the time for evidence and histories. A clock that is ahead must neither delete nor prolong them."""
+        """Return the time for evidence and histories. A wrong clock must neither delete nor prolong them."""
+        return self._client.checked_time(self._clock())
+
+    def _clock_error(self) -> float:
+        """Return the seconds by which the clock of this process is ahead of `_storage_time`."""
         now = self._clock()
-        return min(now, self._client.checked_time(now))
+        return now - self._client.checked_time(now)
 
     def _set_up_reverification(self, election: LeaderElection) -> None:
         """Create the re-verification of running images, and the tasks that store its results."""

@@ -11,7 +11,7 @@ from typing import Final
 
 from cachetools import TTLCache
 
-from controller.base.concurrency.clock_changes import corrected
+from controller.base.concurrency.clock_changes import corrected, is_in_future
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
@@ -43,6 +43,7 @@ class HeldAnswers:
         clock: POSIX seconds.
         changed: Called after a change that the Secrets must get at once.
         renewed: Called after a registry has repeated an answer. That may wait.
+        clock_error: The seconds by which the times in `seen`, and those for `put` and `confirm`, are ahead of `clock`.
     """
 
     def __init__(
@@ -55,12 +56,14 @@ class HeldAnswers:
         *,
         changed: Callable[[], None],
         renewed: Callable[[], None],
+        clock_error: Callable[[], float] = lambda: 0.0,
     ) -> None:
         self._seen = seen
         self._uploads = uploads
         self._settings = settings
         self._telemetry = telemetry
         self._clock = clock
+        self._clock_error = clock_error
         self._changed = changed
         self._renewed = renewed
         self.images = EvaluatedImages(settings)
@@ -92,7 +95,7 @@ class HeldAnswers:
 
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         """Store an answer that a registry gave to `namespace` at `time` (POSIX seconds)."""
-        time = corrected(time, self._clock())
+        time = corrected(time - self._clock_error(), self._clock())
         is_long = len(content.raw) > self._settings.limits.large_payload_bytes
         packed, content_fingerprint = await asyncio.to_thread(_pack, content.raw) if is_long else _pack(content.raw)
         if self._early_absences:
@@ -101,7 +104,7 @@ class HeldAnswers:
         answer = SharedAnswer(
             time, packed, content_fingerprint, content.needs, earlier.answer.namespace if earlier else namespace
         )
-        if earlier is None and self._seen.contradict(key, answer):
+        if earlier is None and self._is_outdated(key, answer):
             return  # a slow request must not bring back what a later one has removed
         is_repeated = earlier is not None and _has_content_of(earlier.answer, answer)
         if earlier and is_repeated:
@@ -126,7 +129,7 @@ class HeldAnswers:
 
     def confirm(self, blob: bytes, time: float) -> None:
         """Record that the registry still serves a blob, as `put` would."""
-        time = corrected(time, self._clock())
+        time = corrected(time - self._clock_error(), self._clock())
         if self._early_absences:
             self._early_absences.pop(blob, None)
         if (held := self._held.get(blob)) and not _is_later(held.answer, time):
@@ -141,8 +144,13 @@ class HeldAnswers:
         if -CLOCK_DIFFERENCE < age < max_stale / 2:
             self._renewed()
             return time if age >= max_stale / RENEWALS else stored.time
+        if age < 0 and not is_in_future(stored.time, self._clock()):
+            return stored.time  # `time` is the wrong one: the clock was changed during the request
         self._changed()  # the stored time is wrong, or may expire during the wait
         return time
+
+    def _is_outdated(self, key: bytes, answer: SharedAnswer) -> bool:
+        return self._seen.contradict(key, replace(answer, time=answer.time + self._clock_error()))
 
     def find(self, key: bytes) -> SharedAnswer | None:
         """Return an answer, whatever its age, and even if its bytes were dropped."""
@@ -169,7 +177,7 @@ class HeldAnswers:
     def forget_if_outdated(self, key: bytes) -> None:
         """Remove a stored answer if the registry has since given this process a different one."""
         stored = self.find(key)
-        if stored and self._seen.contradict(key, stored):
+        if stored and self._is_outdated(key, stored):
             self.forget(key)
 
     def note_absence(self, blob: bytes, absence: bytes) -> None:
@@ -207,7 +215,7 @@ class HeldAnswers:
         """Add the answers of earlier leaders. During an outage, they cannot be fetched again."""
         needed, absent = {key for answer in stored.values() for key in answer.needs}, fingerprint(ABSENT.raw)
         for key, answer in stored.items():
-            if key not in self._held and not self._seen.contradict(key, answer):
+            if key not in self._held and not self._is_outdated(key, answer):
                 is_content = not answer.packed or (key in needed and answer.fingerprint != absent)
                 self._held[key] = Held(answer, len(answer.packed), is_content, is_inherited=True)
         early_absences, self._early_absences = self._early_absences or {}, None

@@ -65,6 +65,7 @@ class EvidenceWriter:
         settings: Settings,
         telemetry: Telemetry,
         clock: Callable[[], float],
+        clock_error: Callable[[], float] = lambda: 0.0,
     ) -> None:
         self._secrets = secrets
         self._writer = writer
@@ -79,7 +80,14 @@ class EvidenceWriter:
         self._renewals_due = math.inf  # when the renewed times must be written, in event loop time
         self._uploads = ContentUploads(engine.contents, settings.cache, clock, self._woken.set) if engine.contents else None
         self.answers = HeldAnswers(
-            gate.seen, self._uploads, settings, telemetry, clock, changed=self._note_change, renewed=self._note_renewal
+            gate.seen,
+            self._uploads,
+            settings,
+            telemetry,
+            clock,
+            changed=self._note_change,
+            renewed=self._note_renewal,
+            clock_error=clock_error,
         )
         self.coverage: OutageCoverage | None = None
         self.on_coverage: Callable[[OutageCoverage | None, OutageCoverage], None] = lambda _earlier, _new: None

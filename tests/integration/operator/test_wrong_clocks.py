@@ -69,3 +69,18 @@ async def test_the_correction_of_the_clock_starts_a_round(
         await until_stored(operator, rounds=2)
     site.fail()
     assert await site.verdict() == ADMITTED
+
+
+@pytest.mark.parametrize("has_stored", [True, False])
+async def test_an_operator_that_is_behind_stores_evidence_with_the_right_time(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, *, has_stored: bool
+) -> None:
+    site = Installation(api, faulty_registry, tmp_path)
+    if has_stored:
+        await site.operate()
+    right_clock, site.clock = site.clock, Clock(site.clock() - 2 * DAY)
+    await site.operate()
+    site.clock = right_clock
+    site.fail()
+    await site.operate()
+    assert await site.verdict() == ADMITTED
