@@ -12,7 +12,7 @@ The age of an image comes from its `date`: its earliest proven signing time, or 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import Struct
 
@@ -28,7 +28,6 @@ _RECENT: Final = timedelta(days=30)
 _SPREADING_MINIMUM: Final = 5
 """`SignerSpreading` needs at least this many repositories that a signer began to sign within a day."""
 
-_Seen = TypeVar("_Seen", SeenSigner, SeenImage)
 SignerKey = tuple[str, str]
 """The name of a signer and its issuer."""
 
@@ -171,7 +170,7 @@ class Histories:
         history = self.namespaces[sighting.namespace].get(sighting.repository)
         earlier_images = history.images if history else []
         known = next((earlier for earlier in earlier_images if earlier.digest == image.digest), None)
-        if known and now - known.last_seen < _RECENT:
+        if known and abs(now - known.last_seen) < _RECENT:
             return
         # If the history knows this image with an earlier date, that date applies: signing it again does not make it younger.
         date = min(image.date, known.date) if known else image.date
@@ -188,8 +187,8 @@ class Histories:
             self.full.add(sighting.namespace)
             return
         old = histories.get(repository)
-        signers = {entry.key: _without_future(entry, now) for entry in old.signers} if old else {}
-        images = {entry.digest: _without_future(entry, now) for entry in old.images} if old else {}
+        signers = {entry.key: entry for entry in old.signers} if old else {}
+        images = {entry.digest: entry for entry in old.images} if old else {}
         for signer in sighting.signers:
             known = signers.setdefault(signer.key, signer)
             is_new_image = sighting.image.digest not in images
@@ -204,9 +203,9 @@ class Histories:
         image = images.setdefault(sighting.image.digest, sighting.image)
         images[image.digest] = image.model_copy(update={"last_seen": _advance_last_seen(image.last_seen, now)})
         while len(signers) > max(self._limits.history_signers, 1):
-            del signers[min(signers.values(), key=lambda entry: entry.last_seen).key]
+            del signers[min(signers.values(), key=lambda entry: _drop_order(entry.last_seen, now)).key]
         while len(images) > max(self._limits.history_images, 1):
-            del images[min(images.values(), key=lambda entry: entry.last_seen).digest]
+            del images[min(images.values(), key=lambda entry: _drop_order(entry.last_seen, now)).digest]
         histories[repository] = RepositoryHistory(
             repository=repository, signers=list(signers.values()), images=list(images.values())
         )
@@ -261,7 +260,7 @@ def _signer_changed(
         sighting.repository,
         predecessor,
         signer,
-        signed_for=predecessor.last_seen - predecessor_since,
+        signed_for=max(predecessor.last_seen - predecessor_since, timedelta()),
         still_signs=predecessor.key in image_signer_keys,
     )
     # A recent signer is probably replacing its predecessor in many repositories. Then `about` names the two signers and no
@@ -270,16 +269,14 @@ def _signer_changed(
     return Change("SignerChanged", about, text, sighting)
 
 
-def _without_future(entry: _Seen, now: datetime) -> _Seen:
-    """Replace the times from a clock that was ahead. Otherwise they would outlast every entry that is really in use."""
-    times = {name: value for name, value in entry if isinstance(value, datetime)}
-    wrong = {name: now for name, value in times.items() if is_in_future(value.timestamp(), now.timestamp())}
-    return entry.model_copy(update=wrong) if wrong else entry
+def _drop_order(last_seen: datetime, now: datetime) -> tuple[bool, datetime]:
+    """Sort times in the future first. Otherwise their entries would outlast every entry that is really in use."""
+    return not is_in_future(last_seen.timestamp(), now.timestamp()), last_seen
 
 
 def _advance_last_seen(last_seen: datetime, now: datetime) -> datetime:
     """Return the new value of `last_seen`, which moves only in steps of at least `_LAST_SEEN_STEP`."""
-    return now if now - last_seen >= _LAST_SEEN_STEP else last_seen
+    return now if abs(now - last_seen) >= _LAST_SEEN_STEP else last_seen
 
 
 def _describe_signer_change(

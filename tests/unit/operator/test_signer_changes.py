@@ -107,3 +107,9 @@ def test_times_in_the_future_displace_no_signer_that_is_in_use() -> None:
 
 def test_an_image_from_the_future_makes_no_later_one_older(history: Histories) -> None:
     assert run(history, 9000) == run(history, 1) == []
+
+
+def test_a_clock_that_was_behind_leaves_the_dates_as_they_were(history: Histories) -> None:
+    assert run(history, 10) == run(history, 60) == run(history, -300, built=60) == run(history, 61, built=60) == []
+    assert run(history, 62, built=1) == ["web@d1 is 59 days older than its predecessor d60"]
+    assert "for 52 days" in run(history, 63, BRANCH)[0]
