@@ -14,9 +14,9 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Final
 
-from msgspec import Struct
+from msgspec import Struct, field
 
-from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE, corrected
+from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE
 from controller.base.concurrency.refresh_schedule import RefreshSchedule
 from controller.base.errors import Code, Invalid, Reason, Undecided
 from controller.base.settings import Limits, RootSettings
@@ -47,12 +47,18 @@ class _RootState(Struct):
     """The last valid version of a root.
 
     `confirmed` is the time of the last successful refresh, even if it changed nothing (POSIX seconds). `failure` says why
-    the last refresh failed; None if it succeeded.
+    the last refresh failed; None if it succeeded. `held_since` is the monotonic time of that refresh, or of the start.
     """
 
     root: TrustedRoot
     confirmed: float
     failure: Reason | None = None
+    held_since: float = field(default_factory=lambda: time.monotonic())  # noqa: PLW0108 - tests replace the function
+
+    def age(self, now: float) -> float:
+        """Return the seconds since `confirmed`. A clock that was set back does not make the root younger."""
+        age, held_for = now - self.confirmed, time.monotonic() - self.held_since
+        return held_for if held_for > age + ORDINARY_DIFFERENCE else age
 
 
 class RootKeeper:
@@ -115,7 +121,7 @@ class RootKeeper:
                 Code.ROOT_UNAVAILABLE, f"there is no trusted root {name[:80]}", source=f"trusted root {name[:80]}"
             )
         max_age = self._settings.max_stale
-        age = self._clock() - state.confirmed
+        age = state.age(self._clock())
         if max_age is not None and name in self._mirrored_names and age > max_age:
             raise Undecided(
                 Code.ROOT_UNAVAILABLE,
@@ -129,7 +135,7 @@ class RootKeeper:
     def age(self, name: str) -> float:
         """Return the seconds since the root was fetched or confirmed; infinity if there is none."""
         state = self._states.get(name)
-        return float("inf") if state is None else self._clock() - state.confirmed
+        return float("inf") if state is None else state.age(self._clock())
 
     def was_fetched(self, name: str) -> bool:
         """Whether this or an earlier process has fetched the root. If not, only a built-in version, or none, is in use."""
@@ -215,7 +221,7 @@ class RootKeeper:
         """Record a failed refresh. If the first version of a root is invalid, `current` reports the reason."""
         state = self._states.get(name)
         if state is not None:
-            state.failure, state.confirmed = reason, corrected(state.confirmed, self._clock())
+            state.failure = reason
         elif reason.code is Code.INVALID_ROOT:
             self._invalid_roots[name] = reason
         return Refreshed(name, changed=False, failure=reason)

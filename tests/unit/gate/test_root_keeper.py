@@ -10,7 +10,7 @@ from controller.gate.root_refresh.keeper import RootKeeper
 from controller.verify import roots
 from controller.verify.roots.trusted_root import TrustedRoot
 from tests.support.builders.evidence import LIMITS
-from tests.support.drivers.clocks import set_forward, settled
+from tests.support.drivers.clocks import FakeClock, set_forward, settled
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.root_keeper import PLACE, fake_mirror, shipped, unavailable
 from tests.support.signers.sigstore import PrivateSigstore
@@ -135,7 +135,7 @@ async def test_the_correction_of_the_clock_starts_a_refresh(monkeypatch: pytest.
 
 async def test_a_root_from_the_future_still_becomes_stale(monkeypatch: pytest.MonkeyPatch) -> None:
     fake_mirror(monkeypatch, shipped("github"), unavailable())
-    clock = Clock()
+    clock, monotonic = Clock(), FakeClock(monkeypatch)
     kept = keeper(clock=clock, max_stale=100.0)
     clock.now += 1e6
     await kept.refresh()
@@ -143,6 +143,19 @@ async def test_a_root_from_the_future_still_becomes_stale(monkeypatch: pytest.Mo
     await kept.refresh()
     assert kept.current("private").authorities
     clock.now += 101
+    await monotonic.wait(101)
     with pytest.raises(Undecided):
         kept.current("private")
+    await kept.close()
+
+
+async def test_a_clock_that_was_behind_makes_no_root_stale(monkeypatch: pytest.MonkeyPatch) -> None:
+    fake_mirror(monkeypatch, shipped("github"), unavailable())
+    clock = Clock()
+    kept = keeper(clock=clock, max_stale=86400.0)
+    await kept.refresh()
+    clock.now -= 2 * 86400
+    await kept.refresh()
+    clock.now += 2 * 86400
+    assert kept.current("private").authorities
     await kept.close()
