@@ -412,6 +412,8 @@ class Telemetry:
             self.workloads,
             self.workloads_with_deadline,
             self.workloads_unknown,
+            self.broken_policies,
+            self.listing_share,
         ):
             gauge.clear()
         for gauge_without_labels in (
@@ -422,6 +424,7 @@ class Telemetry:
             self.denied_workloads,
             self.unavailable_registries,
             self.unauthorized_namespaces,
+            self.cluster_policies_lost,
         ):
             gauge_without_labels.set(0)
         # The leader gave these gauges a function. `set` would have no effect on them, so the function is replaced.
