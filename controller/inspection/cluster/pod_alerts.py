@@ -32,16 +32,13 @@ CERTIFICATE_EXPIRES: Final = AlertCause(
     "the serving certificate has less than 14 days left",
     "renew the serving certificate: read the log of the operator or of cert-manager, or replace your own certificate",
 )
+POLICIES_LOST: Final = AlertCause(
+    "SigwardNoPolicies",
+    "all ClusterTrustPolicies were deleted",
+    "apply your ClusterTrustPolicies again; if you want none, restart Sigward's Deployments",
+)
 _RULES: Final = (
-    _Rule(
-        "sigward_cluster_policies_lost",
-        lambda value, _: value > 0,
-        AlertCause(
-            "SigwardNoPolicies",
-            "all ClusterTrustPolicies were deleted",
-            "apply your ClusterTrustPolicies again; if you want none, restart Sigward's Deployments",
-        ),
-    ),
+    _Rule("sigward_cluster_policies_lost", lambda value, _: value > 0, POLICIES_LOST),
     _Rule(
         "sigward_policy_age_seconds",
         lambda value, _: 300 < value < math.inf,  # noqa: PLR2004 - as in the alert

@@ -70,6 +70,17 @@ async def test_only_the_loss_of_cluster_policies_is_a_problem(api: ApiServer, we
     assert (await status())[0] == 0
 
 
+@pytest.mark.usefixtures("webhook")
+@pytest.mark.parametrize("has_metrics", [True, False])
+async def test_without_cluster_policies_their_deletion_is_not_checked(api: ApiServer, *, has_metrics: bool) -> None:
+    if not has_metrics:
+        api.proxied.clear()
+    code, text = await status()
+    assert (code, "whether ClusterTrustPolicies were deleted" in text.partition("not checked")[2]) == (0, True)
+    api.put(CTP, seen(policy(**SIGNED), images=COUNTS))
+    assert "were deleted" not in (await status())[1]
+
+
 @pytest.mark.parametrize(("age", "expected"), [(290, 0), (310, 1)])
 async def test_old_policies_are_a_problem(webhook: Webhook, age: float, expected: int) -> None:
     webhook.app.telemetry.policy_age.set_function(lambda: age)

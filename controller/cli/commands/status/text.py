@@ -13,7 +13,7 @@ from controller.base.wording import first_few
 from controller.cli.commands.status import account_text, caveats, deadlines_text, headline, revoked_keys_text
 from controller.cli.messages import style
 from controller.inspection.cluster import signing_overview
-from controller.inspection.cluster.pod_alerts import AlertCause
+from controller.inspection.cluster.pod_alerts import POLICIES_LOST, AlertCause
 from controller.json_models import status_models
 from controller.messages import mirror_notes, outage_coverage
 from controller.output.tree import Branch, Field, Mark, draw
@@ -96,6 +96,10 @@ def _unchecked_branch(document: status_models.Status) -> Branch:
     fields = [Field("requests", "earlier requests that failed, were undecided, or passed unchecked; the alerts count them")]
     if document.check is None:
         fields.append(Field("webhook", "whether the API server reaches it"))
+    # Only a Pod that has had a cluster policy can report its loss.
+    is_loss_reported = any(POLICIES_LOST.text in pod.why for pod in document.pods)
+    if not is_loss_reported and all(resource.kind != "ClusterTrustPolicy" for resource in document.resources):
+        fields.append(Field("policies", "whether ClusterTrustPolicies were deleted; if you had any, apply them again"))
     if unread := [pod.name for pod in document.pods if pod.ready and pod.policy_age is None]:
         names = first_few(unread, _MAX_NAMES)
         fields.append(Field("metrics", f"{_IN_METRICS}. No metrics came from {names} through pods/proxy"))
