@@ -2,7 +2,7 @@
 
 `kubectl apply`, or a new version of a file in Git, replaces an installed policy of the same name with its mode and edits.
 `kubectl create` leaves that policy alone. Git has no such check: of two files with the same policy, Argo CD applies the
-last. `sigward lint` fails for a directory that has both.
+last. `sigward lint` fails for a directory that has both, and only warns if they are in different directories.
 """
 
 from typing import Final
@@ -14,8 +14,9 @@ _ENFORCE: Final = rf"sed 's/^\( *mode:\) .*/\1 Enforce/' FILE | {_CREATE} -"
 """Also changes the entries of `namespaceModes`, which an import may have."""
 _NEVER_REPLACE: Final = "Applying them, or overwriting a file, may replace an installed policy"
 WITH_GIT: Final = (
-    "With GitOps, add them as a new file to the directory with your other policies instead, and commit when "
-    "`sigward lint DIRECTORY` passes. If a name occurs twice, keep the old copy, and remove the new one"
+    "With GitOps, add them as a new file instead, and run `sigward lint DIRECTORY` on a directory that contains all "
+    "policies of the cluster. Commit only if it passes without the warning duplicate-name. If a name occurs twice, "
+    "keep the old copy, and remove the new one"
 )
 CREATE: Final = f"next: install the policies with `{_CREATE} FILE`. {_NEVER_REPLACE}. {WITH_GIT}"
 """The step for policies that admit no additional image under any setting."""

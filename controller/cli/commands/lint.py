@@ -20,7 +20,7 @@ from controller.output.annotations import Annotation, Level
 from controller.output.tree import Branch, Field, Mark, draw
 from controller.policy import lint
 from controller.policy.compile.roots import UNKNOWN_ROOT
-from controller.policy.lint import EXPIRES_SOON, INVALID, RULES, LintFinding, LintSeverity
+from controller.policy.lint import EXPIRES_SOON, INVALID, RULES, LintFinding, LintSeverity, duplicates
 
 _EXAMPLES: Final = """\
   sigward lint my-policies/
@@ -121,7 +121,7 @@ def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
     """Return the findings in all directories, except for the ignored rules.
 
     Directories may be for different clusters, so they are checked separately. But a policy may refer to a trusted root or
-    key in a different directory: `SharedObjects` supplies these documents.
+    key in a different directory: `SharedObjects` supplies these documents. Only names are compared across all of them.
     """
     settings = load(arguments.config)
     limits, remap = settings.limits, settings.copies_with_one_name
@@ -134,6 +134,7 @@ def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
         all_findings = lint.lint([*documents, *from_other_folders], limits, time.time(), arguments.within, remap)
         # A finding in a document of a different directory is reported when that directory is checked.
         findings += [finding for finding in all_findings if _file_of(finding.origin) in files_of_folder]
+    findings += duplicates.check(document for documents in documents_by_folder for document in documents)
     return [_for_files(finding) for finding in findings if finding.rule not in arguments.ignore]
 
 

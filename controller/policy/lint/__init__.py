@@ -75,7 +75,6 @@ def _check_documents(
     documents: Sequence[Document], limits: Limits, now: float, soon: float, remap: Mapping[str, str]
 ) -> Iterator[LintFinding]:
     """Yield the findings of all rules. An invalid policy gets only `invalid`, and is not compared with valid policies."""
-    yield from duplicates.check(documents)
     roots = Roots.read(documents, limits)
     policies: list[LintedPolicy] = []
     for document in documents:

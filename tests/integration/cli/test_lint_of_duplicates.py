@@ -6,6 +6,7 @@ from typing import Any, Final
 import pytest
 import yaml
 
+from controller.messages.install_steps import WITH_GIT
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key
@@ -48,3 +49,13 @@ async def test_a_copy_in_the_same_directory_is_an_error(tmp_path: Path) -> None:
     write(tmp_path / "a.yaml", ENFORCED)
     write(tmp_path / "b.yaml", AUDITED)
     assert (await sigward("lint", tmp_path)).code == 2
+
+
+@pytest.mark.parametrize("first", ["a.yaml", "cart/a.yaml"])
+async def test_a_copy_in_a_subdirectory_is_the_warning_that_the_step_for_git_names(tmp_path: Path, first: str) -> None:
+    files = write(tmp_path / first, ENFORCED), write(tmp_path / "pay" / "b.yaml", ENFORCED)
+    done = await sigward("lint", "--strict", "-o", "json", tmp_path)
+    (finding,) = done.document["findings"]
+    assert (done.code, f"without the warning {finding['rule']}" in WITH_GIT) == (0, True)
+    assert all(str(file) in str(finding) for file in files)
+    assert (await sigward("lint", "--ignore", "duplicate-name", "-o", "json", tmp_path)).document["findings"] == []
