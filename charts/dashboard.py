@@ -241,7 +241,7 @@ _TILES: Final = (
         "Certificate expires in",
         _CERTIFICATE_LEFT,
         ((0, _BAD), (14 * _DAY, _GOOD)),
-        "The webhook's serving certificate. Below 14 days, SigwardCertificateExpires fires.",
+        "The webhook's serving certificate. Below 14 days and a quarter of its lifetime, SigwardCertificateExpires fires.",
         unit="s",
     ),
 )

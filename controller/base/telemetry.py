@@ -182,6 +182,9 @@ class Telemetry:
         self.certificate_expiry = Gauge(
             "sigward_certificate_expiry_timestamp_seconds", "When the serving certificate expires.", registry=registry
         )
+        self.certificate_lifetime = Gauge(
+            "sigward_certificate_lifetime_seconds", "For how long the serving certificate was issued.", registry=registry
+        )
         self.ready = Gauge("sigward_ready", "1 while the process is ready.", registry=registry)
 
     def _add_events(self, registry: CollectorRegistry) -> None:

@@ -355,6 +355,7 @@ class Replica:
 
     def _use_certificate(self, certificate: ServingCertificate) -> None:
         self._context.current = certificate.context
+        self.telemetry.certificate_lifetime.set(certificate.expires - certificate.valid_from)
         self.telemetry.certificate_expiry.set(certificate.expires)
 
 

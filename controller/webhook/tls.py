@@ -14,7 +14,7 @@ from typing import Any, Self
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
-from controller.base.net.self_signed import expiry
+from controller.base.net.self_signed import validity
 
 
 class CertificateFiles(Struct, frozen=True):
@@ -33,9 +33,10 @@ class CertificateFiles(Struct, frozen=True):
 
 
 class ServingCertificate(Struct, frozen=True):
-    """A loaded certificate. `expires` is in POSIX seconds."""
+    """A loaded certificate. Its times are in POSIX seconds."""
 
     context: ssl.SSLContext
+    valid_from: float
     expires: float
 
     @classmethod
@@ -52,7 +53,7 @@ class ServingCertificate(Struct, frozen=True):
         except (OSError, ValueError) as error:  # SSLError is an OSError
             raise _invalid(f"certificate {files.certificate} with key {files.key}", error) from None
         try:
-            return cls(context, expiry(files.certificate.read_bytes()))
+            return cls(context, *validity(files.certificate.read_bytes()))
         except OSError as error:
             raise _invalid(f"certificate {files.certificate}", error) from None
 
@@ -67,7 +68,7 @@ class ServingCertificate(Struct, frozen=True):
         try:
             with _memory_file(certificate) as certificate_path, _memory_file(key) as key_path:
                 context.load_cert_chain(certificate_path, key_path, password="")
-            return cls(context, expiry(certificate))
+            return cls(context, *validity(certificate))
         except (OSError, ValueError) as error:
             raise _invalid(origin, error) from None
 

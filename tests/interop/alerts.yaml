@@ -312,6 +312,16 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname=~"SigwardCertificateExpires|SigwardKeyExpires", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{}', value: 2}]}
 
+  - name: only one of two certificates for 7 days is overdue
+    interval: 30s
+    input_series:
+      - {series: 'sigward_certificate_expiry_timestamp_seconds{instance="a", pod="a"}', values: '432000x60'}
+      - {series: 'sigward_certificate_lifetime_seconds{instance="a", pod="a"}', values: '604800x60'}
+      - {series: 'sigward_certificate_expiry_timestamp_seconds{instance="b", pod="b"}', values: '86400x60'}
+      - {series: 'sigward_certificate_lifetime_seconds{instance="b", pod="b"}', values: '604800x60'}
+    promql_expr_test:
+      - {expr: 'count by (pod) (ALERTS{alertname="SigwardCertificateExpires", alertstate="firing"})', eval_time: 15m, exp_samples: [{labels: '{pod="b"}', value: 1}]}
+
   - name: a trusted root cannot be refreshed
     interval: 30s
     input_series:

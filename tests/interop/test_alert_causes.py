@@ -13,6 +13,7 @@ import pytest
 
 from controller.base.model.validity import format_time
 from controller.base.net.self_signed import self_signed
+from controller.base.net.webhook_ca import issue, new_ca
 from controller.base.settings import CacheSettings, RootSettings, SecondOpinion, Settings, parse
 from controller.base.settings.operator import CertificateSettings, ReverificationSettings
 from controller.gate.pipeline.gate import Gate
@@ -284,9 +285,10 @@ async def the_certificate_file_is_damaged(site: Site) -> None:
 @cause_of("SigwardCertificateExpires")
 async def the_certificate_is_not_renewed(site: Site) -> None:
     webhook = await site.replica()
-    self_signed(["127.0.0.1"], dt.timedelta(days=15)).write(webhook.folder)
+    self_signed(["127.0.0.1"], dt.timedelta(days=7)).write(webhook.folder)
     await site.replay.is_quiet()
-    self_signed(["127.0.0.1"], dt.timedelta(days=13)).write(webhook.folder)
+    issued = time.time() - 77 * DAY
+    issue(new_ca("test", 900 * DAY, issued), ["127.0.0.1"], 90 * DAY, issued).write(webhook.folder)
 
 
 @cause_of("SigwardAuthorityExpires")

@@ -208,7 +208,9 @@ groups:
   - name: sigward.trust
     rules:
       - alert: SigwardCertificateExpires
-        expr: (sigward_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        expr: >-
+          (sigward_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+          unless sigward_certificate_expiry_timestamp_seconds - time() >= sigward_certificate_lifetime_seconds / 4
         for: 10m
         labels: {severity: critical}
         annotations:

@@ -61,14 +61,15 @@ def self_signed(hosts: Sequence[str], lifetime: dt.timedelta = dt.timedelta(days
     )
 
 
-def expiry(pem: bytes) -> float:
-    """Return when the first certificate in `pem` expires (POSIX seconds).
+def validity(pem: bytes) -> tuple[float, float]:
+    """Return when the first certificate in `pem` becomes valid, and when it expires (POSIX seconds).
 
     Raises:
         Invalid: `InvalidFile`.
     """
     try:
-        return x509.load_pem_x509_certificate(pem).not_valid_after_utc.timestamp()
+        certificate = x509.load_pem_x509_certificate(pem)
+        return certificate.not_valid_before_utc.timestamp(), certificate.not_valid_after_utc.timestamp()
     except ValueError as error:
         raise Invalid(Code.INVALID_FILE, f"not a PEM certificate: {error}") from None
 

@@ -35,7 +35,6 @@ from controller.kube.paging import read_all
 from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
 from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
-from controller.operator.certificate.rotation import renewal_time
 from controller.operator.reverification import deadlines, failing_workloads
 from controller.operator.reverification.deadlines import DeadlineList
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
@@ -169,7 +168,7 @@ class Overview:
         namespaces: The metadata of the namespaces that `read_namespaces` found, by name; None if they were not read.
         certificate: The label of the certificate that was read: "serving certificate", "authority in caBundle", or empty.
         expires: When that certificate expires (POSIX seconds); None if no certificate was read.
-        is_renewal_due: Whether the serving certificate is in the last third of its lifetime; None if it was not read.
+        is_renewal_overdue: Whether the serving certificate in the Secret should have been renewed.
         missing_definitions: The kinds that replicas need and the cluster does not define, by their plural.
         checked_dependencies: The services that Sigward needs, in namespaces that it checks.
         drift: Differences of the webhook configurations that admit more than the chart does.
@@ -199,7 +198,7 @@ class Overview:
     namespaces: dict[str, Mapping[str, Any]] | None = None
     certificate: str = ""
     expires: float | None = None
-    is_renewal_due: bool | None = None
+    is_renewal_overdue: bool = False
     missing_definitions: list[str] = field(default_factory=list)
     checked_dependencies: list[dependencies.Dependency] = field(default_factory=list)
     drift: list[Difference] = field(default_factory=list)
@@ -233,8 +232,6 @@ class Overview:
             _ALERTS_BY_KIND.get(state.kind) for state in self.resources if state.ready == "False" and not state.healthy
         }
         metrics = pod.metrics if pod.ready else {}
-        if self.is_renewal_due is False and metrics.get("sigward_certificate_expiry_timestamp_seconds") == self.expires:
-            ignored.add(pod_alerts.CERTIFICATE_EXPIRES.alert)  # its whole lifetime is short
         return [cause for cause in pod_alerts.causes(metrics, self.now) if cause.alert not in ignored]
 
     @property
@@ -248,7 +245,7 @@ class Overview:
             causes.append(AlertCause("SigwardPoliciesOld", text, _RESTORE_DEFINITIONS))
         if self.replica_count and not self.replica_count.wanted:
             causes.append(_NO_REPLICA)
-        if self.is_renewal_due and self.expires and self.expires < self.now + pod_alerts.CERTIFICATE_NOTICE:
+        if self.is_renewal_overdue:
             causes.append(pod_alerts.CERTIFICATE_EXPIRES)
         return list(dict.fromkeys([*causes, *(cause for pod in self.pods for cause in self.alert_causes_of(pod))]))
 
@@ -469,7 +466,8 @@ async def _read_certificate(client: ClusterClient, installation: Installation, o
         certificates = read_bundle(kubernetes_bytes((secret.get("data") or {}).get("tls.crt")) or b"")
         if certificates:
             overview.certificate, overview.expires = "serving certificate", certificates[0].expires
-            overview.is_renewal_due = overview.now >= renewal_time(certificates[0])
+            lifetime = certificates[0].expires - certificates[0].valid_from
+            overview.is_renewal_overdue = pod_alerts.is_renewal_overdue(certificates[0].expires, lifetime, overview.now)
             return
     # This is reached if the Secret has no certificate, or if it could not be read: `overview.part` suppresses that error.
     with overview.part("caBundle"):

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 _DAY: Final = 86400
-CERTIFICATE_NOTICE: Final = 14 * _DAY
-"""Seconds before its expiry from which a serving certificate is a problem."""
+_EXPIRY: Final = "sigward_certificate_expiry_timestamp_seconds"
+_LIFETIME: Final = "sigward_certificate_lifetime_seconds"
 _LABEL_VALUE: Final = re.compile(r'="([\w.-]{1,253})"')
 
 
@@ -74,11 +74,6 @@ _RULES: Final = (
         ),
     ),
     _Rule(
-        "sigward_certificate_expiry_timestamp_seconds",
-        lambda value, now: 0 < value < now + CERTIFICATE_NOTICE,
-        CERTIFICATE_EXPIRES,
-    ),
-    _Rule(
         'sigward_certificate_not_after_timestamp_seconds{certificate="authority"}',
         lambda value, now: value < now + 30 * _DAY,
         AlertCause(
@@ -106,11 +101,19 @@ _RULES: Final = (
         ),
     ),
 )
-METRICS: Final = frozenset(rule.series.partition("{")[0] for rule in _RULES)
+METRICS: Final = frozenset(rule.series.partition("{")[0] for rule in _RULES) | {_EXPIRY, _LIFETIME}
+
+
+def is_renewal_overdue(expires: float, lifetime: float, now: float) -> bool:
+    """Whether a serving certificate is a problem. The operator and cert-manager renew it when a third is left."""
+    return expires - now < min(14 * _DAY, lifetime / 4)
 
 
 def causes(metrics: Mapping[str, float], now: float) -> Iterator[AlertCause]:
     """Yield the causes in a Pod's metrics, whose keys include the labels. An earlier version may not have a metric."""
+    # Without the lifetime, which earlier versions do not export, only an expired certificate is certain to be a problem.
+    if metrics.get(_EXPIRY) and is_renewal_overdue(metrics[_EXPIRY], metrics.get(_LIFETIME, 0), now):
+        yield CERTIFICATE_EXPIRES
     for rule in _RULES:
         for series, value in metrics.items():
             if rule.series in {series, series.partition("{")[0]} and rule.holds(value, now):

@@ -135,6 +135,24 @@ async def test_a_certificate_that_was_not_renewed_is_a_problem(
     assert (await status())[0] == expected
 
 
+@pytest.mark.parametrize(
+    ("lifetime", "left", "expected"),
+    [(90, 15, 0), (90, 13, 1), (7, 5, 0), (7, 2, 0), (7, 1, 1), (None, 5, 0), (None, -1, 1)],
+)
+async def test_the_same_rule_applies_without_access_to_the_secret(
+    api: ApiServer, webhook: Webhook, lifetime: int | None, left: int, expected: int
+) -> None:
+    api.faults["secrets"] = 403
+    telemetry = webhook.app.telemetry
+    assert telemetry.registry.get_sample_value("sigward_certificate_lifetime_seconds")
+    telemetry.certificate_expiry.set(time.time() + left * DAY)
+    if lifetime:
+        telemetry.certificate_lifetime.set(lifetime * DAY)
+    else:  # as in 0.9.0
+        telemetry.registry.unregister(telemetry.certificate_lifetime)
+    assert (await status())[0] == expected
+
+
 def put_settings(api: ApiServer, settings: object) -> None:
     metadata = {"name": "sigward", "namespace": NAMESPACE}
     api.put("configmaps", {"metadata": metadata, "data": {"config.yaml": yaml.safe_dump(settings)}})

@@ -32,7 +32,7 @@ NOTE: rbac.secrets is Cluster: both ServiceAccounts may read every Secret of the
 
 NOTE: Sigward's own image is set by tag. Set image.digest to pin it.
 
-NOTE: You must renew the certificate in the Secret ours. The alert SigwardCertificateExpires warns 14 days before it expires.
+NOTE: You must renew the certificate in the Secret ours. The alert SigwardCertificateExpires warns up to 14 days before it expires.
 
 NOTE: crds.install is false. Before each upgrade, run: sigward crds | kubectl apply --server-side -f -
 
