@@ -589,7 +589,7 @@ def vulnerability_gate(bench: ExampleBuilder) -> None:
             said = scans.vex_statement(identifier="CVE-2026-3", products=[{"@id": scans.product(image.digest)}])
             document = scans.openvex(said, timestamp=_written(now))
             bench.signer.attest(image, speaker, predicate_type=OPENVEX, predicate=document)
-    bench.root(sigstore, "own-sigstore.trusted_root.json")
+    bench.root(sigstore, "scan-sigstore.trusted_root.json")
 
 
 def _scanned(bench: ExampleBuilder, image: Image, by: SigningParties, *found: dict[str, Any]) -> None:

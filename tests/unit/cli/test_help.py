@@ -129,7 +129,8 @@ def test_the_dashboard_shows_what_enforce_would_deny() -> None:
 class TestLintReadsFolders:
     @pytest.mark.slow
     def test_the_examples(self) -> None:
-        assert run("lint", ROOT / "policies", "--within", "0s").code == 0
+        ran = run("lint", ROOT / "policies", "--within", "0s")
+        assert (ran.code, "duplicate-name" in ran.out) == (0, False)
 
     def test_folders_for_two_clusters_may_use_one_name(self, tmp_path: Path) -> None:
         for name in ("prod/p.yaml", "staging/p.yaml"):
