@@ -182,6 +182,9 @@ class Telemetry:
         self.certificate_expiry = Gauge(
             "sigward_certificate_expiry_timestamp_seconds", "When the serving certificate expires.", registry=registry
         )
+        self.certificate_lifetime = Gauge(
+            "sigward_certificate_lifetime_seconds", "For how long the serving certificate was issued.", registry=registry
+        )
         self.ready = Gauge("sigward_ready", "1 while the process is ready.", registry=registry)
 
     def _add_events(self, registry: CollectorRegistry) -> None:
@@ -412,6 +415,8 @@ class Telemetry:
             self.workloads,
             self.workloads_with_deadline,
             self.workloads_unknown,
+            self.broken_policies,
+            self.listing_share,
         ):
             gauge.clear()
         for gauge_without_labels in (
@@ -422,6 +427,7 @@ class Telemetry:
             self.denied_workloads,
             self.unavailable_registries,
             self.unauthorized_namespaces,
+            self.cluster_policies_lost,
         ):
             gauge_without_labels.set(0)
         # The leader gave these gauges a function. `set` would have no effect on them, so the function is replaced.

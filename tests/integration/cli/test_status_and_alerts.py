@@ -70,6 +70,17 @@ async def test_only_the_loss_of_cluster_policies_is_a_problem(api: ApiServer, we
     assert (await status())[0] == 0
 
 
+@pytest.mark.usefixtures("webhook")
+@pytest.mark.parametrize("has_metrics", [True, False])
+async def test_without_cluster_policies_their_deletion_is_not_checked(api: ApiServer, *, has_metrics: bool) -> None:
+    if not has_metrics:
+        api.proxied.clear()
+    code, text = await status()
+    assert (code, "whether ClusterTrustPolicies were deleted" in text.partition("not checked")[2]) == (0, True)
+    api.put(CTP, seen(policy(**SIGNED), images=COUNTS))
+    assert "were deleted" not in (await status())[1]
+
+
 @pytest.mark.parametrize(("age", "expected"), [(290, 0), (310, 1)])
 async def test_old_policies_are_a_problem(webhook: Webhook, age: float, expected: int) -> None:
     webhook.app.telemetry.policy_age.set_function(lambda: age)
@@ -121,6 +132,24 @@ async def test_a_certificate_that_was_not_renewed_is_a_problem(
     pair = issue(new_ca("test", 900 * DAY, issued), ["sigward.sigward.svc"], lifetime * DAY, issued)
     data = {"tls.crt": base64.b64encode(pair.certificate).decode()}
     api.put("secrets", {"metadata": {"name": "sigward-tls", "namespace": NAMESPACE}, "data": data})
+    assert (await status())[0] == expected
+
+
+@pytest.mark.parametrize(
+    ("lifetime", "left", "expected"),
+    [(90, 15, 0), (90, 13, 1), (7, 5, 0), (7, 2, 0), (7, 1, 1), (None, 5, 0), (None, -1, 1)],
+)
+async def test_the_same_rule_applies_without_access_to_the_secret(
+    api: ApiServer, webhook: Webhook, lifetime: int | None, left: int, expected: int
+) -> None:
+    api.faults["secrets"] = 403
+    telemetry = webhook.app.telemetry
+    assert telemetry.registry.get_sample_value("sigward_certificate_lifetime_seconds")
+    telemetry.certificate_expiry.set(time.time() + left * DAY)
+    if lifetime:
+        telemetry.certificate_lifetime.set(lifetime * DAY)
+    else:  # as in 0.9.0
+        telemetry.registry.unregister(telemetry.certificate_lifetime)
     assert (await status())[0] == expected
 
 
