@@ -9,7 +9,7 @@ from typing import Final
 from bench.processes import Server
 from bench.scale.installation import Cost, Installation, Testbed
 from bench.table import Row
-from controller.operator.reverification import deadlines, failing_workloads
+from controller.operator.reverification import failing_workloads, stored_deadlines
 from tests.support.drivers.chart import NAMESPACE
 
 WINDOW: Final = {"select": "Any", "maxAge": "14d", "failOn": "High"}
@@ -35,7 +35,7 @@ async def announcements(bed: Testbed, sigward: Installation, *, has_failed: bool
         async with asyncio.timeout(_PUBLISHING):
             while True:
                 config_map = await sigward.api.send("GET", _LIST)
-                stored = deadlines.decode(config_map) or deadlines.DeadlineList()
+                stored = stored_deadlines.decode(config_map) or stored_deadlines.DeadlineList()
                 announced = {each.workload for each in stored.entries}
                 if affected <= announced:
                     break

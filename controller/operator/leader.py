@@ -38,7 +38,8 @@ from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
 from controller.operator.options import OperatorOptions
 from controller.operator.outages.evidence_writer import EvidenceWriter
-from controller.operator.reverification.deadlines import Announcers, Deadlines
+from controller.operator.reverification.deadline_news import Announcers
+from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.failing_workloads import config_map_name
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.new_failures import Warnings

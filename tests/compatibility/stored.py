@@ -13,7 +13,7 @@ from typing import Any, Final
 from controller.base.settings import CacheSettings, Limits, Settings, SharedCacheSettings
 from controller.base.settings.operator import ReverificationSettings
 from controller.base.units import KIB
-from controller.operator.reverification import deadlines
+from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.failing_workloads import decode
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
@@ -98,7 +98,9 @@ async def _deadlines(folder: Path, registry: EmbeddedRegistry, corp: dict[str, A
         put(api, named("shop"), corp, dict(exception(ends=5 * 86400, match=match).value))
         api.put("pods", running_pod("excepted", str(image.pinned), owner="excepted-1"))
         async with operating(api, folder, settings()):
-            await until(lambda: any(found and found.entries for found in map(deadlines.decode, api.all("configmaps"))))
+            await until(
+                lambda: any(found and found.entries for found in map(stored_deadlines.decode, api.all("configmaps")))
+            )
             (config_map,) = api.all("configmaps")
     return config_map
 

@@ -15,7 +15,7 @@ import msgspec
 import pytest
 
 from controller.cli.commands.demo.signing import MemoryCluster
-from controller.operator.reverification import deadlines
+from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.failing_workloads import decode
 from controller.tools.signing.keys.base import KeyAccess
 from controller.tools.signing.workflow import Workflow
@@ -66,7 +66,7 @@ def test_the_list_of_failing_workloads_is_read_whole(release: Release) -> None:
 def test_the_deadlines_are_read_whole(release: Release) -> None:
     config_map = stored.read(release.folder)["deadlines"]
     (written,) = json.loads(gzip.decompress(base64.b64decode(config_map["binaryData"]["deadlines.json.gz"])))["entries"]
-    (read,) = msgspec.to_builtins(deadlines.decode(config_map))["entries"]
+    (read,) = msgspec.to_builtins(stored_deadlines.decode(config_map))["entries"]
     assert "shop/excepted" in read["image"]
     assert written.items() <= read.items()
 

@@ -35,8 +35,8 @@ from controller.kube.paging import read_all
 from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
 from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
-from controller.operator.reverification import deadlines, failing_workloads
-from controller.operator.reverification.deadlines import DeadlineList
+from controller.operator.reverification import failing_workloads, stored_deadlines
+from controller.operator.reverification.stored_deadlines import DeadlineList
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
 from controller.operator.webhooks.drift import (
     MINIMAL_WEBHOOKS,
@@ -325,7 +325,7 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
             config_map = response.json()
             overview.workloads = failing_workloads.decode(config_map)
             with suppress(SigwardError):  # deadlines change no exit status. The operator replaces them within a minute
-                overview.deadlines = deadlines.decode(config_map)
+                overview.deadlines = stored_deadlines.decode(config_map)
     await _read_certificate(client, installation, overview)
     await _read_drift(client, installation, overview)
     if overview.webhook:

@@ -7,7 +7,7 @@
     pod_evaluator.py  evaluates a group, as an admission request would
     summaries.py      reads the changed namespaces of the table, for all that is published
     account.py        counts the workloads of these namespaces by state
-    deadlines.py      announces the workloads that are admitted today, and will be refused
+    deadlines.py      has the workloads that are admitted today, and will be refused; `deadline_news.py` announces them
     rounds.py         knows which evaluations are still owed, and when the next ones are due
 
 This file connects them. Whatever happens, it only puts groups into the queue. These words describe work that remains:

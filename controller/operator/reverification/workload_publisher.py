@@ -20,8 +20,8 @@ from controller.kube.client import ClusterClient
 from controller.kube.policies import SIGWARD_RESOURCES, PolicyWatch
 from controller.kube.responses import FORBIDDEN, NOT_FOUND
 from controller.kube.writer import Writer
-from controller.operator.reverification import deadlines, failing_workloads
-from controller.operator.reverification.deadlines import DeadlineList, Deadlines
+from controller.operator.reverification import failing_workloads, stored_deadlines
+from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.failing_workloads import REWRITE, Basis, WorkloadList
 from controller.operator.status.calculate import RunningCounts
 from controller.policy.compile.compiled import Namespace, Snapshot
@@ -82,7 +82,7 @@ class WorkloadPublisher:
         self._get_results = get_results
         self._get_evidence_time = get_evidence_time
         self._deadlines = deadlines
-        self._encoded_deadlines: tuple[DeadlineList | None, Mapping[str, str]] = None, {}
+        self._encoded_deadlines: tuple[stored_deadlines.DeadlineList | None, Mapping[str, str]] = None, {}
         self._limits = settings.limits
         self._reverification = settings.reverification
         self._reading = asyncio.Lock()
@@ -130,7 +130,7 @@ class WorkloadPublisher:
                 with contextlib.suppress(SigwardError):  # a damaged list is replaced
                     self._old = await asyncio.to_thread(failing_workloads.decode, config_map)
                 with contextlib.suppress(SigwardError):
-                    old_deadlines = await asyncio.to_thread(deadlines.decode, config_map)
+                    old_deadlines = await asyncio.to_thread(stored_deadlines.decode, config_map)
             self._deadlines.inherit(old_deadlines)
             self._has_read = True
 
@@ -168,7 +168,10 @@ class WorkloadPublisher:
         """Return the deadlines as `binaryData`. They change less often than the list, which every Job changes."""
         current = self._deadlines.current()
         if current is not self._encoded_deadlines[0]:
-            self._encoded_deadlines = current, await asyncio.to_thread(deadlines.encode, current, self._limits.listed_images)
+            self._encoded_deadlines = (
+                current,
+                await asyncio.to_thread(stored_deadlines.encode, current, self._limits.listed_images),
+            )
         return self._encoded_deadlines[1]
 
     def _new_list(self, running: RunningCounts | None, current: Snapshot | None) -> WorkloadList:

@@ -19,7 +19,8 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
 from controller.kube.policies import PolicyWatch
 from controller.kube.writer import Writer
-from controller.operator.reverification.deadlines import Announcers, Deadlines
+from controller.operator.reverification.deadline_news import Announcers
+from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.failing_workloads import WorkloadList, count_by_namespace, decode, encode
 from controller.operator.reverification.workload_publisher import WorkloadPublisher
 from controller.operator.status.calculate import RunningCounts

@@ -8,7 +8,8 @@ import pytest
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Deadline, DeadlineCause, Forecast, Outcome, Report, Verdict
-from controller.operator.reverification.deadlines import Announcers, Deadlines
+from controller.operator.reverification.deadline_news import Announcers
+from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.results import Tally
 from tests.support.builders import reports
 from tests.support.builders.cluster_reports import observed_pod
