@@ -147,13 +147,17 @@ class Deadline(Shape, frozen=True):
 
 
 class WorkloadDeadline(Shape, frozen=True):
-    """A workload (`Kind/name`), its team, and the time from which its image will be refused (RFC 3339)."""
+    """A workload (`Kind/name`), its team, and the time from which its image will be refused (RFC 3339).
+
+    - `conditional`: whether the policy has a match condition on the request, which may exempt the workload's Pods.
+    """
 
     namespace: str
     workload: str
     owner: str
     image: str
     at: str
+    conditional: bool = False
 
 
 class DeadlineGroup(Deadline, frozen=True):

@@ -15,7 +15,7 @@ from controller.messages.causes import has_definite_refusal
 from controller.messages.sanitize import clean
 
 URGENT: Final = 3 * 86400.0
-"""Seconds before a deadline from which the alert fires."""
+"""Seconds before a deadline from which the alert fires, and at which it is announced once more."""
 _LONGEST_NAME: Final = 512
 _LONGEST_FINDING: Final = 120
 _DOCUMENTS: Final = {"sbom": "SBOM", "vulnerabilities": "vulnerability scan", "provenance": "provenance"}
@@ -23,6 +23,20 @@ _REPLACE_OR_WAIVE: Final = (
     "deploy a build without this vulnerability. If it does not affect the image, "
     "ask the platform team for an `ignore` entry or an OpenVEX statement"
 )
+
+
+class Told(Struct, frozen=True, gc=False):
+    """What the owner of a workload has been told about its deadline. It is stored with the `Announcement`.
+
+    Attributes:
+        at: The date in the last Event, or the latest date to which it was postponed since (POSIX seconds).
+        is_urgent: Whether the deadline was announced as urgent, and has stayed so.
+        notified_at: The date in the notification that covers it. That may have named another workload.
+    """
+
+    at: float
+    is_urgent: bool
+    notified_at: float
 
 
 class Announcement(Struct, frozen=True, gc=False):
@@ -40,6 +54,8 @@ class Announcement(Struct, frozen=True, gc=False):
         why: The cause in words.
         next: The step that averts the refusal.
         is_brief: Whether the cause is an exception that was granted for less than `URGENT`.
+        is_conditional: Whether the policy has a match condition on the request, which may exempt new Pods.
+        told: None until the operator has announced it, and in the entries of version 0.9.0.
     """
 
     namespace: str
@@ -53,11 +69,18 @@ class Announcement(Struct, frozen=True, gc=False):
     why: str
     next: str
     is_brief: bool = False
+    is_conditional: bool = False
+    told: Told | None = None
+
+    def is_urgent(self, now: float) -> bool:
+        """Whether the date is near. Whoever grants a brief exception knows that."""
+        return self.at <= now + URGENT and not self.is_brief
 
     @property
     def identity(self) -> tuple[str, ...]:
-        """Equal for the same cause of a workload, even with another date, digest, finding or name of the exception."""
-        return self.workload, self.cause, self.policy, self.requirement
+        """Equal for the same cause and repository of a workload, even with another date, version, finding or exception."""
+        path, slash, last = self.image.partition("@")[0].rpartition("/")
+        return self.workload, path + slash + last.partition(":")[0], self.cause, self.policy, self.requirement
 
     @property
     def group(self) -> tuple[str, str, str, str, str]:
@@ -66,7 +89,7 @@ class Announcement(Struct, frozen=True, gc=False):
 
 
 def announcements(namespace: str, workload: str, owner: str, reports: Sequence[Report]) -> list[Announcement]:
-    """Return the earliest deadline for each cause of a workload; none if it is certain to be denied today.
+    """Return the deadline of each image of a workload, the earliest first; none if it is certain to be denied today.
 
     `reports` are about the images of its Pods and its template. New Pods get the template's image. So a running image is
     left out if the template's tag has moved to another digest.
@@ -77,27 +100,46 @@ def announcements(namespace: str, workload: str, owner: str, reports: Sequence[R
         return []
     upcoming = {_name(each): each.digest for each in reports if not each.container_image.in_pod and each.digest}
     found = [
-        Announcement(
-            namespace,
-            clean(workload, _LONGEST_NAME),
-            owner,
-            clean(_name_with_digest(report), _LONGEST_NAME),
-            deadline.at,
-            deadline.cause.value,
-            str(deadline.policy),
-            deadline.requirement,
-            why(deadline),
-            step(deadline),
-            is_brief=deadline.granted < URGENT,
+        (
+            report.digest,
+            Announcement(
+                namespace,
+                clean(workload, _LONGEST_NAME),
+                owner,
+                clean(_name_with_digest(report), _LONGEST_NAME),
+                deadline.at,
+                deadline.cause.value,
+                str(deadline.policy),
+                deadline.requirement,
+                why(deadline),
+                step(deadline),
+                is_brief=deadline.granted < URGENT,
+                is_conditional=_is_conditional(report, deadline),
+            ),
         )
         for report in reports
         if (deadline := report.forecast.deadline)
         and (not report.container_image.in_pod or upcoming.get(_name(report), report.digest) == report.digest)
     ]
-    earliest: dict[tuple[str, ...], Announcement] = {}
-    for each in sorted(found, key=lambda each: (each.at, each.image)):
-        earliest.setdefault(each.identity, each)
+    earliest: dict[object, Announcement] = {}
+    for digest, each in sorted(found, key=lambda pair: (pair[1].at, pair[1].image)):
+        earliest.setdefault((each.identity, digest), each)
     return list(earliest.values())
+
+
+def _is_conditional(report: Report, deadline: Deadline) -> bool:
+    """Whether a match condition on the request may exempt the controller that creates the Pods."""
+    return any(each.matches_by_request for each in report.policies if each.policy == deadline.policy)
+
+
+def be_refused(*, is_conditional: bool) -> str:
+    """Return the verb of an announcement."""
+    return "may be refused" if is_conditional else "will be refused"
+
+
+def all_be_refused(groups: Iterable[DeadlineGroup]) -> str:
+    """Return the verb for all these workloads together."""
+    return be_refused(is_conditional=any(each.conditional for group in groups for each in group.workloads))
 
 
 def _name(report: Report) -> str:
@@ -113,7 +155,9 @@ def grouped(entries: Iterable[Announcement]) -> list[DeadlineGroup]:
     groups: dict[tuple[str, str, str, str, str], list[WorkloadDeadline]] = defaultdict(list)
     for each in sorted(entries, key=lambda each: (each.at, each.namespace, each.workload)):
         groups[each.group].append(
-            WorkloadDeadline(each.namespace, each.workload, each.owner, each.image, format_time(each.at))
+            WorkloadDeadline(
+                each.namespace, each.workload, each.owner, each.image, format_time(each.at), each.is_conditional
+            )
         )
     return [DeadlineGroup(workloads[0].at, *group, workloads) for group, workloads in groups.items()]
 
@@ -141,20 +185,24 @@ def with_place(deadline: output_models.Deadline | Announcement) -> str:
     return f"{deadline.why} (policy {deadline.policy}{requirement})"
 
 
+def outlook(deadline: Announcement) -> str:
+    """Return the date and the cause, as the rest of a sentence about the workload or its image."""
+    verb = be_refused(is_conditional=deadline.is_conditional)
+    return f"{verb} from {format_time(deadline.at)}, because {with_place(deadline)}"
+
+
 def of_image(report: Report) -> str:
     """Return the date, the cause and the step for an image; empty without a deadline."""
     if report.forecast.deadline is None:
         return ""
     deadline = as_json(report.forecast.deadline)
-    # A match condition on the request may exempt the controller that creates the Pods.
-    is_open = any(each.matches_by_request for each in report.policies if each.policy == report.forecast.deadline.policy)
-    verb = "may" if is_open else "will"
-    return f"it {verb} be refused from {deadline.at}, because {with_place(deadline)}. To avoid that, {deadline.next}"
+    verb = be_refused(is_conditional=_is_conditional(report, report.forecast.deadline))
+    return f"it {verb} from {deadline.at}, because {with_place(deadline)}. To avoid that, {deadline.next}"
 
 
 def why(deadline: Deadline) -> str:  # noqa: PLR0911 - a sentence for each cause
     """Return the cause as a clause. It has no date and no image, so that workloads can share it."""
-    name, finding = deadline.name, _finding(deadline)
+    name, finding = deadline.name, _finding(deadline) or "a finding"
     match deadline.cause:
         case DeadlineCause.FAILING_SCAN:
             return f"a scan has found {finding}, and the last passing scan becomes too old"
@@ -171,7 +219,7 @@ def why(deadline: Deadline) -> str:  # noqa: PLR0911 - a sentence for each cause
         case DeadlineCause.SIGNATURE_EXPIRY:
             return f'the signature by "{name}" expires'
         case DeadlineCause.EXCEPTION:
-            return f"the exception {name} expires"
+            return f"the exception {name}{f' for {finding}' if _finding(deadline) else ''} expires"
         case _:
             assert_never(deadline.cause)
 
@@ -193,14 +241,15 @@ def step(deadline: Deadline) -> str:  # noqa: PLR0911 - a step for each cause
         case DeadlineCause.SIGNATURE_EXPIRY:
             return "deploy a build with a signature that stays valid"
         case DeadlineCause.EXCEPTION:
-            return "deploy an image that meets the policy, or ask the platform team for another exception"
+            fixed = "a build without this finding" if _finding(deadline) else "an image that meets the policy"
+            return f"deploy {fixed}, or ask the platform team for another exception"
         case _:
             assert_never(deadline.cause)
 
 
 def _finding(deadline: Deadline) -> str:
-    """Return the identifier of the worst vulnerability, or the first package with an advisory."""
+    """Return the identifier of the worst vulnerability, or the first package with an advisory; empty for other reasons."""
     reason = deadline.reason
     if reason is None or reason.code not in {Code.VULNERABLE, Code.ADVISORY_MATCH} or not reason.items:
-        return "a finding"
+        return ""
     return clean(str(getattr(reason.items[0], "id", reason.items[0])), _LONGEST_FINDING)

@@ -8,7 +8,7 @@ which wakes the status writer and *re-verification*: the running images that it 
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Final
@@ -31,7 +31,7 @@ from controller.kube.resources import VALIDATING_WEBHOOKS, ApiResource
 from controller.kube.shared_evidence import EvidenceSecrets
 from controller.kube.writer import Writer
 from controller.messages import denial, outage_coverage
-from controller.messages.deadlines import Announcement, with_place
+from controller.messages.deadlines import Announcement, outlook
 from controller.messages.notifications import Notifier
 from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
 from controller.operator.kopf_runner import Observer
@@ -184,7 +184,7 @@ class Leader:
         self._history = HistoryWriter(
             client, self._writer, self._policies, settings, self._warn_of_change, self._storage_time
         )
-        announcers = Announcers(self._warn_of_deadline, self._notify_of_deadlines)
+        announcers = Announcers(self._warn_of_deadline, self._notify_of_deadline)
         deadlines = Deadlines(announcers, self._wake_workload_publisher, self._telemetry, self._clock)
         self._reverification = Reverification(
             client,
@@ -430,29 +430,28 @@ class Leader:
 
     def _warn_of_deadline(self, workload: Regarding, deadline: Announcement) -> None:
         """Report a workload that is admitted today, and will be refused unless somebody acts."""
-        text = (
-            f"{deadline.image} will be refused from {format_time(deadline.at)}, because {with_place(deadline)}. "
-            f"New Pods cannot start then. Next: {deadline.next}"
-        )
+        text = f"{deadline.image} {outlook(deadline)}. New Pods cannot start then. Next: {deadline.next}"
         _LOG.warning("%s %s/%s: %s", workload.kind, workload.namespace, workload.name, text)
         if self._settings.events:
             event = NewEvent(workload, "RefusalAhead", text, "Reverification", origin=workload.namespace)
             self._deadline_recorder.record(event)
 
-    def _notify_of_deadlines(self, deadlines: Sequence[Announcement]) -> None:
-        """Report a cause that is new in a namespace. More workloads may get it while the round continues."""
+    def _notify_of_deadline(self, deadline: Announcement) -> None:
+        """Tell an owner of a cause and its date. More of the owner's workloads may have them."""
         if self._deadline_notifier is None:
             return
-        first = min(deadlines, key=lambda each: each.at)
+        owner = f" (owner {deadline.owner})" if deadline.owner else ""
         fields = {
-            "namespace": first.namespace,
-            "at": format_time(first.at),
-            "cause": first.cause,
-            "object": first.workload,
-            "image": first.image,
+            "namespace": deadline.namespace,
+            "owner": deadline.owner,
+            "at": format_time(deadline.at),
+            "urgent": deadline.is_urgent(self._clock()),
+            "cause": deadline.cause,
+            "object": deadline.workload,
+            "image": deadline.image,
             "message": (
-                f"{first.workload} will be refused from {format_time(first.at)}, because {with_place(first)}. "
-                f"Next: {first.next}. Other workloads of the namespace with this cause get only the Event RefusalAhead"
+                f"{deadline.workload}{owner} {outlook(deadline)}. Next: {deadline.next}. "
+                f"Other images and workloads may have a deadline, too: `sigward report -n {deadline.namespace}` lists them"
             ),
         }
         self._deadline_notifier.notify("RefusalAhead", fields)

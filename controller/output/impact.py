@@ -16,7 +16,7 @@ from controller.base.wording import first_few
 from controller.gate.decision.report import Report, Verdict
 from controller.json_models import output_models
 from controller.kube.running_images import ONLY_NEW_PODS
-from controller.messages import mirror_notes
+from controller.messages import deadlines, mirror_notes
 from controller.messages.causes import UNLESS_EXEMPTED, cause_without_policy, has_definite_refusal, refuses_new_pods
 from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
 from controller.messages.remedies import FOR_REPORT
@@ -25,6 +25,7 @@ from controller.messages.step import Step
 from controller.messages.steps import steps_for
 from controller.operator.reverification.renamed_images import RenamedImage
 from controller.output import html, json, left_out
+from controller.output.deadline_tables import deadline_tables
 from controller.output.junit import SKIPPED, STATUS_OF_RESULT, JunitCase
 from controller.output.tables import Table
 from controller.output.text import group, step_branch
@@ -129,6 +130,11 @@ class EvaluatedWorkload(Struct, frozen=True):
         images = (short_digests(report.container_image.image) for report in self.reports if report.warns_unmatched)
         return list(dict.fromkeys(images))
 
+    def announcements(self) -> list[deadlines.Announcement]:
+        """Return the deadlines of its images."""
+        name = f"{self.object.kind}/{self.object.name}"
+        return deadlines.announcements(self.object.namespace, name, self.owner, self.reports)
+
     def document(self) -> output_models.RunningWorkload:
         """Return the workload for `--output json`."""
         return output_models.RunningWorkload(self.object, self.owner, self.result, list(map(json.image, self.reports)))
@@ -179,6 +185,7 @@ class ClusterImpact(Struct, frozen=True):
                 Branch(title, Mark.WARN, tuple(Field("image", image) for image in images)) for title, images in unmatched
             )
             parts.append(draw(Branch(_UNMATCHED_HEADING, children=tuple(branches)), style))
+        parts += [table.text(style) for table in deadline_tables(self._deadlines())]
         closing_lines = map(style.wrap, [*self._remarks(), self._headline()])
         parts.append("\n".join(closing_lines))
         return "\n\n".join(parts)
@@ -207,7 +214,11 @@ class ClusterImpact(Struct, frozen=True):
             tables.append(Table(owner, ("Workload", "Result", "Image", "Why"), rows, tone="bad"))
         if images := [(title, image) for title, images in self._warned_unmatched() for image in images]:
             tables.append(Table(_UNMATCHED_HEADING, ("Workload", "Image"), images, tone="warn"))
+        tables += deadline_tables(self._deadlines())
         return html.tables_page(self._headline(), tables, now, self._cluster_phrase(), remarks=list(self._remarks()))
+
+    def _deadlines(self) -> list[output_models.DeadlineGroup]:
+        return deadlines.grouped(each for workload in (*self.workloads, *self.idle) for each in workload.announcements())
 
     def _cluster_phrase(self) -> str:
         return f"in context {self.cluster.context}" if self.cluster.context else f"at {self.cluster.server}"

@@ -531,13 +531,23 @@ tests:
     input_series:
       - {series: 'sigward_workloads_with_deadline{instance="o",cause="FailingScan",urgent="false"}', values: '3x29 1x30 stale'}
       - {series: 'sigward_workloads_with_deadline{instance="o",cause="FailingScan",urgent="true"}', values: '0x29 2x30 stale'}
-      - {series: 'sigward_workloads_with_deadline{instance="p",cause="FailingScan",urgent="true"}', values: '_x63 2x10 0x20'}
+      - {series: 'sigward_workloads_with_deadline{instance="p",cause="FailingScan",urgent="true"}', values: '_x63 2x10 0x40'}
     alert_rule_test:
       - {eval_time: 29m, alertname: SigwardRefusalAhead}
-      - {eval_time: 85m, alertname: SigwardRefusalAhead}
+      - {eval_time: 100m, alertname: SigwardRefusalAhead}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardRefusalAhead", alertstate="firing", severity="warning"})', eval_time: 50m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(ALERTS{alertname="SigwardRefusalAhead", alertstate="firing"})', eval_time: 65m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: a Pod of five minutes has a deadline while the alert fires for another cause
+    interval: 1m
+    input_series:
+      - {series: 'sigward_workloads_with_deadline{instance="o",cause="Exception",urgent="true"}', values: '1x70'}
+      - {series: 'sigward_workloads_with_deadline{instance="o",cause="MaxAge",urgent="true"}', values: '0x29 1x4 0x35'}
+    promql_expr_test:
+      - expr: 'count by (cause) (ALERTS{alertname="SigwardRefusalAhead", alertstate="firing"})'
+        eval_time: 47m
+        exp_samples: [{labels: '{cause="Exception"}', value: 1}, {labels: '{cause="MaxAge"}', value: 1}]
 
   - name: a workload fails in mode Warn, then one tenant has wrong credentials, and then a second one
     interval: 1m

@@ -368,16 +368,16 @@ groups:
             {{ range query "max(sigward_blocked_workloads)" }}{{ .Value }} of them are already missing Pods. {{ end -}}
             kubectl sigward status --failing lists them with the reasons.
       - alert: SigwardRefusalAhead
-        # The range bridges a change of the leader, so that the alert does not end and fire again.
-        expr: max(max_over_time((sum by (instance) (sigward_workloads_with_deadline{urgent="true"}))[5m:1m])) > 0
+        # The range is longer than `for`, so that a Pod of a few minutes fires the alert. It also bridges a change of the leader.
+        expr: max by (cause) (max_over_time((sum by (instance, cause) (sigward_workloads_with_deadline{urgent="true"}))[20m:1m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardrefusalahead
-          summary: "{{ $value }} workloads will be refused within three days, unless somebody acts."
+          summary: "{{ $value }} workloads will be refused within three days ({{ $labels.cause }}), unless somebody acts."
           description: >-
             Their running Pods stay, but new Pods cannot start from then on. kubectl sigward status --failing lists them with the dates,
-            the causes and the next steps.
+            the causes and the next steps. For Pods that have ended, read the Events with the reason RefusalAhead.
       - alert: SigwardWorkloadsFailing
         expr: max(sigward_failing_workloads) > 0
         for: 15m

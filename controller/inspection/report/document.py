@@ -96,13 +96,7 @@ def cluster_report(
         gaps=gaps,
         notes=[omission.message for omission in omissions if not omission.incomplete],
         left_out=list(omissions),
-        deadlines=deadlines.grouped(
-            announcement
-            for each in evaluated
-            for announcement in deadlines.announcements(
-                each.object.namespace, f"{each.object.kind}/{each.object.name}", each.owner, each.reports
-            )
-        ),
+        deadlines=deadlines.grouped(announcement for each in evaluated for announcement in each.announcements()),
     )
 
 

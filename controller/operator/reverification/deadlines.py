@@ -4,10 +4,11 @@ from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import chain
 
+from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import DeadlineCause
-from controller.messages.deadlines import URGENT, Announcement
-from controller.operator.reverification.deadline_news import Announcers, DeadlineNews
+from controller.messages.deadlines import Announcement
+from controller.operator.reverification.deadline_news import Announcers, DeadlineNews, as_told
 from controller.operator.reverification.results import Tally
 from controller.operator.reverification.stored_deadlines import DeadlineList, group_by_namespace
 from controller.operator.reverification.totals import without_digest
@@ -44,7 +45,8 @@ class Deadlines:
     def inherit(self, stored: DeadlineList | None) -> None:
         """Take over the deadlines of an earlier leader, unless the first round has begun. Begin to export the metric."""
         if stored is not None and not self._has_begun:
-            self._by_namespace = {name: tuple(entries) for name, entries in group_by_namespace(stored.entries).items()}
+            told = (replace(each, told=each.told or as_told(each, self._clock())) for each in stored.entries)
+            self._by_namespace = {name: tuple(entries) for name, entries in group_by_namespace(told).items()}
             self._omitted = dict(stored.omitted)
             self._note_change()
         for cause in DeadlineCause:
@@ -59,9 +61,8 @@ class Deadlines:
         missing = [each for each in earlier if each.identity not in identities]
         if missing and not is_pending:
             self._news.remember_ended(missing, tally.evaluated_workloads())
-        if namespace not in self._omitted:  # otherwise the earlier leader may have announced any of them
-            self._news.announce(namespace, found, earlier, now)
-        elif not is_pending:
+        found = self._news.announce(namespace, found, earlier, now, lambda _: namespace in self._omitted)
+        if namespace in self._omitted and not is_pending:
             del self._omitted[namespace]
             self._note_change()
         self._news.remember_owners(namespace, found, tally)
@@ -87,8 +88,8 @@ class Deadlines:
 
     def _count(self, cause: DeadlineCause, *, urgent: bool) -> int:
         self.current()
-        soon = self._clock() + URGENT
-        return sum(each.cause == cause and (each.at <= soon and not each.is_brief) == urgent for each in self._most_urgent)
+        now = self._clock()
+        return sum(each.cause == cause and each.is_urgent(now) == urgent for each in self._most_urgent)
 
 
 def _in_doubt(missing: Sequence[Announcement], tally: Tally) -> list[Announcement]:

@@ -60,7 +60,8 @@ def condensed(report: Report) -> Report:
     for result in report.policies:
         is_plain = result.outcome is Outcome.PASS and result.effect is result.enforced is Effect.IGNORE and not result.reason
         has_remark = any(requirement.reason for requirement in result.requirements)
-        if is_plain and not has_remark and report.enforced is Verdict.ALLOW:
+        qualifies_deadline = result.matches_by_request and report.forecast.deadline
+        if is_plain and not has_remark and not qualifies_deadline and report.enforced is Verdict.ALLOW:
             policies.append(_plain_pass(result.policy, result.mode, has_requirements=bool(result.requirements)))
         else:
             policies.append(result)

@@ -16,6 +16,7 @@ from controller.gate.pipeline.secret_notes import with_secret_notes
 from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod
+from controller.messages.deadlines import URGENT
 from controller.operator.reverification.running_digests import RunningDigests
 from controller.policy.compile.compiled import Snapshot
 
@@ -26,11 +27,12 @@ class Evaluation(Struct, frozen=True):
     reports: tuple[Report, ...] = ()
     all_reports: tuple[Report, ...] = ()
 
-    @property
-    def expires(self) -> float:
-        """When a result or its deadline may change by itself (POSIX seconds)."""
+    def expires(self, now: float) -> float:
+        """Return when a result or its deadline may change by itself, or a deadline becomes urgent (POSIX seconds)."""
         times = [report.basis.expires for report in self.all_reports if report.basis]
-        return min([*times, *(report.forecast.changes_at for report in self.all_reports)], default=math.inf)
+        times += [report.forecast.changes_at for report in self.all_reports]
+        urgent_from = (each.forecast.deadline.at - URGENT for each in self.reports if each.forecast.deadline)
+        return min([*times, *(time for time in urgent_from if time > now)], default=math.inf)
 
 
 class PodEvaluator:

@@ -420,7 +420,8 @@ class Reverification:
         opinions = opinions_in(reports, group.result.opinions if group.result else ())
         shown = [with_missing_feeds(report) for report in reports]
         self._table.set_result(group, Result(shape, tuple(map(condensed, shown)), worst(map(image_state, shown)), opinions))
-        self._expiries.set(group, evaluation.expires, self._clock())
+        now = self._clock()
+        self._expiries.set(group, evaluation.expires(now), now)
         self._probes.add(group, reports)
         if self._history is not None and not shape.is_template:
             part = self._table.namespaces[shape.namespace]

@@ -357,3 +357,12 @@ async def test_a_condition_on_the_request_makes_the_refusal_uncertain(world: Wor
     world.require_signature(3)
     world.documents[-1].value["spec"]["match"]["matchConditions"] = [{"name": "people", "expression": expression}]
     assert deadlines.of_image(await world.report()).startswith(f"it {verb} be refused from")
+
+
+async def test_the_deadline_of_an_exception_names_the_vulnerability_that_it_waives(world: World) -> None:
+    world.require("vulnerabilities", WINDOW)
+    world.scan(1, "CVE-2026-1")
+    world.except_until(5)
+    text = deadlines.of_image(await world.report())
+    assert "the exception until-5 for CVE-2026-1 expires" in text
+    assert "deploy a build without this finding" in text

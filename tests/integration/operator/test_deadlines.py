@@ -122,7 +122,7 @@ async def test_a_failing_rescan_is_announced_everywhere_and_fails_nothing(shop: 
         assert (found["exitCode"], found["images"], group["cause"], group["at"]) == (0, [], "FailingScan", soon)
         assert [each["workload"] for each in group["workloads"]] == ["ReplicaSet/web", "ReplicaSet/cart"]
         assert metric(operator) == {("FailingScan", "true"): 1, ("FailingScan", "false"): 1}
-        await until(lambda: shop.events() == ["cart", "web"] and shop.notifications())
+        await until(lambda: shop.events() == ["cart", "web"] and any(each["urgent"] for each in shop.notifications()))
         await until(lambda: status_of(shop.api).get("failingWorkloads") == 0)
 
         report = await sigward("report", "-n", "shop", *local_registry, "-o", "json")
@@ -134,28 +134,28 @@ async def test_a_failing_rescan_is_announced_everywhere_and_fails_nothing(shop: 
             ("status", "--failing", "shop"),
             ("report", "-n", "shop", *local_registry, "-o", "markdown"),
             ("report", "-n", "shop", *local_registry, "-o", "html"),
+            ("verify", "--running", "-n", "shop", *local_registry),
+            ("verify", "--running", "-n", "shop", *local_registry, "-o", "html"),
             ("explain", web.pinned, "-n", "shop", *local_registry),
         ):
             done = await sigward(*command)
             text = " ".join(done.out.replace("│", " ").replace("\\", "").split())
             assert done.code == 0, command
             assert all(part in text for part in (soon, "has found CVE-2026-1", "deploy a build without")), text
-    assert len(shop.notifications()) == 1
+    (urgent,) = (each for each in shop.notifications() if each["urgent"])
+    assert (urgent["object"], urgent["at"], urgent["owner"]) == ("ReplicaSet/web", soon, "")
+    assert "`sigward report -n shop`" in urgent["message"]
 
 
 async def test_neither_a_postponed_date_nor_an_outage_nor_a_new_leader_repeats_an_announcement(shop: Shop) -> None:
     Signer(shop.registry).sign(shop.run("web"), signing_key("release"))
     first, postponed = at(5 * DAY), at(6 * DAY)
 
-    def expire_key(time: str) -> None:
-        (release,) = TRUSTED
-        put(shop.api, policy(authorities=[{**release, "keys": [{**release["keys"][0], "notAfter": time}]}]))
-
-    expire_key(first)
+    trust_release_until(shop, first)
     async with shop.operator():
         await announced(first)
         await until(lambda: shop.events() and shop.notifications())
-        expire_key(postponed)
+        trust_release_until(shop, postponed)
         await announced(postponed)
     async with shop.operator():
         await announced(postponed)
@@ -225,3 +225,37 @@ async def test_no_restart_is_ruled_out_by_a_policy_that_may_exempt_the_controlle
     running = await sigward("verify", "--running", "-n", "shop", "--insecure-registry", shop.registry.host)
     assert (running.code, "cannot restart" in running.out) == (1, False)
     assert all("may not apply to new Pods" in " ".join(text.split()) for text in (row["reason"], running.out))
+
+
+def trust_release_until(shop: Shop, time: str, **spec: Any) -> None:
+    (release,) = TRUSTED
+    put(shop.api, policy(authorities=[{**release, "keys": [{**release["keys"][0], "notAfter": time}]}], **spec))
+
+
+async def test_a_deadline_is_announced_when_it_becomes_urgent_without_waiting_for_a_round(shop: Shop) -> None:
+    Signer(shop.registry).sign(shop.run("web"), signing_key("release"))
+    trust_release_until(shop, at(12 * DAY))
+    async with shop.operator():
+        await until(shop.notifications)
+        trust_release_until(shop, at(3 * DAY + 3))
+        await until(lambda: shop.notifications()[-1]["urgent"])
+
+
+async def test_a_refusal_that_depends_on_the_request_is_announced_as_possible(shop: Shop) -> None:
+    Signer(shop.registry).sign(shop.run("web"), signing_key("release"))
+    condition, date = {"name": "people", "expression": "request.userInfo.username != 'restore'"}, at(5 * DAY)
+    trust_release_until(shop, date, match={"images": [f"{shop.registry.host}/**"], "matchConditions": [condition]})
+    async with shop.operator():
+        await announced(date)
+        await until(lambda: shop.events() and shop.notifications())
+        texts = [(await sigward("status", *flags)).out for flags in ((), ("--failing",))]
+    texts += [each["note"] for each in shop.api.all("events") if each["reason"] == "RefusalAhead"]
+    for text in (*texts, shop.notifications()[0]["message"]):
+        words = " ".join(text.split())
+        assert ("may be refused" in words, "will be refused" in words) == (True, False), text
+
+
+async def test_a_user_who_may_not_read_the_list_is_sent_to_the_report(shop: Shop) -> None:
+    shop.api.faults["configmaps"] = 403
+    done = await sigward("status", "--failing", "shop")
+    assert "`sigward report -n shop`" in " ".join(done.err.split())

@@ -5,15 +5,18 @@ from typing import Final
 
 import pytest
 
+from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Deadline, DeadlineCause, Forecast, Outcome, Report, Verdict
+from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.deadline_news import Announcers
 from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.results import Tally
 from tests.support.builders import reports
 from tests.support.builders.cluster_reports import observed_pod
 
+DAY: Final = 86400.0
 DATE: Final = 1000.0
 PROXY: Final = "registry.example.com/mesh/proxy:1"
 HEALTHY: Final = reports.allowed()
@@ -29,10 +32,11 @@ class Shop:
 
     def __init__(self) -> None:
         self.now = 0.0
+        self.owners: dict[str, str] = {}
         self.events: list[str] = []
         self.notifications: list[str] = []
         announcers = Announcers(
-            lambda workload, _: self.events.append(workload.name), lambda found: self.notifications.append(found[0].workload)
+            lambda workload, _: self.events.append(workload.name), lambda found: self.notifications.append(found.workload)
         )
         telemetry = Telemetry()
         telemetry.add_operator_metrics()
@@ -43,7 +47,7 @@ class Shop:
         tally = Tally()
         for name, found in workloads.items():
             pod = observed_pod(("shop", name))
-            tally.add(pod, found, pod.owner)
+            tally.add(pod, found, pod.owner, self.owners.get(name, ""))
         self.deadlines.update("shop", tally, is_pending=False)
         return [each.workload.partition("/")[2] for each in self.deadlines.current().entries]
 
@@ -98,3 +102,50 @@ def test_a_stored_list_that_is_read_after_the_first_round_began_replaces_nothing
     shop.run(web=[ENDING])
     shop.deadlines.inherit(earlier.deadlines.current())
     assert [each.workload for each in shop.deadlines.current().entries] == ["ReplicaSet/web"]
+
+
+def ending(days: float, image: str = reports.IMAGE) -> Report:
+    report = replace(reports.image_report(Verdict.ALLOW, *HEALTHY.policies, image=image), digest=Digest.of(image.encode()))
+    return replace(report, forecast=Forecast(Deadline(days * DAY, DeadlineCause.MAX_AGE, reports.CORP, "scan")))
+
+
+def test_each_image_is_listed_and_each_repository_is_announced() -> None:
+    shop = Shop()
+    assert shop.run(web=[ending(9), ending(9, PROXY)]) == ["web"] * 2
+    assert shop.run(web=[ending(9), ending(9, PROXY), ending(10, f"{PROXY}.1")]) == ["web"] * 3
+    assert (shop.events, len(shop.notifications)) == (["web"] * 2, 1)
+
+
+@pytest.mark.parametrize(
+    ("dates", "announcements"),
+    [((12, 11.5), 1), ((12, 13), 1), ((12, 10), 2), ((12, 11.4, 10.8), 2), ((12, 0.5), 2), ((2, 9, 2), 2), ((2.9, 1), 2)],
+)
+def test_a_date_that_moves_closer_by_more_than_a_day_is_announced_again(dates: Sequence[float], announcements: int) -> None:
+    shop = Shop()
+    for days in dates:
+        shop.run(web=[ending(days)])
+    assert (len(shop.events), len(shop.notifications)) == (announcements, announcements)
+
+
+def test_each_owner_gets_one_notification_and_one_reminder_for_the_workloads_of_a_day() -> None:
+    shop = Shop()
+    shop.owners = {"api": "pay"}
+    for hour in range(9 * 24):
+        shop.now = hour * DAY / 24
+        shop.run(web=[ending(9)], cart=[ending(9.2)], api=[ending(9.3)], late=[ending(11)])
+    assert [each.partition("/")[2] for each in shop.notifications] == ["web", "api", "web", "api", "late"]
+
+
+@pytest.mark.parametrize("is_upgrade", [False, True])
+def test_a_new_leader_repeats_nothing_and_still_reminds(*, is_upgrade: bool) -> None:
+    earlier, shop, workloads = Shop(), Shop(), {"web": [ending(2)], "cart": [ending(9)]}
+    earlier.run(**workloads)
+    stored = earlier.deadlines.current()
+    if is_upgrade:
+        stored = replace(stored, entries=tuple(replace(each, told=None) for each in stored.entries))
+    shop.deadlines.inherit(stored_deadlines.decode({"binaryData": stored_deadlines.encode(stored, 10)}))
+    shop.run(**workloads)
+    assert (shop.events, shop.notifications) == ([], [])
+    shop.now = 7 * DAY
+    shop.run(cart=[ending(9)])
+    assert (shop.events, shop.notifications) == (["cart"], ["ReplicaSet/cart"])

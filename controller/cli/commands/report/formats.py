@@ -113,6 +113,7 @@ def _template_values(report: ClusterReport) -> dict[str, Any]:
         "counted": _count_with_noun,
         "time_left": _time_left,
         "with_place": deadlines.with_place,
+        "be_refused": deadlines.all_be_refused(report.deadlines),
         "with_deadline": deadlines.count_workloads(report.deadlines),
     }
 

@@ -1,16 +1,13 @@
 """The deadlines in the text of `sigward status`: workloads that are admitted today, and will be refused."""
 
-from collections.abc import Sequence
 from typing import Final
 
 from controller.base.wording import counted
 from controller.json_models.output_models import DeadlineGroup
 from controller.json_models.status_models import FailingWorkloads
-from controller.messages.deadlines import count_workloads, with_place
-from controller.output.tables import Table
-from controller.output.tree import Branch, Field, Mark, TerminalStyle
+from controller.messages.deadlines import all_be_refused, count_workloads, with_place
+from controller.output.tree import Branch, Field, Mark
 
-_HEADINGS: Final = ("Namespace", "Workload", "Refused from", "Owner", "Image")
 _GROUPS_SHOWN: Final = 10
 _WORKLOADS_SHOWN: Final = 3
 
@@ -21,9 +18,8 @@ def summary(workloads: FailingWorkloads | None) -> str:
         return ""
     number = count_workloads(workloads.deadlines)
     count = f"{'at least ' if workloads.omitted_deadlines else ''}{counted(number, 'workload')}"
-    return (
-        f"{count} will be refused unless somebody acts, {'the first ' if number > 1 else ''}from {workloads.deadlines[0].at}"
-    )
+    verb, first = all_be_refused(workloads.deadlines), workloads.deadlines[0].at
+    return f"{count} {verb} unless somebody acts, {'the first ' if number > 1 else ''}from {first}"
 
 
 def branch(workloads: FailingWorkloads) -> Branch:
@@ -39,18 +35,6 @@ def _group_branch(group: DeadlineGroup) -> Branch:
     lines = [f"{each.workload} in {each.namespace}, from {each.at}" for each in group.workloads[:_WORKLOADS_SHOWN]]
     if len(group.workloads) > _WORKLOADS_SHOWN:
         lines.append(f"and {len(group.workloads) - _WORKLOADS_SHOWN} more")
-    fields = [Field("" if number else "refuses", line) for number, line in enumerate(lines)]
+    label = "may refuse" if any(each.conditional for each in group.workloads) else "refuses"
+    fields = [Field("" if number else label, line) for number, line in enumerate(lines)]
     return Branch(with_place(group), Mark.WARN, (*fields, Field("next", group.next)))
-
-
-def tables(groups: Sequence[DeadlineGroup], style: TerminalStyle) -> list[str]:
-    """Return a table for each cause, with all its workloads."""
-    return [
-        Table(
-            f"Admitted today, but {with_place(group)}",
-            _HEADINGS,
-            [(each.namespace, each.workload, each.at, each.owner, each.image) for each in group.workloads],
-            remark=f"Next: {group.next}",
-        ).text(style)
-        for group in groups
-    ]

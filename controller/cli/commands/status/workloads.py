@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
 
 _IDLE: Final = "workloads that are suspended or scaled to 0"
-_EXCEPTED: Final = "images that a TrustException admits"
+_EXCEPTED: Final = "the failures that a TrustException waives"
 
 
 def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | None:

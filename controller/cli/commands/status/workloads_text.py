@@ -6,6 +6,7 @@ from controller.base.wording import counted
 from controller.cli.commands.status import deadlines_text
 from controller.json_models.status_models import FailingWorkloads, WorkloadCounts
 from controller.output import left_out
+from controller.output.deadline_tables import deadline_tables
 from controller.output.tables import Table
 from controller.output.tree import TerminalStyle
 
@@ -35,7 +36,7 @@ def as_text(workloads: FailingWorkloads, warned_unmatched: int, style: TerminalS
     if any(not entry.image for entry in workloads.images):
         remarks.append(_END_BACKOFF)
     closing_text = "\n".join(map(style.wrap, [*remarks, _age(workloads), summary]))
-    deadlines = deadlines_text.tables(workloads.deadlines or (), style)
+    deadlines = [table.text(style) for table in deadline_tables(workloads.deadlines or ())]
     if not workloads.images:
         return "\n\n".join([*deadlines, closing_text])
     rows = [
