@@ -352,6 +352,12 @@ class Telemetry:
             ("cause", "urgent"),
             registry=registry,
         )
+        self.idle_workloads_with_deadline = Gauge(
+            "sigward_idle_workloads_with_deadline",
+            "Deployments and StatefulSets at zero that will be refused, by cause, and by whether that is within three days.",
+            ("cause", "urgent"),
+            registry=registry,
+        )
         self.workloads_unknown = Gauge(
             "sigward_workloads_unknown",
             "1 while sigward_workloads may be wrong, by reason (first_round, change, feed, watch, kind, left_out).",
@@ -414,6 +420,7 @@ class Telemetry:
             self.outage_images,
             self.workloads,
             self.workloads_with_deadline,
+            self.idle_workloads_with_deadline,
             self.workloads_unknown,
             self.broken_policies,
             self.listing_share,

@@ -55,6 +55,7 @@ class Announcement(Struct, frozen=True, gc=False):
         next: The step that averts the refusal.
         is_brief: Whether the cause is an exception that was granted for less than `URGENT`.
         is_conditional: Whether the policy has a match condition on the request, which may exempt new Pods.
+        is_idle: Whether the workload is scaled to zero. Only the operator sets it.
         told: None until the operator has announced it, and in the entries of version 0.9.0.
     """
 
@@ -70,6 +71,7 @@ class Announcement(Struct, frozen=True, gc=False):
     next: str
     is_brief: bool = False
     is_conditional: bool = False
+    is_idle: bool = False
     told: Told | None = None
 
     def is_urgent(self, now: float) -> bool:

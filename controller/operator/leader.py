@@ -446,6 +446,7 @@ class Leader:
             "owner": deadline.owner,
             "at": format_time(deadline.at),
             "urgent": deadline.is_urgent(self._clock()),
+            "idle": deadline.is_idle,
             "cause": deadline.cause,
             "object": deadline.workload,
             "image": deadline.image,

@@ -539,15 +539,16 @@ tests:
       - {expr: 'count(ALERTS{alertname="SigwardRefusalAhead", alertstate="firing", severity="warning"})', eval_time: 50m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(ALERTS{alertname="SigwardRefusalAhead", alertstate="firing"})', eval_time: 65m, exp_samples: [{labels: '{}', value: 1}]}
 
-  - name: a Pod of five minutes has a deadline while the alert fires for another cause
+  - name: a Pod of five minutes has a deadline while the alert fires for another cause and for idle workloads
     interval: 1m
     input_series:
       - {series: 'sigward_workloads_with_deadline{instance="o",cause="Exception",urgent="true"}', values: '1x70'}
       - {series: 'sigward_workloads_with_deadline{instance="o",cause="MaxAge",urgent="true"}', values: '0x29 1x4 0x35'}
+      - {series: 'sigward_idle_workloads_with_deadline{instance="o",cause="MaxAge",urgent="true"}', values: '2x70'}
     promql_expr_test:
-      - expr: 'count by (cause) (ALERTS{alertname="SigwardRefusalAhead", alertstate="firing"})'
+      - expr: 'count by (cause, idle) (ALERTS{alertname="SigwardRefusalAhead", alertstate="firing"})'
         eval_time: 47m
-        exp_samples: [{labels: '{cause="Exception"}', value: 1}, {labels: '{cause="MaxAge"}', value: 1}]
+        exp_samples: [{labels: '{cause="Exception"}', value: 1}, {labels: '{cause="MaxAge"}', value: 1}, {labels: '{cause="MaxAge", idle="true"}', value: 1}]
 
   - name: a workload fails in mode Warn, then one tenant has wrong credentials, and then a second one
     interval: 1m

@@ -369,12 +369,16 @@ groups:
             kubectl sigward status --failing lists them with the reasons.
       - alert: SigwardRefusalAhead
         # The range is longer than `for`, so that a Pod of a few minutes fires the alert. It also bridges a change of the leader.
-        expr: max by (cause) (max_over_time((sum by (instance, cause) (sigward_workloads_with_deadline{urgent="true"}))[20m:1m])) > 0
+        expr: >-
+          max by (cause, idle) (max_over_time((
+            sum by (instance, cause) (sigward_workloads_with_deadline{urgent="true"})
+            or label_replace(sum by (instance, cause) (sigward_idle_workloads_with_deadline{urgent="true"}), "idle", "true", "", "")
+          )[20m:1m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           runbook: docs/guides/operations/alerts.md#sigwardrefusalahead
-          summary: "{{ $value }} workloads will be refused within three days ({{ $labels.cause }}), unless somebody acts."
+          summary: "{{ $value }} {{ if $labels.idle }}idle {{ end }}workloads will be refused within three days ({{ $labels.cause }}), unless somebody acts."
           description: >-
             Their running Pods stay, but new Pods cannot start from then on. kubectl sigward status --failing lists them with the dates,
             the causes and the next steps. For Pods that have ended, read the Events with the reason RefusalAhead.

@@ -2,7 +2,9 @@
 
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
-from itertools import chain
+from itertools import chain, product
+
+from msgspec import Struct
 
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
@@ -12,6 +14,13 @@ from controller.operator.reverification.deadline_news import Announcers, Deadlin
 from controller.operator.reverification.results import Tally
 from controller.operator.reverification.stored_deadlines import DeadlineList, group_by_namespace
 from controller.operator.reverification.totals import without_digest
+
+
+class IdleResults(Struct, frozen=True):
+    """The workloads of a namespace that are scaled to zero. `unevaluated` has those without a result, as `Kind/name`."""
+
+    tally: Tally
+    unevaluated: Collection[str] = ()
 
 
 class Deadlines:
@@ -33,6 +42,7 @@ class Deadlines:
         self._clock = clock
         self._by_namespace: dict[str, tuple[Announcement, ...]] = {}
         self._omitted: dict[str, int] = {}  # by an earlier leader, until the namespace has been evaluated
+        self._omitted_idle: dict[str, int] = {}
         self._has_begun = False
         self._list: DeadlineList | None = None  # None after a change
         self._most_urgent: Sequence[Announcement] = ()  # one for each workload
@@ -40,39 +50,51 @@ class Deadlines:
     def begin(self) -> Collection[str]:
         """Begin the first round, and return the namespaces that it must update because they have deadlines."""
         self._has_begun = True
-        return {*self._by_namespace, *self._omitted}
+        return {*self._by_namespace, *self._omitted, *self._omitted_idle}
 
     def inherit(self, stored: DeadlineList | None) -> None:
         """Take over the deadlines of an earlier leader, unless the first round has begun. Begin to export the metric."""
         if stored is not None and not self._has_begun:
             told = (replace(each, told=each.told or as_told(each, self._clock())) for each in stored.entries)
             self._by_namespace = {name: tuple(entries) for name, entries in group_by_namespace(told).items()}
-            self._omitted = dict(stored.omitted)
+            self._omitted, self._omitted_idle = dict(stored.omitted), dict(stored.omitted_idle)
             self._note_change()
-        for cause in DeadlineCause:
-            for urgent in (True, False):
-                gauge = self._telemetry.workloads_with_deadline.labels(cause.value, str(urgent).lower())
-                gauge.set_function(partial(self._count, cause, urgent=urgent))
+        gauges = {False: self._telemetry.workloads_with_deadline, True: self._telemetry.idle_workloads_with_deadline}
+        for idle, cause, urgent in product(gauges, DeadlineCause, (True, False)):
+            gauge = gauges[idle].labels(cause.value, str(urgent).lower())
+            gauge.set_function(partial(self._count, cause, urgent=urgent, idle=idle))
 
-    def update(self, namespace: str, tally: Tally, *, is_pending: bool) -> None:
-        """Announce the new deadlines of a namespace. `is_pending` says whether any of its results is outdated or missing."""
-        earlier, found, now = self._by_namespace.pop(namespace, ()), tally.deadlines(), self._clock()
+    def update(self, namespace: str, tally: Tally, idle: IdleResults, *, is_pending: bool) -> None:
+        """Replace the deadlines of a namespace. `is_pending` says whether any result in `tally` is outdated or missing."""
+        earlier, now = self._by_namespace.pop(namespace, ()), self._clock()
+        running = tally.evaluated_workloads()
+        found = tally.deadlines()
+        found += [
+            (workload, replace(each, is_idle=True))
+            for workload, each in idle.tally.deadlines()
+            if each.workload not in running
+        ]
         identities = {each.identity for _, each in found}
         missing = [each for each in earlier if each.identity not in identities]
         if missing and not is_pending:
-            self._news.remember_ended(missing, tally.evaluated_workloads())
-        found = self._news.announce(namespace, found, earlier, now, lambda _: namespace in self._omitted)
-        if namespace in self._omitted and not is_pending:
-            del self._omitted[namespace]
-            self._note_change()
+            settled = [each for each in missing if each.workload not in idle.unevaluated]
+            self._news.remember_ended(settled, running | idle.tally.evaluated_workloads())
+        found = self._news.announce(namespace, found, earlier, now, self._may_be_omitted)
         self._news.remember_owners(namespace, found, tally)
+        if not is_pending and self._omitted.pop(namespace, 0):
+            self._note_change()
+        if not idle.unevaluated and self._omitted_idle.pop(namespace, 0):
+            self._note_change()
 
-        kept = missing if is_pending else _in_doubt(missing, tally)
+        kept = missing if is_pending else _in_doubt(missing, tally, idle)
         current = (*(each for _, each in found), *(each for each in kept if each.at > now))
         if current:
             self._by_namespace[namespace] = current
         if current != earlier:
             self._note_change()
+
+    def _may_be_omitted(self, deadline: Announcement) -> bool:
+        return deadline.namespace in (self._omitted_idle if deadline.is_idle else self._omitted)
 
     def _note_change(self) -> None:
         self._list = None
@@ -81,18 +103,25 @@ class Deadlines:
     def current(self) -> DeadlineList:
         """Return all deadlines. The result is the same object until they change."""
         if self._list is None:
-            self._list = DeadlineList(tuple(chain.from_iterable(self._by_namespace.values())), dict(self._omitted))
+            entries = tuple(chain.from_iterable(self._by_namespace.values()))
+            self._list = DeadlineList(entries, dict(self._omitted), dict(self._omitted_idle))
             last_first = sorted(self._list.entries, key=lambda each: (each.is_brief, each.at), reverse=True)
             self._most_urgent = list({(each.namespace, each.workload): each for each in last_first}.values())
         return self._list
 
-    def _count(self, cause: DeadlineCause, *, urgent: bool) -> int:
+    def _count(self, cause: DeadlineCause, *, urgent: bool, idle: bool) -> int:
         self.current()
         now = self._clock()
-        return sum(each.cause == cause and each.is_urgent(now) == urgent for each in self._most_urgent)
+        return sum(
+            each.cause == cause and each.is_idle == idle and each.is_urgent(now) == urgent for each in self._most_urgent
+        )
 
 
-def _in_doubt(missing: Sequence[Announcement], tally: Tally) -> list[Announcement]:
-    """Return the deadlines whose images cannot be read. They stay, so that they are not announced again after an outage."""
-    unknown = tally.without_forecast() if missing else set()
-    return [each for each in missing if (each.workload, without_digest(each.image)) in unknown]
+def _in_doubt(missing: Sequence[Announcement], tally: Tally, idle: IdleResults) -> list[Announcement]:
+    """Return the deadlines that are unknown for the moment. They stay, so that they are not announced again."""
+    unknown = tally.without_forecast() | idle.tally.without_forecast() if missing else set()
+    return [
+        each
+        for each in missing
+        if each.workload in idle.unevaluated or (each.workload, without_digest(each.image)) in unknown
+    ]

@@ -22,10 +22,13 @@ from controller.kube.owners import controller_of
 from controller.kube.resources import ApiResource
 from controller.kube.running_pods import PodKey
 from controller.kube.watch import WatchEvent
+from controller.operator.reverification.idle_workloads import IdleWorkloads
 from controller.operator.reverification.table import Group, Omission, Table
 
 ALL: Final = ""
 """Stands for all namespaces."""
+_SCALED_TO_ZERO: Final = frozenset({"Deployment", "StatefulSet"})
+"""The kinds that have deadlines while they are idle."""
 _PAGE_ATTEMPTS: Final = 5
 _RETRY: Final = 30.0
 """Seconds to wait after a failed list."""
@@ -38,6 +41,7 @@ class Listing:
     Args:
         client: Sends the requests.
         table: Gets the objects.
+        idle: Gets the workloads that are scaled to zero.
         settings: `reverification` and limits.
         telemetry: Counts failures.
         watched: Called with the group of a row that a watch has added or changed.
@@ -53,6 +57,7 @@ class Listing:
         self,
         client: ClusterClient,
         table: Table,
+        idle: IdleWorkloads,
         settings: Settings,
         telemetry: Telemetry,
         *,
@@ -62,6 +67,7 @@ class Listing:
     ) -> None:
         self._client = client
         self._table = table
+        self._idle = idle
         self._settings = settings
         self._telemetry = telemetry
         self._watched = watched
@@ -182,7 +188,8 @@ class Listing:
         prefix = "" if resource is resources.PODS else resource.plural
         return {
             (namespace, name)
-            for namespace, part in self._table.namespaces.items()
+            for table in (self._table, self._idle.table)
+            for namespace, part in table.namespaces.items()
             if scope in {ALL, namespace}
             for name in (*part.rows, *part.owners, *part.left_out)
             if name.rpartition("/")[0] == prefix
@@ -220,10 +227,19 @@ class Listing:
             metadata, nobody = value["metadata"], Regarding("", "", "", namespace)
             controller = controller_of(metadata, nobody, self._image_table)
             self._table.set_owner(namespace, name, metadata.get("uid", ""), None if controller is nobody else controller)
+        if resource.kind in _SCALED_TO_ZERO:
+            self._put_idle(resource, key, value)
         if pod:
             return self._table.put(pod)
         self._table.remove(namespace, name, self._unreadable(resource, value["metadata"]) if counts else None)
         return None
+
+    def _put_idle(self, resource: ApiResource, key: PodKey, value: Mapping[str, Any]) -> None:
+        is_idle = waiting_workloads.is_idle(resource.kind, value) and waiting_workloads.has_template(value)
+        if is_idle and (template := waiting_workloads.template_of(resource, value, self._image_table)):
+            self._idle.put(template)
+        else:
+            self._idle.table.remove(*key)
 
     def _unreadable(self, resource: ApiResource, metadata: Mapping[str, Any]) -> Omission:
         owner = Regarding(
@@ -235,6 +251,7 @@ class Listing:
 
     def _remove(self, key: PodKey) -> None:
         self._table.remove(*key)
+        self._idle.table.remove(*key)
         self._table.set_owner(*key, "", None)
 
 

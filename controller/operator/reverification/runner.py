@@ -8,6 +8,7 @@
     summaries.py      reads the changed namespaces of the table, for all that is published
     account.py        counts the workloads of these namespaces by state
     deadlines.py      has the workloads that are admitted today, and will be refused; `deadline_news.py` announces them
+    idle_workloads.py finds the deadlines of workloads at zero, with a table and a queue of its own
     rounds.py         knows which evaluations are still owed, and when the next ones are due
 
 This file connects them. Whatever happens, it only puts groups into the queue. These words describe work that remains:
@@ -52,6 +53,7 @@ from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification.changes import Change, Rules
 from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.history_writer import HistoryWriter
+from controller.operator.reverification.idle_workloads import IdleWorkloads
 from controller.operator.reverification.image_results import condensed
 from controller.operator.reverification.listing import ALL, Listing
 from controller.operator.reverification.new_failures import Warnings
@@ -138,9 +140,11 @@ class Reverification:
         self._has_work, self._has_news, self._has_request = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
         self._table = Table(settings, self._namespace_changed, self._row_moved)
+        self._idle = IdleWorkloads(settings, self._evaluate, self._has_spare_time, self._namespace_changed, clock)
         self._listing = Listing(
             client,
             self._table,
+            self._idle,
             settings,
             telemetry,
             watched=self._row_changed,
@@ -149,7 +153,7 @@ class Reverification:
         )
         self._queue = WorkQueue(settings.limits.scanned_images, time.monotonic)
         self._evaluator = PodEvaluator(engine.gate, engine.source, sources, settings, clock)
-        self._summaries = Summaries(self._table, reports, warnings, deadlines, settings, telemetry)
+        self._summaries = Summaries(self._table, self._idle.table, reports, warnings, deadlines, settings, telemetry)
         self._probes = RegistryProbes(settings, sources, self._evaluate, self._queue_again)
         self._pace = Pace(engine.count_requests, settings.limits.scan_pause)
         self._expiries = Expiries()
@@ -173,12 +177,12 @@ class Reverification:
 
     async def run(self, last_list: Sequence[FailingImage] | None) -> None:
         """Verify Pods until canceled. `last_list` has the failing images of an earlier leader, if it knew them all."""
-        loops = [self._listing.run, self._start_rounds, self._work, self._publish_news, self._probes.run]
+        loops = [self._listing.run, self._start_rounds, self._work, self._publish_news, self._probes.run, self._idle.run]
         if self._reports is not None:
             loops.append(partial(self._reports.run, self._summaries.reported_namespaces, self._summaries.report_results))
         try:
             self._rules = self._present_rules()
-            self._table.reads = ReadsByNamespace(self._rules.snapshot.policies)
+            self._table.reads = self._idle.table.reads = ReadsByNamespace(self._rules.snapshot.policies)
             await self._begin_round(Cause.START)
             self._summaries.begin(last_list)
             self._unpublished |= self._summaries.unfinished
@@ -257,7 +261,8 @@ class Reverification:
         reads = ReadsByNamespace(rules.snapshot.policies) if change.policies else table.reads
         for scope in reads.differences(table.reads) | (set() if self._listing.is_following else scopes):
             self._listing.mark_stale(scope)
-        table.reads = reads
+        table.reads = self._idle.table.reads = reads
+        self._idle.queue(group for scope in scopes for group in self._idle.table.groups(scope) if change.affects(group))
         groups = [group for scope in scopes for group in table.groups(scope) if change.affects(group)]
         priority = Priority.CLUSTER if change.is_cluster_wide else Priority.NAMESPACE
         self._put(groups, priority, delay, keeps_evidence=change.is_only_of_feeds)
@@ -315,6 +320,7 @@ class Reverification:
         self._slow_namespaces.clear()
         self._put(groups, Priority.REGULAR if cause is Cause.INTERVAL else Priority.CLUSTER)
         self._mark_owed(groups if cause is Cause.START else ())
+        self._idle.queue(self._idle.table.groups())
 
     def _has_round(self, *causes: Cause) -> bool:
         return any(each.cause in causes for each in self._rounds)
@@ -367,6 +373,11 @@ class Reverification:
         now, interval = time.monotonic(), self._settings.reverification.interval
         is_behind = any(each.cause is Cause.INTERVAL and each.is_behind(now, interval) for each in self._rounds)
         return 0.0 if is_behind else self._pace.seconds_to_wait(now)
+
+    def _has_spare_time(self) -> bool:
+        """Whether no running workload waits for an evaluation, and the pace allows more requests to registries."""
+        is_busy = self._owed or any(map(self._queue.has_ready, Priority))
+        return not is_busy and not self._pace.seconds_to_wait(time.monotonic())
 
     async def _do(self, work: Work) -> None:
         """Evaluate a group. Unless that gives a definite result, retry it after a delay that grows with every attempt."""

@@ -22,10 +22,11 @@ _DECODED_BYTES: Final = 32 * 1024 * 1024
 
 
 class DeadlineList(Struct, frozen=True):
-    """The deadlines of all namespaces. `omitted` has the number of entries that did not fit, by namespace."""
+    """The deadlines of all namespaces. The other two fields count the entries that did not fit, by namespace."""
 
     entries: tuple[Announcement, ...] = ()
     omitted: dict[str, int] = {}
+    omitted_idle: dict[str, int] = {}
 
 
 def group_by_namespace(entries: Iterable[Announcement]) -> dict[str, list[Announcement]]:
@@ -37,21 +38,26 @@ def group_by_namespace(entries: Iterable[Announcement]) -> dict[str, list[Announ
 
 
 def encode(deadlines: DeadlineList, limit: int) -> dict[str, str]:
-    """Return the `binaryData` with at most `limit` entries. Namespaces take turns, each with its earliest first."""
-    queues = group_by_namespace(sorted(deadlines.entries, key=lambda each: (each.at, each.workload))).values()
+    """Return the `binaryData` with at most `limit` entries. Namespaces take turns, each with its earliest first.
+
+    Idle workloads get only the space that the others leave.
+    """
+    queues = group_by_namespace(sorted(deadlines.entries, key=lambda each: (each.is_idle, each.at, each.workload))).values()
     interleaved = [each for turn in zip_longest(*queues) for each in turn if each is not None]
-    count = min(len(interleaved), limit)
+    interleaved.sort(key=lambda each: each.is_idle)
+    count, running = min(len(interleaved), limit), sum(not each.is_idle for each in interleaved)
     while True:
-        omitted = dict(deadlines.omitted)
+        omitted, omitted_idle = dict(deadlines.omitted), dict(deadlines.omitted_idle)
         for each in interleaved[count:]:
-            omitted[each.namespace] = omitted.get(each.namespace, 0) + 1
-        raw = msgspec.json.encode(DeadlineList(tuple(interleaved[:count]), omitted))
+            numbers = omitted_idle if each.is_idle else omitted
+            numbers[each.namespace] = numbers.get(each.namespace, 0) + 1
+        raw = msgspec.json.encode(DeadlineList(tuple(interleaved[:count]), omitted, omitted_idle))
         stored = gzip.compress(raw, compresslevel=6, mtime=0)
         if len(stored) <= _STORED_BYTES and len(raw) <= _DECODED_BYTES:
             return {_KEY: base64.b64encode(stored).decode()}
         if not count:  # even the names of the namespaces do not fit
             return {}
-        count = count * 3 // 4
+        count = max(count * 3 // 4, running) if count > running else count * 3 // 4
 
 
 def decode(config_map: Mapping[str, Any]) -> DeadlineList | None:

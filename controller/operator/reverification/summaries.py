@@ -15,7 +15,7 @@ from controller.gate.decision.report import Verdict
 from controller.json_models.status_models import FailingImage
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.account import Account
-from controller.operator.reverification.deadlines import Deadlines
+from controller.operator.reverification.deadlines import Deadlines, IdleResults
 from controller.operator.reverification.new_failures import NewFailures, Warnings
 from controller.operator.reverification.policy_reports import ReportResult, Reports
 from controller.operator.reverification.renamed_images import RenamedImage, notices
@@ -49,6 +49,7 @@ class Summaries:
     def __init__(
         self,
         table: Table,
+        idle_table: Table,
         reports: Reports | None,
         warnings: Warnings,
         deadlines: Deadlines,
@@ -56,6 +57,7 @@ class Summaries:
         telemetry: Telemetry,
     ) -> None:
         self._table = table
+        self._idle_table = idle_table
         self._reports = reports
         self._settings = settings
         self._telemetry = telemetry
@@ -88,7 +90,8 @@ class Summaries:
         The `owed` groups have none for the current rules. `forbidden` has the kinds that may not be listed.
         """
         part = self._table.namespaces.get(name) or NamespaceRows()
-        tally = self._tally(part, namespace.labels if namespace else {})
+        labels = namespace.labels if namespace else {}
+        tally = self._tally(part, labels)
         self.totals.update(name, tally.facts())
         renamed = set(tally.renamed)
         if (self._failures.pop(name, {}), self._renamed.pop(name, set())) != (tally.failures, renamed):
@@ -104,7 +107,9 @@ class Summaries:
 
         awaited = [row for row in part.rows.values() if row.group in owed and not row.group.shape.is_template]
         self._new_failures.update(name, tally, {part.workload_of(row.owner) for row in awaited}, is_pending=bool(owed))
-        self._deadlines.update(name, tally, is_pending=bool(owed))
+        idle = self._idle_table.namespaces.get(name) or NamespaceRows()
+        unevaluated = {f"{row.owner.kind}/{row.owner.name}" for key, row in idle.rows.items() if key not in idle.judged}
+        self._deadlines.update(name, tally, IdleResults(self._tally(idle, labels), unevaluated), is_pending=bool(owed))
         if name in self.unfinished and not owed:
             self.unfinished.remove(name)
             self._problems = None

@@ -17,11 +17,12 @@ from controller.tools.demo.signer import Signer
 from tests.support.builders import scans
 from tests.support.builders.evidence import statement
 from tests.support.builders.policies import at, exception
+from tests.support.builders.reviews import pod_spec, workload
 from tests.support.drivers.cluster import QUICK, operating, put_installation, running_pod
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import PATIENCE, named, put, until
-from tests.support.scenes.failing_workloads import ENFORCE, TRUSTED, listed, put_workload, status_of
+from tests.support.scenes.failing_workloads import DEPLOYMENT, ENFORCE, TRUSTED, listed, put_workload, status_of
 from tests.support.scenes.notifications import Receiver
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
@@ -259,3 +260,40 @@ async def test_a_user_who_may_not_read_the_list_is_sent_to_the_report(shop: Shop
     shop.api.faults["configmaps"] = 403
     done = await sigward("status", "--failing", "shop")
     assert "`sigward report -n shop`" in " ".join(done.err.split())
+
+
+def put_at_zero(shop: Shop, kind: str, name: str, image: Image, **metadata: Any) -> None:
+    document = workload(kind, pod_spec(str(image.reference)))
+    document["metadata"] |= {"name": name, "uid": f"uid-{name}", **metadata}
+    document["spec"]["replicas"] = 0
+    shop.api.put(f"{kind.lower()}s", document)
+
+
+async def test_workloads_at_zero_have_deadlines_and_take_nothing_from_running_ones(shop: Shop) -> None:
+    shop.require_scans()
+    shop.scan(shop.run("healthy"), 1)
+    ending, unscanned = (ImageBuilder(shop.registry).image(f"shop/{name}", "1") for name in ("ending", "unscanned"))
+    shop.scan(ending, 12)
+    soon = format_time(shop.now + 2 * DAY)
+    put_at_zero(shop, "Deployment", "api", ending)
+    put_at_zero(shop, "StatefulSet", "refused", unscanned)
+    put_at_zero(shop, "ReplicaSet", "web-old", ending, ownerReferences=[DEPLOYMENT])
+    async with shop.operator(scanned_pods=3) as operator:
+        await announced(soon)
+        put_at_zero(shop, "StatefulSet", "db", ending)
+        put_workload(shop.api, "ReplicaSet", "web-1", shop.run("healthy"), replicas=1)
+        await announced(soon, soon)
+        await until(lambda: shop.events() == ["api", "db"] and shop.notifications())
+        sample = operator.telemetry.registry.get_sample_value
+        assert sample("sigward_idle_workloads_with_deadline", {"cause": "MaxAge", "urgent": "true"}) == 2
+        assert (metric(operator), sample("sigward_failing_workloads")) == ({}, 0)
+        running = await sigward("verify", "--running", "-n", "shop", "--insecure-registry", shop.registry.host)
+        assert (running.code, running.out.count(soon)) == (0, 2)
+    async with shop.operator():
+        shop.api.delete("deployments", "api", "shop")
+        await announced(soon)
+        shop.scan(ending, 0.1)
+        await sigward("recheck")
+        await announced()
+    assert (shop.events(), [each["idle"] for each in shop.notifications()]) == (["api", "db"], [True])
+    assert shop.events("ImageFailsPolicy") == []

@@ -11,7 +11,7 @@ from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Deadline, DeadlineCause, Forecast, Outcome, Report, Verdict
 from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.deadline_news import Announcers
-from controller.operator.reverification.deadlines import Deadlines
+from controller.operator.reverification.deadlines import Deadlines, IdleResults
 from controller.operator.reverification.results import Tally
 from tests.support.builders import reports
 from tests.support.builders.cluster_reports import observed_pod
@@ -48,7 +48,7 @@ class Shop:
         for name, found in workloads.items():
             pod = observed_pod(("shop", name))
             tally.add(pod, found, pod.owner, self.owners.get(name, ""))
-        self.deadlines.update("shop", tally, is_pending=False)
+        self.deadlines.update("shop", tally, IdleResults(Tally()), is_pending=False)
         return [each.workload.partition("/")[2] for each in self.deadlines.current().entries]
 
 
@@ -149,3 +149,16 @@ def test_a_new_leader_repeats_nothing_and_still_reminds(*, is_upgrade: bool) -> 
     shop.now = 7 * DAY
     shop.run(cart=[ending(9)])
     assert (shop.events, shop.notifications) == (["cart"], ["ReplicaSet/cart"])
+
+
+def test_idle_workloads_get_only_the_space_that_running_ones_leave() -> None:
+    shop = Shop()
+    shop.run(web=[ending(9)], cart=[ending(10)])
+    running = shop.deadlines.current().entries
+    idle = [
+        replace(running[0], namespace=name, workload="Deployment/zero", at=DAY, is_idle=True) for name in ("shop", "pay")
+    ]
+    encoded = stored_deadlines.encode(stored_deadlines.DeadlineList((*idle, *running)), 2)
+    assert stored_deadlines.decode({"binaryData": encoded}) == stored_deadlines.DeadlineList(
+        running, {}, {"shop": 1, "pay": 1}
+    )

@@ -22,7 +22,7 @@ from controller.output import exit_codes
 if TYPE_CHECKING:
     from controller.inspection.cluster.overview import Overview
 
-_IDLE: Final = "workloads that are suspended or scaled to 0"
+_IDLE: Final = "the failures of workloads that are suspended or scaled to 0"
 _EXCEPTED: Final = "the failures that a TrustException waives"
 
 
@@ -67,6 +67,7 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     as_of = None if written_at is None else format_time(written_at)
     totals = account.document(published, namespace, counts, excluded, is_complete=is_complete)
     stored = overview.deadlines
+    not_stored = [*stored.omitted.items(), *stored.omitted_idle.items()] if stored else []
     return FailingWorkloads(
         version=VERSION,
         exit_code=exit_code,
@@ -82,7 +83,7 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
         account=totals,
         evidence_as_of=None if published.evidence_as_of is None else format_time(published.evidence_as_of),
         deadlines=grouped(each for each in stored.entries if namespace in {"", each.namespace}) if stored else None,
-        omitted_deadlines=sum(number for name, number in stored.omitted.items() if namespace in {"", name}) if stored else 0,
+        omitted_deadlines=sum(number for name, number in not_stored if namespace in {"", name}),
     )
 
 
