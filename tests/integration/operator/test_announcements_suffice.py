@@ -1,0 +1,129 @@
+"""An owner who does in time all that the announcements say is not refused."""
+
+import math
+import random
+from dataclasses import dataclass
+from typing import Final
+
+import pytest
+
+from controller.base.telemetry import Telemetry
+from controller.gate.admission.subject import Workload
+from controller.gate.decision.report import DeadlineCause, Verdict
+from controller.messages.deadlines import Announcement
+from controller.operator.reverification import stored_deadlines
+from controller.operator.reverification.deadline_news import Announcers
+from controller.operator.reverification.deadlines import Deadlines, IdleResults
+from controller.operator.reverification.results import Tally
+from controller.policy.compile import compile_policies
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.registry import EmbeddedRegistry
+from tests.support.builders.cluster_reports import observed_pod
+from tests.support.drivers.gates import START, Clock, RunningGate, local
+from tests.support.scenes.deadlines import DAY, WINDOW, World, ignoring
+
+IGNORED: Final = "CVE-2026-1"
+
+
+@dataclass
+class Container:
+    """An image of a workload, with the cause of its deadline, and the day on which that must first be announced."""
+
+    workload: str
+    image: Image
+    cause: DeadlineCause
+    first_day: int
+
+    def is_named_in(self, announcement: Announcement) -> bool:
+        return announcement.image.endswith(str(self.image.digest))
+
+
+def generate(world: World, images: ImageBuilder, rng: random.Random, number: int) -> Container:
+    """Return an image with its past scans. A failing scan arrives only on `first_day`."""
+    image = images.image(f"shop/app-{number}", "1", content=bytes([number]))
+    cause = rng.choice((DeadlineCause.FAILING_SCAN, DeadlineCause.MAX_AGE, DeadlineCause.IGNORE))
+    age = 0.25 if cause is DeadlineCause.IGNORE else rng.choice((2.25, 4.25, 4.3, 6.25))
+    if rng.random() < 0.5:
+        world.empty_scan(rng.choice((20, age + 1)), image)
+    world.scan(age, *([IGNORED] if cause is DeadlineCause.IGNORE else []), image=image)
+    first_days = {DeadlineCause.FAILING_SCAN: rng.randrange(3), DeadlineCause.MAX_AGE: math.ceil(14 * 2 / 3 - age)}
+    return Container(rng.choice(("web", "web", "zero")), image, cause, first_days.get(cause, 0))
+
+
+class Operator:
+    """The part of the operator that announces. The workload `zero` is idle, and each workload has its own owner."""
+
+    def __init__(self, world: World) -> None:
+        self.world, self.now = world, START
+        self.events: list[tuple[float, Announcement]] = []
+        self.notifications: list[tuple[float, Announcement]] = []
+        self.deadlines = self._new_deadlines()
+
+    def _new_deadlines(self) -> Deadlines:
+        telemetry = Telemetry()
+        telemetry.add_operator_metrics()
+        announcers = Announcers(
+            lambda _, each: self.events.append((self.now, each)), lambda each: self.notifications.append((self.now, each))
+        )
+        return Deadlines(announcers, lambda: None, telemetry, lambda: self.now)
+
+    def change_leader(self) -> None:
+        stored = stored_deadlines.encode(self.deadlines.current(), 100)
+        self.deadlines = self._new_deadlines()
+        self.deadlines.inherit(stored_deadlines.decode({"binaryData": stored}))
+
+    async def run_round(self, containers: list[Container]) -> None:
+        """Evaluate all images, which must be admitted. A second update after a new leader must announce nothing."""
+        settings, tallies = local(self.world.registry.host), {"web": Tally(), "zero": Tally()}
+        policies = compile_policies(self.world.documents, 1, settings.limits)
+        async with RunningGate(settings, Clock(self.now), forecasts=True) as gate:
+            for each in containers:
+                report = await gate.evaluate(each.image.reference, policies, workload=Workload("shop"))
+                assert report.verdict is not Verdict.DENY, each
+                pod = observed_pod(("shop", each.workload))
+                tallies[each.workload].add(pod, [report], pod.owner, each.workload)
+        self.deadlines.update("shop", tallies["web"], IdleResults(tallies["zero"]), is_pending=False)
+        sent = len(self.events), len(self.notifications)
+        self.change_leader()
+        self.deadlines.update("shop", tallies["web"], IdleResults(tallies["zero"]), is_pending=False)
+        assert (len(self.events), len(self.notifications)) == sent
+
+    def was_reminded(self, event: Announcement) -> bool:
+        """Whether the owner has an urgent notification with this cause, and about this date."""
+        return any(
+            (each.owner, each.group) == (event.owner, event.group)
+            and each.is_urgent(time)
+            and abs(each.at - event.at) <= DAY
+            for time, each in self.notifications
+        )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(6))
+async def test_an_owner_who_replaces_each_announced_image_in_time_is_not_refused(
+    registry: EmbeddedRegistry, images: ImageBuilder, seed: int
+) -> None:
+    rng, world = random.Random(seed), World(registry, images.image("shop/unused", "1"))
+    containers = [generate(world, images, rng, number) for number in range(5)]
+    operator = Operator(world)
+    ignored_until = {0: 11.5, 1: rng.choice((11.5, 12.5, 8.5)), 3: rng.choice((4.5, 6.5, 12.5))}
+    for day in range(14):
+        operator.now = START + day * DAY
+        if day in ignored_until:
+            del world.documents[1:]
+            world.require("vulnerabilities", {**WINDOW, **ignoring(world, ignored_until[day], IGNORED)})
+        for each in containers:
+            if each.cause is DeadlineCause.FAILING_SCAN and each.first_day == day:
+                world.scan(0.1 - day, rng.choice(("CVE-2026-2", "CVE-2026-3")), image=each.image)
+        await operator.run_round(containers)
+
+        for each in list(containers):
+            told = [(time, event) for time, event in operator.events if each.is_named_in(event)]
+            assert bool(told) == (day >= each.first_day), (day, each)
+            assert all(event.cause == each.cause for _, event in told), each
+            # The owner acts as late as possible. A date may move by one day without an announcement.
+            if told and told[-1][1].at <= operator.now + 2 * DAY:
+                listed = next(entry for entry in operator.deadlines.current().entries if each.is_named_in(entry))
+                assert listed.at > operator.now + 3 * DAY or operator.was_reminded(listed), each
+                containers.remove(each)
+    assert not containers
