@@ -98,7 +98,9 @@ def add_image_checks(parser: argparse.ArgumentParser) -> None:
         "--print-policy", action="store_true", help="print the flags as a ClusterTrustPolicy, and do not check the images"
     )
     parser.add_argument(
-        "--print-exception", action="store_true", help="print the narrowest TrustExceptions that admit the refused images"
+        "--print-exception",
+        action="store_true",
+        help="print the narrowest TrustExceptions for the images that are refused, or will be within --duration",
     )
     parser.add_argument(
         "--print-revocation", action="store_true", help="print a ClusterTrustPolicy that revokes the public key in --key"

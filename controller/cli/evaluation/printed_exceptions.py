@@ -1,8 +1,11 @@
-"""`sigward verify --print-exception`: the narrowest TrustExceptions for the images that were refused.
+"""`sigward verify --print-exception`: the narrowest TrustExceptions for the images that are refused, or soon will be.
 
 An exception covers every combination of its images, digests, namespaces, policies and requirements. So refusals share an
 exception only if that adds no combination. The images are evaluated again with the exceptions, and only those are printed
 that admit an image. An image that only a mode admits gets the exceptions that mode Enforce would need.
+
+An admitted image gets an exception for each deadline within `--duration`. The evaluation is repeated until none is left,
+because an image shows only its first deadline. Where a refused image would end the command, such an image is only skipped.
 
 After a key has leaked, an exception must not admit what the attacker has pushed, or what was refused before the
 revocation. So the image of a revoked key must be named by digest, and an image with a violation in a distrusted document
@@ -19,7 +22,7 @@ import json
 import re
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from controller.base.errors import API_SERVER, Code, Invalid, Trait, Undecided
@@ -31,7 +34,15 @@ from controller.cli.evaluation.forbidden_trust import missing_for_policy, missin
 from controller.cli.evaluation.unread_waivers import unread_waivers
 from controller.cli.inputs import trust_flags
 from controller.gate.decision.exceptions import names_of_all_requirements
-from controller.gate.decision.report import DOCUMENT_KINDS, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.gate.decision.report import (
+    DOCUMENT_KINDS,
+    Deadline,
+    Outcome,
+    PolicyResult,
+    Report,
+    RequirementResult,
+    Verdict,
+)
 from controller.inspection.evaluation.inventory import Inventory
 from controller.messages import deadlines
 from controller.messages.causes import Cause, causes_without_exceptions, complete_causes, refusal_causes
@@ -70,6 +81,13 @@ class _Refusal(NamedTuple):
     digest: str
     policy: str
     requirements: tuple[str, ...]
+
+
+class _Postponement(NamedTuple):
+    """A deadline of an admitted image. `report` is that without the printed exceptions."""
+
+    report: Report
+    deadline: Deadline
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -113,19 +131,14 @@ def _print_exceptions(
 ) -> int:
     """Print the exceptions that admit the `denied` images, and what they waive. Return the exit status."""
     request, now = evaluation.request, time.time()
-    limits = request.settings.limits
+    expires = int(now + arguments.duration)
     reports, unread = evaluation.reports, evaluation.shown_left_out
     violating = [report for report in denied if _distrusted_violations(report)]
     eligible = [report for report in denied if report not in violating]
-    documents = [_document(spec, arguments, now) for spec in _narrowest_specs(eligible, request.policies)]
-    if documents:
-        compiled = [compile_exception(Document(document, "command line"), limits, now) for document in documents]
-        policies = replace(request.policies, exceptions=(*request.policies.exceptions, *compiled))
-        evaluation = evaluate.evaluate_again(replace(request, policies=policies), arguments)
+    evaluation, tried = _evaluate_with_exceptions(evaluation, eligible, arguments, now)
     admitted: list[Report] = []
-    notes = list(_refusals_ahead(reports))
-    if not denied and not notes:
-        notes.append("no image is refused, so no exception is needed")
+    postponed: list[_Postponement] = []
+    notes: list[str] = []
     for before, after in zip(reports, evaluation.reports, strict=True):
         image = before.container_image.image
         if before in violating:
@@ -136,7 +149,13 @@ def _print_exceptions(
             admitted.append(before)
             cautions = _cautions(before, after, request.settings, request.policies)
             notes += [f"{image}: {text}" for text in (*cautions, *_unread(before, request.policies, unread_mirrors))]
-    if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, request.policies)]:
+        if before.forecast.deadline:
+            averted = [each for each in tried if each.report is before and _is_averted(each.deadline, after)]
+            postponed += averted
+            notes += _deadline_notes(before, after, averted, expires, request)
+    if not denied and not notes:
+        notes.append("no image is refused, so no exception is needed")
+    if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, postponed, request.policies)]:
         print(as_yaml(*needed), end="")
     for text in dict.fromkeys([*notes, *left_out.lines(unread)]):
         note(text)
@@ -144,16 +163,89 @@ def _print_exceptions(
     return exit_codes.REFUSED if violating else evaluation.document().exit_code
 
 
-def _refusals_ahead(reports: Iterable[Report]) -> Iterator[str]:
-    """Name the admitted images that have a deadline. They get no exception, because what it would waive may still change."""
-    for report in reports:
-        if report.enforced is not Verdict.DENY and report.forecast.deadline:
-            deadline = deadlines.as_json(report.forecast.deadline)
-            yield (
-                f"no exception is printed for {report.container_image.image}, which is admitted today. It will be refused "
-                f"from {deadline.at}, because {deadlines.with_place(deadline)}. "
-                "To grant an exception before then, see 'Postpone a deadline' ('Exceptions' in the manual)"
-            )
+def _evaluate_with_exceptions(
+    evaluation: evaluate.EvaluatedRequest, denied: Sequence[Report], arguments: argparse.Namespace, now: float
+) -> tuple[evaluate.EvaluatedRequest, list[_Postponement]]:
+    """Add exceptions for the `denied` images and for deadlines. Return the last evaluation, and these deadlines."""
+    request, reports, expires = evaluation.request, evaluation.reports, int(now + arguments.duration)
+    tried: list[_Postponement] = []
+
+    def evaluate_again() -> evaluate.EvaluatedRequest:
+        documents = [_document(spec, arguments, now) for spec in _narrowest_specs(denied, tried, request.policies)]
+        compiled = [compile_exception(Document(each, "command line"), request.settings.limits, now) for each in documents]
+        policies = replace(request.policies, exceptions=(*request.policies.exceptions, *compiled))
+        return evaluate.evaluate_again(replace(request, policies=policies), arguments)
+
+    if denied:
+        evaluation = evaluate_again()
+    while more := list(_next_postponements(reports, evaluation.reports, tried, expires, request)):
+        tried += more
+        evaluation = evaluate_again()
+    return evaluation, tried
+
+
+def _next_postponements(
+    reports: Sequence[Report], latest: Sequence[Report], tried: Sequence[_Postponement], expires: float, inventory: Inventory
+) -> Iterator[_Postponement]:
+    """Yield the deadlines that remain with the exceptions so far, and that need another requirement to be waived."""
+    for before, after in zip(reports, latest, strict=True):
+        deadline = after.forecast.deadline
+        if not before.forecast.deadline or not deadline or deadline.at >= expires:
+            continue
+        earlier = [each.deadline for each in tried if each.report is before and each.deadline.policy == deadline.policy]
+        is_new = set(deadline.waivable) - {name for each in earlier for name in each.waivable}
+        if is_new and not any(_obstacles(before, deadline, inventory)):
+            yield _Postponement(before, deadline)
+
+
+def _is_averted(deadline: Deadline, after: Report) -> bool:
+    remaining = after.forecast.deadline
+    return after.verdict is not Verdict.DENY and not (
+        remaining and remaining.policy == deadline.policy and remaining.at <= deadline.at
+    )
+
+
+def _obstacles(report: Report, deadline: Deadline, inventory: Inventory) -> Iterator[str]:
+    """Yield the reasons against postponing a deadline. They are those against an exception for a refused image."""
+    if not report.container_image.namespace:
+        yield "an exception needs a namespace: add -n"
+    if _is_named_by_tag(report) and _has_revoked_signer(report):
+        yield "a revoked key has signed the image, so name it by the digest from the records of your build system"
+    yield from map(describe, _distrusted_violations(report))
+    policy = next(each for each in inventory.policies.policies if each.id == deadline.policy)
+    for result in (each for each in report.policies if each.policy == deadline.policy):
+        yield from missing_for_policy(policy, result, report, inventory)
+        for requirement in result.requirements:
+            if requirement.name in deadline.waivable:
+                yield from missing_for_requirement(policy, requirement)
+
+
+def _deadline_notes(
+    before: Report, after: Report, averted: Sequence[_Postponement], expires: float, inventory: Inventory
+) -> Iterator[str]:
+    """Say what the exceptions for an admitted image waive, and which deadline remains."""
+    image = before.container_image.image
+    for _, deadline in averted:
+        names = ", ".join(f'"{name}"' for name in deadline.waivable)
+        yield (
+            f"{image}: the exception waives {names} of policy {deadline.policy} from today, also for later findings. "
+            f"Without it, the image is refused from {format_time(deadline.at)}, because {deadlines.why(deadline)}"
+        )
+    if averted:
+        yield from (f"{image}: {text}" for text in _risks(before, inventory.settings, inventory.policies))
+    remaining = after.forecast.deadline
+    if remaining is None or (averted and remaining.at >= expires):
+        return
+    if remaining.at >= expires:
+        causes = ["that is not within --duration"]
+    else:
+        causes = list(_obstacles(before, remaining, inventory)) or [
+            "see 'Write an exception by hand' ('Exceptions' in the manual)"
+        ]
+    yield (
+        f"{image} is admitted today. It will be refused from {format_time(remaining.at)}, because "
+        f"{deadlines.with_place(deadlines.as_json(remaining))}. No exception is printed for this date: {'; '.join(causes)}"
+    )
 
 
 def _unread_by_user(report: Report, inventory: Inventory) -> Iterator[str]:
@@ -221,15 +313,20 @@ def _cautions(before: Report, after: Report, settings: Settings, policies: Snaps
     for result in before.policies:
         if _denies(result, before):
             yield from _lifted(result, before)
-    yield from _unchecked_rules(before)
-    if _may_be_from_attacker(before, policies):
-        yield _LEAKED_KEY_CAUTION
-    if before.reference and before.reference.digest is None and (before.tag_kept_by or not settings.mutate):
-        yield f"its Pods must be pinned, or they are denied despite the exception: add @{before.digest} to the image's name"
+    yield from _risks(before, settings, policies)
     if before.verdict is not Verdict.DENY:
         yield "it is currently admitted, and needs the exception in mode Enforce"
     elif after.enforced is Verdict.DENY:
         yield "it would still be refused if every mode were Enforce; to prepare for that, apply this and repeat the command"
+
+
+def _risks(report: Report, settings: Settings, policies: Snapshot) -> Iterator[str]:
+    """Yield what any exception for this image may let through, or fail to admit."""
+    yield from _unchecked_rules(report)
+    if _may_be_from_attacker(report, policies):
+        yield _LEAKED_KEY_CAUTION
+    if _is_named_by_tag(report) and (report.tag_kept_by or not settings.mutate):
+        yield f"its Pods must be pinned, or they are denied despite the exception: add @{report.digest} to the image's name"
 
 
 def _unread(report: Report, snapshot: Snapshot, unread_mirrors: Mapping[str, str]) -> Iterator[str]:
@@ -271,12 +368,22 @@ def _check_flags(arguments: argparse.Namespace) -> None:
         raise Invalid(Code.INVALID_USAGE, message, field="--print-exception")
 
 
-def _narrowest_specs(denied: Iterable[Report], snapshot: Snapshot) -> Iterator[dict[str, Any]]:
+def _narrowest_specs(
+    denied: Iterable[Report], postponed: Iterable[_Postponement], snapshot: Snapshot
+) -> Iterator[dict[str, Any]]:
     """Yield `match`, `policies` and `requirements` for each digest and policy, with the namespaces that need just these."""
-    namespaces: dict[_Refusal, set[str]] = defaultdict(set)
+    waivers = [(each, str(deadline.policy), deadline.waivable) for each, deadline in postponed]
     for report in denied:
-        for refusal in _refusals_of(report, snapshot):
-            namespaces[refusal].add(report.container_image.namespace)
+        for policy, result in _denying_policies(report, snapshot):
+            waivers.append((report, str(result.policy), _names_to_waive(policy, result, report)))
+    joined: dict[tuple[str, str, str, str], set[str]] = defaultdict(set)
+    for report, policy_name, waived in waivers:
+        if report.reference and report.digest:
+            place = report.container_image.namespace, str(report.reference.repository), str(report.digest), policy_name
+            joined[place].update(waived)
+    namespaces: dict[_Refusal, set[str]] = defaultdict(set)
+    for (namespace, repository, digest, policy_name), requirements in joined.items():
+        namespaces[_Refusal(repository, digest, policy_name, tuple(sorted(requirements)))].add(namespace)
     for refusal, names in sorted(namespaces.items()):
         ordered = sorted(names)
         for start in range(0, len(ordered), _MAX_NAMESPACES):
@@ -286,14 +393,6 @@ def _narrowest_specs(denied: Iterable[Report], snapshot: Snapshot) -> Iterator[d
                 "policies": [refusal.policy],
                 "requirements": list(refusal.requirements),
             }
-
-
-def _refusals_of(report: Report, snapshot: Snapshot) -> Iterator[_Refusal]:
-    if report.reference is None or report.digest is None:
-        return
-    for policy, result in _denying_policies(report, snapshot):
-        names = _names_to_waive(policy, result, report)
-        yield _Refusal(str(report.reference.repository), str(report.digest), str(result.policy), names)
 
 
 def _names_to_waive(policy: CompiledPolicy, result: PolicyResult, report: Report) -> tuple[str, ...]:

@@ -429,6 +429,7 @@ class Deadline(Struct, frozen=True, gc=False):
         name: The name of the exception, feed or authority that runs out, if there is one.
         reason: The reason of the refusal.
         granted: For how many seconds an exception was granted.
+        waivable: The requirements that are certain to fail then, except by the violation in a distrusted document.
     """
 
     at: float
@@ -439,6 +440,7 @@ class Deadline(Struct, frozen=True, gc=False):
     name: str = ""
     reason: Reason | None = None
     granted: float = math.inf
+    waivable: tuple[str, ...] = ()
 
 
 class Forecast(Struct, frozen=True, gc=False):

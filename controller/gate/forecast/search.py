@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import Code, Reason, Refused, Trait, Undecided
 from controller.base.model.reference import Digest
 from controller.gate.decision.aging import MOMENT
 from controller.gate.decision.findings import Findings
@@ -120,12 +120,23 @@ class Search(Struct, frozen=True):
     def _deadline(self, later: PolicyResult, ends: Sequence[End]) -> Deadline | None:
         """Return the deadline that one of these simultaneous ends causes; None if evidence that is unread may avert it."""
         denying = [each for each in later.requirements if each.effect is Effect.DENY]
+        certain = [each for each in denying if each.outcome is not Outcome.UNDECIDED or _is(each.reason, Code.FEED_STALE)]
+        waivable = tuple(
+            each.name for each in certain if not (each.reason and each.reason.trait is Trait.DISTRUSTED_VIOLATION)
+        )
         exception, time = later.expired_exception, ends[0].at
         if exception and exception.until == time and later.effect is Effect.DENY:
             reason = denying[0].reason if denying else later.reason
             granted = exception.until - exception.since
-            return Deadline(time, DeadlineCause.EXCEPTION, later.policy, name=exception.name, reason=reason, granted=granted)
-        certain = [each for each in denying if each.outcome is not Outcome.UNDECIDED or _is(each.reason, Code.FEED_STALE)]
+            return Deadline(
+                time,
+                DeadlineCause.EXCEPTION,
+                later.policy,
+                name=exception.name,
+                reason=reason,
+                granted=granted,
+                waivable=waivable,
+            )
         pairs = [(end, each) for each in certain for end in ends if end.requirement == each.name]
         if not pairs:
             return None
@@ -133,7 +144,7 @@ class Search(Struct, frozen=True):
         cause, reason = end.cause, requirement.reason
         if cause is DeadlineCause.MAX_AGE and _is(reason, Code.VULNERABLE):
             cause = DeadlineCause.FAILING_SCAN
-        return Deadline(time, cause, later.policy, requirement.name, requirement.kind, end.name, reason)
+        return Deadline(time, cause, later.policy, requirement.name, requirement.kind, end.name, reason, waivable=waivable)
 
 
 def _is(reason: Reason | None, code: Code) -> bool:

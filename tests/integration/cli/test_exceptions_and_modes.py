@@ -64,12 +64,16 @@ async def test_the_printed_exceptions_admit_only_what_was_refused(
     assert (await sigward("verify", "-f", manifests, *flags)).code == 0
     for image, namespace in ((first, "pay"), (second, "shop"), (later, "shop")):
         assert (await sigward("verify", image.reference, "-n", namespace, *flags)).code == 1
-    again = await sigward("verify", "-f", manifests, *flags, *PRINT)
+    again = await sigward("verify", "-f", manifests, *flags, *PRINT[:-1], "2d")
     assert (again.code, again.out, "no exception is needed" in again.err) == (0, "", False)
     assert f"It will be refused from {specs[0]['expiresAt']}, because the exception legacy-" in again.err
+    renewed = await sigward("verify", "-f", manifests, *flags, *PRINT[:-1], "5d")
+    assert [{**each["spec"], "expiresAt": ""} for each in yaml.safe_load_all(renewed.out)] == [
+        {**spec, "expiresAt": ""} for spec in specs
+    ]
 
 
-async def test_an_image_with_a_deadline_is_not_said_to_need_no_exception(
+async def test_an_image_gets_an_exception_if_its_deadline_is_within_the_duration(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:
     image = images.image("shop/web", "1")
@@ -81,10 +85,30 @@ async def test_an_image_with_a_deadline_is_not_said_to_need_no_exception(
 
     document["spec"]["authorities"][0]["keys"][0]["notAfter"] = end
     ending = await sigward(*command, write(tmp_path / "corp.yaml", document))
-    assert (ending.code, ending.out, "no exception is needed" in ending.err) == (0, "", False)
-    assert f"It will be refused from {end}" in ending.err
-    assert "'Postpone a deadline'" in ending.err
-    assert "## Postpone a deadline\n" in GUIDE.read_text(encoding="utf-8")
+    (printed,) = yaml.safe_load_all(ending.out)
+    assert (ending.code, printed["spec"]["match"]["digests"]) == (0, [str(image.digest)])
+    assert "of policy corp from today" in ending.err
+    assert f"refused from {end}" in ending.err
+
+    short = await sigward(*command, tmp_path / "corp.yaml", "--duration", "1d")
+    assert (short.code, short.out, "not within --duration" in short.err) == (0, "", True)
+
+
+async def test_each_requirement_that_would_fail_within_the_duration_is_waived_and_no_other(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
+) -> None:
+    image, authorities = images.image("shop/web", "1"), []
+    for name, days in {"first": 1, "second": 2, "late": 5}.items():
+        signer.sign(image, signing_key(name))
+        authorities.append({"name": name, "keys": [{"pem": signing_key(name).public_pem, "notAfter": at(days * 86400)}]})
+    require = [{"name": each["name"], "signature": {"of": [each["name"]]}} for each in authorities]
+    path = write(tmp_path / "corp.yaml", policy(authorities=authorities, require=require))
+    command = ("verify", image.reference, "--insecure-registry", registry.host, *PRINT, "--policy", path)
+    (printed,) = yaml.safe_load_all((await sigward(*command, "-n", "shop")).out)
+    assert printed["spec"]["requirements"] == ["first", "second"]
+
+    nowhere = await sigward(*command)
+    assert (nowhere.code, nowhere.out, "add -n" in nowhere.err) == (0, "", True)
 
 
 async def test_no_exception_is_printed_for_an_image_that_it_would_not_admit(

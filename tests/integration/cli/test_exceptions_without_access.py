@@ -113,6 +113,16 @@ async def test_nothing_is_waived_that_only_the_user_cannot_read(site: Site, case
     assert (permission in said, "Write an exception by hand" in said) == (True, True), said
 
 
+@pytest.mark.parametrize("forbidden", ["secrets", "trustexceptions"])
+async def test_no_deadline_is_postponed_that_only_the_user_sees(site: Site, forbidden: str) -> None:
+    Signer(site.registry).sign(site.image, VENDOR, RELEASE)
+    keys = [{"pem": VENDOR.public_pem, "notAfter": policies.at(600)}, IN_SECRET]
+    site.api.put(CTP, policy(authorities=[{"name": "ci", "keys": keys if forbidden == "secrets" else keys[:1]}]))
+    assert bool((await site.print_exception()).out) == (forbidden != "secrets")
+    site.api.faults[forbidden] = 403
+    assert (await site.print_exception()).out == ""
+
+
 async def test_a_key_in_a_kms_needs_credentials(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("VAULT_ADDR", "BAO_ADDR"):
         monkeypatch.delenv(name, raising=False)

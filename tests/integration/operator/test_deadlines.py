@@ -1,12 +1,17 @@
 """The operator announces a deadline once, and keeps it apart from the failing workloads."""
 
 import asyncio
+import re
+import shlex
+import shutil
+import subprocess
 import time
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import Any, Final
 
 import pytest
+import yaml
 
 from controller.base.model.validity import format_time
 from controller.base.settings.operator import ReverificationSettings
@@ -34,6 +39,7 @@ from tests.support.signers.sigstore import PrivateSigstore
 
 pytestmark = pytest.mark.slow
 
+GUIDE: Final = Path(__file__).parents[3] / "docs/guides/policies/exceptions.md"
 DAY: Final = 86400
 SCANNER: Final = signing_key("scanner")
 PRIVATE: Final = PrivateSigstore("private")
@@ -297,3 +303,42 @@ async def test_workloads_at_zero_have_deadlines_and_take_nothing_from_running_on
         await announced()
     assert (shop.events(), [each["idle"] for each in shop.notifications()]) == (["api", "db"], [True])
     assert shop.events("ImageFailsPolicy") == []
+
+
+@pytest.mark.skipif(not shutil.which("jq"), reason="needs jq")
+async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulnerability(shop: Shop) -> None:
+    shop.require_scans()
+    affected, soon = set(), format_time(shop.now + 2 * DAY)
+    for number in range(22):
+        namespace, image = f"team-{number % 4}", ImageBuilder(shop.registry).image(f"shop/app-{number}", "1")
+        put(shop.api, named(namespace))
+        pod = running_pod(f"app-{number}", str(image.pinned), owner=f"app-{number}")
+        shop.api.put("pods", {**pod, "metadata": {**pod["metadata"], "namespace": namespace}})
+        shop.scan(image, 12)
+        if number < 20:
+            shop.scan(image, 1, "CVE-2026-1234")
+            affected.add((namespace, str(image.digest), "scan"))
+        elif number == 20:
+            shop.scan(image, 1, "CVE-2026-12345")
+    (pipeline,) = re.findall(r"(?s)```sh\n(kubectl sigward status --failing.*?)```", GUIDE.read_text(encoding="utf-8"))
+    status, jq, verify = map(shlex.split, re.split(r" \|\n  (?=\w)", pipeline))
+
+    async with shop.operator():
+        await announced(*[soon] * 22)
+        listing = (await sigward(*status[2:])).out
+        for plural in ("pods", "deployments", "replicasets", "secrets"):  # the on-call role may not read them
+            shop.api.faults[plural] = 403
+        selected = await asyncio.to_thread(subprocess.check_output, jq, input=listing, text=True)
+        (shop.folder / "pods.json").write_text(selected, encoding="utf-8")
+        arguments = [shop.folder / "pods.json" if word == "-" else word for word in verify[1 : verify.index(">")]]
+        printed = await sigward(*arguments, "--insecure-registry", shop.registry.host)
+        shop.api.faults.clear()
+        assert printed.code == 0, printed.err
+        exceptions = list(yaml.safe_load_all(printed.out))
+        specs = [each["spec"] for each in exceptions]
+        assert {
+            (*each["match"]["namespaces"], *each["match"]["digests"], *each["requirements"]) for each in specs
+        } == affected
+        for each in exceptions:
+            put(shop.api, {**each, "metadata": {**each["metadata"], "creationTimestamp": at(0)}})
+        await announced(soon, soon, *(each["expiresAt"] for each in specs))
