@@ -237,9 +237,6 @@ e2e-1 e2e-2 e2e-3 e2e-upgrades: dev
 	$(if $($*_FILES),,$(error there is no list of test files named "$*"))
 	$(PYTEST) --durations=10 -m release $($*_FILES)
 
-# Each of these tests has a cluster of its own, and often waits for it.
-e2e-upgrades.release runbooks.release: PYTEST += -n 2
-
 # The files of tests/interop that run cosign 3.
 COSIGN_FILES = $(shell grep -rlE 'Cosign|cosign3' tests/interop --include='test_*.py' | sort)
 .PHONY: interop-cosign
