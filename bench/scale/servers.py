@@ -101,7 +101,6 @@ async def real_api(folder: Path, objects: Iterable[Document]) -> AsyncIterator[A
     """Run etcd and kube-apiserver with these objects. The requests come from the audit log."""
     with without_controllers(folder) as cluster:
         own, taken = cluster.own, 0
-        assert own
         cluster.apply(*chart.definitions())
         cluster.wait_for_definitions()
 
