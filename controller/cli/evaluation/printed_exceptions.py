@@ -153,6 +153,7 @@ def _print_exceptions(
             averted = [each for each in tried if each.report is before and _is_averted(each.deadline, after)]
             postponed += averted
             notes += _deadline_notes(before, after, averted, expires, request)
+            notes += [f"{image}: {text}" for text in _unread_postponed(averted, request.policies, unread_mirrors)]
     if not denied and not notes:
         notes.append("no image is refused, so no exception is needed")
     if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, postponed, request.policies)]:
@@ -332,6 +333,16 @@ def _risks(report: Report, settings: Settings, policies: Snapshot) -> Iterator[s
 def _unread(report: Report, snapshot: Snapshot, unread_mirrors: Mapping[str, str]) -> Iterator[str]:
     for policy, result in _denying_policies(report, snapshot):
         yield from unread_waivers(policy, result, report, _names_to_waive(policy, result, report), unread_mirrors)
+
+
+def _unread_postponed(
+    postponed: Iterable[_Postponement], snapshot: Snapshot, unread_mirrors: Mapping[str, str]
+) -> Iterator[str]:
+    """The cluster may have no such deadline, if it sees evidence that the user does not."""
+    for report, deadline in postponed:
+        policy = next(each for each in snapshot.policies if each.id == deadline.policy)
+        for result in (each for each in report.policies if each.policy == deadline.policy):
+            yield from unread_waivers(policy, result, report, deadline.waivable, unread_mirrors)
 
 
 def _unchecked_rules(report: Report) -> Iterator[str]:

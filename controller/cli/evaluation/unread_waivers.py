@@ -58,6 +58,7 @@ def _unread_of_requirement(policy: CompiledPolicy, whole: PolicyResult, result: 
         if result.checks and feed.loaded is None:
             yield f"feed {feed.name} could not be read: {feed.invalid_reason or feed.fetch_failure}"
     found = [check.evidence for each in whole.requirements for check in each.checks]
-    for repository in policy.repositories if result.demand.signers else ():
+    reads_evidence = result.demand.signers or (result.outcome is Outcome.PASS and result.checks)  # a pass demands nothing
+    for repository in policy.repositories if reads_evidence else ():
         if not any(evidence.startswith(f"{repository} ") for evidence in found):
             yield _NOTHING_FOUND.format(repository)

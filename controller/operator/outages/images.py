@@ -6,6 +6,8 @@ set of credentials and set of policies, because each of these changes what it ne
 
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from enum import IntEnum
 from typing import Final
 
@@ -21,6 +23,17 @@ from controller.operator.outages.placement import Group, Held
 
 _IMAGES_PER_POD: Final = 4
 """Limits the list with `limits.scannedPods`. Without regular rounds, nothing else would remove an image."""
+_IS_IDLE: Final = ContextVar("is idle", default=False)
+
+
+@contextmanager
+def as_past_images() -> Iterator[None]:
+    """Count the images that this task evaluates in the block as past ones, unless they are running already."""
+    token = _IS_IDLE.set(True)
+    try:
+        yield
+    finally:
+        _IS_IDLE.reset(token)
 
 
 class State(IntEnum):
@@ -78,7 +91,7 @@ class EvaluatedImages:
             named.namespace,
             needs,
             state,
-            is_running=True,
+            is_running=not _IS_IDLE.get() or bool(earlier and earlier.is_running),
             seen_at=now,
             counted_as=earlier.counted_as if earlier else None,
             rests_on_mirrors=bool(report.mirrors and report.mirrors.unheard),

@@ -115,8 +115,8 @@ def as_told(deadline: Announcement, now: float) -> Told:
 
 
 def _audience(deadline: Announcement) -> _Key:
-    """Return what is equal for the deadlines of a namespace that can share a notification."""
-    return deadline.owner, *deadline.group
+    """Return what is equal for the deadlines of a namespace that can share a notification. A team may ignore idle ones."""
+    return deadline.owner, "idle" if deadline.is_idle else "", *deadline.group
 
 
 def _has_moved_closer(deadline: Announcement, last: Told) -> bool:

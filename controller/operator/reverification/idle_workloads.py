@@ -1,7 +1,7 @@
 """Evaluates the Deployments and StatefulSets that are scaled to zero, only to find their deadlines.
 
-They have a table and a queue of their own, so they use none of the limits of running workloads. No count, round, report or
-shared evidence depends on them.
+They have a table and a queue of their own, so they use none of the limits of running workloads. No count, round or report
+depends on them, and their evidence for outages gets only the space that running images leave.
 """
 
 import asyncio
@@ -13,6 +13,7 @@ from typing import Final
 from controller.base.settings import Settings
 from controller.kube.running_pods import Pod
 from controller.messages.states import image_state, worst
+from controller.operator.outages.images import as_past_images
 from controller.operator.reverification.image_results import condensed
 from controller.operator.reverification.pod_evaluator import Evaluation
 from controller.operator.reverification.rounds import Expiries, retry_pause
@@ -102,7 +103,8 @@ class IdleWorkloads:
     async def _judge(self, group: Group) -> bool:
         """Evaluate a group, and return whether a retry is unnecessary."""
         timeout_at = asyncio.get_running_loop().time() + self._settings.limits.lookup_timeout
-        evaluation = await self._evaluate(group.shape.pod(with_object=True), timeout_at)
+        with as_past_images():
+            evaluation = await self._evaluate(group.shape.pod(with_object=True), timeout_at)
         reports, now = evaluation.reports, self._clock()
         if group.names:
             self.table.set_result(

@@ -123,6 +123,14 @@ async def test_no_deadline_is_postponed_that_only_the_user_sees(site: Site, forb
     assert (await site.print_exception()).out == ""
 
 
+async def test_a_postponement_names_a_repository_that_may_be_hidden_from_the_user(site: Site) -> None:
+    Signer(site.registry).sign(site.image, VENDOR)
+    keys, hidden = [{"pem": VENDOR.public_pem, "notAfter": policies.at(600)}], f"{site.registry.host}/signatures"
+    site.api.put(CTP, policy(authorities=[{"name": "ci", "keys": keys}], signatureRepositories=[hidden]))
+    ran = await site.print_exception()
+    assert (bool(ran.out), f"unread: nothing was found in {hidden}" in " ".join(ran.err.split())) == (True, True), ran.err
+
+
 async def test_a_key_in_a_kms_needs_credentials(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("VAULT_ADDR", "BAO_ADDR"):
         monkeypatch.delenv(name, raising=False)

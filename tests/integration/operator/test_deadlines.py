@@ -15,6 +15,9 @@ import yaml
 
 from controller.base.model.validity import format_time
 from controller.base.settings.operator import ReverificationSettings
+from controller.gate.decision.report import Report
+from controller.operator.outages import images
+from controller.operator.outages.images import EvaluatedImages
 from controller.operator.process import OperatorProcess
 from controller.policy.api.predicate_types import VULN
 from controller.tools.demo.images import Image, ImageBuilder
@@ -303,6 +306,31 @@ async def test_workloads_at_zero_have_deadlines_and_take_nothing_from_running_on
         await announced()
     assert (shop.events(), [each["idle"] for each in shop.notifications()]) == (["api", "db"], [True])
     assert shop.events("ImageFailsPolicy") == []
+
+
+async def test_a_workload_at_zero_takes_no_notification_or_stored_evidence_from_a_running_one(
+    shop: Shop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shop.require_scans()
+    idle = ImageBuilder(shop.registry).image("shop/idle", "1")
+    ranks: set[tuple[bool, bool]] = set()
+    note = EvaluatedImages.note
+
+    def noting(self: EvaluatedImages, report: Report, *arguments: Any, **options: Any) -> bool:
+        has_changed = note(self, report, *arguments, **options)
+        ranks.add((report.digest == idle.digest, self._images[images._key(report)].is_running))
+        return has_changed
+
+    monkeypatch.setattr(EvaluatedImages, "note", noting)
+    shop.scan(idle, 12)
+    put_at_zero(shop, "Deployment", "api", idle)
+    async with shop.operator():
+        await until(shop.notifications)
+        shop.scan(running := ImageBuilder(shop.registry).image("shop/running", "1"), 11.9)
+        shop.api.put("pods", running_pod("web", str(running.pinned), owner="web-1"))
+        await until(lambda: len(shop.notifications()) == 2)
+    assert [each["idle"] for each in shop.notifications()] == [True, False]
+    assert ranks == {(True, False), (False, True)}
 
 
 @pytest.mark.skipif(not shutil.which("jq"), reason="needs jq")

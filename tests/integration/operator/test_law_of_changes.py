@@ -66,6 +66,8 @@ def without_times(value: Any) -> Any:
         return NOW_IN_MESSAGE.sub("", value)
     if isinstance(value, dict):
         return {name: without_times(member) for name, member in value.items() if name not in TIMES}
+    if isinstance(value, str):  # the two operators evaluate at different moments
+        return re.sub(r"\d+ minutes old", "some minutes old", value)
     return [without_times(item) for item in value] if isinstance(value, list) else value
 
 
