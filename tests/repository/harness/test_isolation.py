@@ -51,3 +51,9 @@ def test_a_plain_pytest_uses_no_cluster_and_no_credentials_of_its_user(
     tests = ["tests/e2e/test_long_refusal.py", "tests/attacks/test_laxer_import.py", "tests/conformance/test_fetch.py"]
     assert decoys.run([sys.executable, "-m", "pytest", "-pno_tools", "-pno:cacheprovider", *tests]) == (0, [])
     assert "run `make tools`" in capfd.readouterr().out
+
+
+@pytest.mark.slow
+def test_the_demo_uses_no_credentials_of_its_user(tmp_path: Path) -> None:
+    demo = [sys.executable, "-m", "controller", "demo", "--all", "--report", str(tmp_path / "report.html")]
+    assert decoys.run(demo) == (0, [])

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
-from controller.base.settings import RegistrySettings, Settings
 from controller.cli.commands.batch import command as batch
+from controller.cli.commands.demo.anonymous import anonymous_settings
 from controller.inspection.batch import manifest as batch_manifest
 from controller.json_models import output_models
 from controller.output.tree import Mark, TerminalStyle
@@ -52,9 +52,9 @@ async def run(stage: Stage, folder: Path, time_limit: float) -> ReleaseOutcome:
     """Write the release below `folder`, and verify it."""
     manifest = folder / release.MANIFEST
     release.write(stage, manifest)
-    settings = Settings(registries={stage.registry.host: RegistrySettings(insecure=True)})
     entries = batch_manifest.read(manifest)
-    document = await batch.verify(
-        entries, manifest.parent, settings, namespace="", parallel=len(entries), time_limit=time_limit
-    )
+    with anonymous_settings(stage.registry.host) as settings:
+        document = await batch.verify(
+            entries, manifest.parent, settings, namespace="", parallel=len(entries), time_limit=time_limit
+        )
     return ReleaseOutcome(manifest.read_text(encoding="utf-8"), document)

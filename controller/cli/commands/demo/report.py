@@ -6,7 +6,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from controller.base.model.validity import format_time
-from controller.base.settings import RegistrySettings, Settings
+from controller.base.settings import Settings
+from controller.cli.commands.demo.anonymous import anonymous_settings
 from controller.cli.commands.report import formats
 from controller.gate.decision.report import Report
 from controller.inspection.evaluation import session
@@ -30,8 +31,14 @@ _EXCEPTION_SECONDS: Final = 5.5 * 86400
 
 async def demo_page(stage: Stage, reports_by_scenario: Mapping[str, Sequence[Report]], time_limit: float) -> str:
     """Return the page for the reports of the scenarios, and for a few additional workloads."""
+    with anonymous_settings(stage.registry.host) as settings:
+        return await _page(stage, reports_by_scenario, settings, time_limit)
+
+
+async def _page(
+    stage: Stage, reports_by_scenario: Mapping[str, Sequence[Report]], settings: Settings, time_limit: float
+) -> str:
     now = time.time()
-    settings = Settings(registries={stage.registry.host: RegistrySettings(insecure=True)})
     documents = [Document(resource, "demo") for resource in (*policies(stage).values(), _exception(stage, now))]
     snapshot = session.compile_all(documents, settings.limits)
 
