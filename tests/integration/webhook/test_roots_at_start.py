@@ -1,6 +1,5 @@
 """A new replica and its trusted roots: quick repeats after a failure, and a bounded wait before it is ready."""
 
-import asyncio
 import logging
 import random
 from typing import Any
@@ -84,7 +83,7 @@ async def test_the_pauses_grow_and_start_again_after_a_success(monkeypatch: pyte
 
     keeper = RootKeeper([], [PLACE], RootSettings(), Limits())
     with monkeypatch.context() as patch:
-        patch.setattr(asyncio, "sleep", pause)
+        patch.setattr(keeper, "_wait", pause)
         patch.setattr(random, "uniform", lambda *_: 1)
         with pytest.raises(TimeoutError):
             await keeper.run()
