@@ -23,6 +23,8 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
+# Not in `pytest_configure`: before that, the conftest.py of a named suite may load Helm, which reads the variables once.
+environment.isolate()
 pytest.register_assert_rewrite(*(f"tests.{suite}.scenes" for suite in ("support", "conformance", "e2e", "interop")))
 
 # Examples have no deadline, because the machine may be busy.
@@ -45,8 +47,7 @@ _ROOT = Path(__file__).parent
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Keep all processes on loopback, and away from everything that belongs to the user."""
-    environment.isolate()
+    """Keep all processes on loopback."""
     descriptor, report = tempfile.mkstemp(prefix="sigward-refusals-")
     os.close(descriptor)
     config.add_cleanup(Path(report).unlink)

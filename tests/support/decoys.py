@@ -34,7 +34,8 @@ def run(command: Sequence[str]) -> tuple[int, list[str]]:
         status = subprocess.run(command, env=os.environ | variables, check=False).returncode
         uses += (home / "calls").read_text(encoding="utf-8", errors="replace").splitlines()
         changed = {path for path, _ in before.items() ^ _files(home).items()} - {"calls"}
-    return status, [*uses, *(f"changed ~/{path}" for path in sorted(changed))]
+    topmost = sorted(path for path in changed if str(Path(path).parent) not in changed)
+    return status, [*uses, *(f"changed ~/{path}" for path in topmost)]
 
 
 @contextmanager
