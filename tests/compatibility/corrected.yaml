@@ -275,7 +275,7 @@
 - reason: recheck exited with 0 although it could fetch no evidence.
   test: tests/integration/operator/test_recheck.py::test_a_new_signature_counts_at_once
 - reason: A policy without its key counted as ready in sigward_policies.
-  test: tests/interop/test_alert_causes.py::test_the_cause_fires_the_alert
+  test: tests/interop/test_alert_causes.py::test_the_cause_fires_the_alert_and_status_agrees
 - reason: A changed file with an SSH signature by a trusted key had the code WrongKey.
   test: tests/integration/cli/test_verify_file.py::test_a_hardware_key_signs_its_application_and_counter
 - reason: status --failing exited with 0 for a namespace that the operator does not evaluate.
