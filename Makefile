@@ -220,7 +220,7 @@ INTEROP_FILES = $(sort $(shell find tests/interop -name 'test_*.py'))
 interop-1_FILES := $(sort $(wildcard tests/interop/*/test_*.py tests/interop/test_a*.py tests/interop/test_n*.py tests/interop/test_s*.py))
 interop-2_FILES = $(filter-out $(interop-1_FILES),$(INTEROP_FILES))
 
-runbooks_FILES = $(filter-out $(e2e-upgrades_FILES),$(E2E_FILES))
+e2e-others_FILES = $(filter-out $(e2e-upgrades_FILES),$(E2E_FILES))
 interop_FILES := tests/interop
 nodes_FILES := tests/nodes
 

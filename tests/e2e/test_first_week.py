@@ -34,7 +34,7 @@ from tests.support.builders.reviews import pod_spec
 from tests.support.servers import faults
 from tests.support.servers.registry import FaultyRegistry
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 NAME = "sigward-week"
 TEAMS = ("billing", "catalog", "mail", "orders", "search", "web")

@@ -11,7 +11,7 @@ from tests.e2e.cluster import PROGRAMS
 from tests.e2e.conftest import require
 from tests.e2e.replicas import REPOSITORY
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 
 def test_a_subchart_with_an_alias_works_without_any_ipv4_address(tmp_path: Path) -> None:

@@ -249,10 +249,10 @@ def go_forward(release: Fresh, shop: Shop, processes: Processes, traffic: Traffi
     wait_for_a_round(cluster, processes.operator, images=2)
 
 
-# The first tier has the oldest and the newest release, so that it gains no cluster with a release.
+# The first tier has only the newest release, so that it gains no cluster with a release.
 @pytest.mark.parametrize(
     "released",
-    [RELEASES[0], *(pytest.param(each, marks=pytest.mark.release) for each in RELEASES[1:-1]), RELEASES[-1]],
+    [*(pytest.param(each, marks=pytest.mark.release) for each in RELEASES[:-1]), RELEASES[-1]],
     ids=str,
 )
 def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(

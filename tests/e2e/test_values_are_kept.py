@@ -16,7 +16,7 @@ from tests.e2e.conftest import require
 from tests.e2e.replicas import REPOSITORY
 from tests.interop import tools
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 README, PROXIES, GOING_LIVE, UPGRADING = (
     (REPOSITORY / page).read_text(encoding="utf-8")

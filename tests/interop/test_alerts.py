@@ -35,6 +35,7 @@ def test_alerts_fire_exactly_when_expected(promtool: str, tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize(("wrong", "firing"), [("vector(1) < 0", "never"), ("vector(1)", "always")])
+@pytest.mark.release
 def test_an_alert_that_fires_never_or_always_fails_the_scenes(
     promtool: str, tmp_path: Path, wrong: str, firing: str
 ) -> None:
