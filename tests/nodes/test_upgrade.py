@@ -154,11 +154,11 @@ def deadline(sigward: Installation, namespace: str) -> Iterator[dict[str, str]]:
 
 
 def assert_listed(command_lines: CommandLines, deadline: dict[str, str]) -> None:
-    """Both command lines read the operator's list. Only the current one knows deadlines."""
+    """Both command lines read the operator's list, with its deadlines."""
     wait_until("the operator lists the deadlines", lambda: command_lines.listed("current")[1] == deadline)
     failing, _ = command_lines.listed("current")
     assert "Pod/tainted" in failing
-    assert command_lines.listed("earlier") == (failing, {})
+    assert command_lines.listed("earlier") == (failing, deadline)
 
 
 def assert_admission(sigward: Installation, namespace: str, tainted: Image, *, is_refused: bool) -> None:
@@ -247,7 +247,7 @@ def test_an_upgrade_and_a_rollback_keep_the_outage_store_and_change_only_what_ve
     load.assert_undisturbed()
     assert_admission(sigward, namespace, tainted, is_refused=True)
     wait_for_the_store(sigward)
-    assert_listed(command_lines, {})  # no deadline stays behind that the earlier operator would never update
+    assert_listed(command_lines, deadline)
     known = {"running-3": running, "stored-by-current": stored_by_current}
     assert_starts_in_an_outage(lab, sigward, namespace, known, never_run)
 
