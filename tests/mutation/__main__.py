@@ -10,11 +10,15 @@ import yaml
 from tests.mutation.checks import Check
 from tests.mutation.trials import Copies, Trials
 
-_PACKAGES = [Path("controller", name) for name in ("verify", "policy/predicates", "gate/decision", "gate/admission")]
+_PACKAGES = [
+    Path("controller", name)
+    for name in ("verify", "policy/predicates", "gate/decision", "gate/admission", "inspection/prune")
+]
 # The quickest come first, because a check is tried only until a test needs it.
 _TESTS = [
     *(f"tests/unit/{name}" for name in ("verify", "policy", "gate", "registry", "webhook", "messages")),
     "tests/attacks",
+    "tests/integration/cli/test_prune.py",
     *(f"tests/integration/{name}" for name in ("gate", "registry", "webhook")),
     "tests/simulation",
 ]

@@ -8,6 +8,10 @@ A check is one of these:
 - A statement that only calls a function such as `verify` or `check_chain`. Disabled, it is left out.
 
 To refuse is to raise an error, to return False, or to return, yield or store a `Reason` or a failing outcome.
+
+The rules of `prune` refuse nothing, but decide what is deleted. So in their files, every condition is a check. Disabled,
+that of a branch is never true. A side of an `and`, the filter of a comprehension, and a returned truth value are always
+true.
 """
 
 import ast
@@ -25,6 +29,7 @@ _REFUSAL = re.compile(
     r"\b(Reason|Refused|Invalid|Undecided|response_error)\(|\bOutcome\.(FAILED|MISSING|UNDECIDED)|\.DENY\b|\bproblem="
 )
 _ONLY_REFUSALS = re.compile(r"((Iterator|list|tuple)\[)?(Reason|Refused)(, \.\.\.)?\]?( \| None)?")
+_RULES = ("controller/inspection/prune/rules.py", "controller/inspection/prune/trust.py")
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
@@ -52,7 +57,7 @@ class Switches:
         """Return the module with a switch at each check. The number of a switch is its position in `checks`."""
         module = ast.parse(source)
         for name, function in list(_functions(module)):
-            _Rewriter(self, file, name, function).rewrite(function)
+            (_RuleRewriter if file in _RULES else _Rewriter)(self, file, name, function).rewrite(function)
         return ast.fix_missing_locations(module)
 
     def refuses_if(self, number: int, condition: object) -> bool:
@@ -160,3 +165,20 @@ class _Rewriter:
         return (
             text == "False" or bool(_REFUSAL.search(text)) or (self._returns_refusals and text not in {"None", "()", "[]"})
         )
+
+
+class _RuleRewriter(_Rewriter):
+    """Adds a switch to every condition of one function."""
+
+    def rewrite(self, node: ast.AST) -> None:
+        returns_truth = isinstance(node, _Function) and node.returns and ast.unparse(node.returns) == "bool"
+        for each in list(ast.walk(node)):
+            match each:
+                case ast.If() | ast.IfExp():
+                    each.test = self._switch(each.test, "refuses_if", ast.Or)
+                case ast.BoolOp(ast.And()):
+                    each.values = [self._switch(side, "accepts_if", ast.And) for side in each.values]
+                case ast.comprehension():
+                    each.ifs = [self._switch(condition, "accepts_if", ast.And) for condition in each.ifs]
+                case ast.Return(ast.Compare() as value) if returns_truth:
+                    each.value = self._switch(value, "accepts_if", ast.And)

@@ -267,3 +267,12 @@ controller/gate/decision/signature_conditions.py:
   - function: age_reason
     checks: [is_openpgp]
     reason: It only chooses the advice for a requirement that has failed.
+
+controller/inspection/prune/rules.py:
+  - function: _without_earliest_copies
+    checks: [scan.signing_times]
+    reason: A copy without a proven time has other acceptances than a dated one, so it takes no dated copy's place, and it never goes.
+controller/inspection/prune/scans.py:
+  - function: _reduce
+    checks: [scan_type is None]
+    reason: There is no reader for another type, and `fail_closed` turns that error into the same refusal.

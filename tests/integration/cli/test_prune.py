@@ -22,7 +22,7 @@ from controller.tools.demo.signing_keys import SigningKey
 from tests.support.builders import scans
 from tests.support.builders.evidence import statement
 from tests.support.drivers.commandline import sigward
-from tests.support.drivers.gates import Clock, RunningGate, local, policy, snapshot
+from tests.support.drivers.gates import Clock, RunningGate, authority, local, policy, snapshot
 from tests.support.drivers.webhook_in_cluster import asked
 from tests.support.scenes.pruning import RECOMMENDED, SCANNER, SIGSTORE, STORAGES, Scanned, scan_policy, timed_authority
 from tests.support.scenes.shared_evidence import Installation
@@ -84,12 +84,12 @@ async def test_thirty_equal_scans_become_one(scene: Scanned, tmp_path: Path) -> 
     assert not [each for each in scene.registry.requests.of(Kind.BLOB) if each.method == "DELETE"]
 
 
-def scan_keyless(scene: Scanned, day: int, **claims: str) -> None:
+def scan_keyless(scene: Scanned, day: int, entries: int = 1, **claims: str) -> None:
     """Each run has a key, a commit and a run of its own."""
     time, identity = scene.now - day * DAY, Identity(claims=github_claims(SUBJECT) | claims)
     holder = SIGSTORE.ca.certify(SigningKey.generate(), identity, time=time)
     envelope = payloads.envelope(statement(VULN, scene.report(day), scene.image.digest), holder.key)
-    material = SIGSTORE.material(holder, [SIGSTORE.rekor1.entry(rekor.dsse(b"", envelope, holder.pem), int(time))])
+    material = SIGSTORE.material(holder, [SIGSTORE.rekor1.entry(rekor.dsse(b"", envelope, holder.pem), int(time))] * entries)
     bundle = {"mediaType": SIGSTORE_BUNDLE, "verificationMaterial": material, **payloads.bundle_envelope(envelope)}
     Signer(scene.registry).refer(scene.image, SIGSTORE_BUNDLE, payloads.encode(bundle), {})
 
@@ -101,6 +101,16 @@ async def test_thirty_keyless_scans_become_one_unless_another_claim_differs(scen
     for day in range(30, 0, -1):
         scan_keyless(scene, day)
     assert (await removed_days(scene, tmp_path), len(scene.listed())) == (list(range(2, 31)), 2)
+
+
+@pytest.mark.parametrize(("setting", "removed"), [("Disabled", [2]), ("Require", [])])
+async def test_a_scan_without_a_required_second_opinion_is_no_successor(
+    scene: Scanned, tmp_path: Path, setting: str, removed: list[int]
+) -> None:
+    scene.policies = [scan_policy(authorities=[trusting()])]
+    for day in (2, 1):
+        scan_keyless(scene, day, entries=2)  # the library supports only one log entry
+    assert await removed_days(scene, tmp_path, *without_retries(tmp_path, secondOpinion=setting)) == removed
 
 
 async def test_a_staging_cluster_keeps_the_last_scan_that_passes_in_production(scene: Scanned, tmp_path: Path) -> None:
@@ -168,6 +178,61 @@ async def test_a_scan_that_differs_in_one_way_is_no_successor(scene: Scanned, tm
     scene.storage = "referrers"
     scene.scan(0, CVE)
     assert 20 in await removed_days(scene, tmp_path, "--older-than", "15d")
+
+
+@pytest.mark.parametrize("flaw", ["no time", "other image", "report from the future", "signed late", "no database"])
+async def test_a_scan_that_cannot_be_compared_with_a_later_one_stays(scene: Scanned, tmp_path: Path, flaw: str) -> None:
+    other_image = {"ImageID": f"sha256:{'ab' * 32}"}
+    database = {"Server": {"VulnerabilityDB": {"UpdatedAt": scene.time(2)}}}
+    first, second = {
+        "no time": (scene.report(5, CreatedAt=None), scene.report(2)),
+        "other image": (scene.report(5, Metadata=other_image), scene.report(2, Metadata=other_image)),
+        "report from the future": (scene.report(1), scene.report(2)),
+        "signed late": (scene.report(8), scene.report(6)),
+        "no database": (scene.report(5), scene.report(2, Trivy=database)),
+    }[flaw]
+    scene.attest(5, first)
+    scene.attest(2, second)
+    assert await removed_days(scene, tmp_path) == []
+
+
+@pytest.mark.parametrize("scene", ["fallback"], indirect=True)
+async def test_a_successor_is_in_every_listing_that_has_the_scan(scene: Scanned, tmp_path: Path) -> None:
+    scene.scan(3)
+    scene.registry.referrers_api = True
+    scene.scan(1)
+    assert await removed_days(scene, tmp_path) == []
+
+
+async def test_scans_stay_if_another_policy_revokes_their_key(scene: Scanned, tmp_path: Path) -> None:
+    scene.policies.append(policy("revoking", authorities=[authority("release", signing_key("release"))]))
+    scene.policies[-1]["spec"]["revoked"] = {"keys": [SCANNER.fingerprint]}
+    scene.scan(2)
+    scene.scan(1)
+    assert await removed_days(scene, tmp_path) == []
+
+
+async def test_scans_that_differ_only_beyond_the_limit_stay(scene: Scanned, tmp_path: Path) -> None:
+    scene.scan(2, CVE, "CVE-2026-2", "CVE-2026-3")
+    scene.scan(1, CVE, "CVE-2026-2")
+    assert await removed_days(scene, tmp_path, *without_retries(tmp_path, limits={"scanVulnerabilities": 1})) == []
+
+
+@pytest.mark.parametrize(("kind", "expected"), [("ClusterTrustPolicy", (3, 2)), ("TrustPolicy", (0, 1))])
+async def test_only_a_cluster_policy_that_cannot_verify_stops_the_command(
+    scene: Scanned, tmp_path: Path, api: ApiServer, kind: str, expected: tuple[int, int]
+) -> None:
+    without_root = {"authorities": [authority("scanner", SCANNER, trustRoot="deleted")]}
+    place = {"kind": kind, "namespace": "bank"} if kind == "TrustPolicy" else {}
+    api.put("namespaces", {"metadata": {"name": "bank"}})
+    api.put("trustroots", trust_root_of(SIGSTORE))
+    api.put("clustertrustpolicies", scan_policy())
+    api.put(kind.lower().replace("policy", "policies"), scan_policy("broken", **without_root, **place))
+    scene.scan(2)
+    scene.scan(1)
+    flags = ("--kubeconfig", api.kubeconfig(tmp_path), "--insecure-registry", scene.registry.host)
+    ran = await sigward("prune", scene.image.reference, "--delete", *flags)
+    assert (ran.code, len(scene.listed())) == expected, ran.out
 
 
 async def test_a_scan_that_another_cluster_may_trust_differently_stays(scene: Scanned, tmp_path: Path) -> None:
@@ -254,6 +319,28 @@ async def test_a_policy_that_may_need_an_old_scan_is_named(
     assert await removed_days(scene, tmp_path, "--older-than", "15d") == ([2] if objection else [2, 20])
 
 
+@pytest.mark.parametrize(("select", "removed"), [("Any", [20]), ("Newest", [])])
+async def test_an_old_scan_that_fails_at_any_age_stays_for_select_newest(
+    scene: Scanned, tmp_path: Path, select: str, removed: list[int]
+) -> None:
+    scene.policies = [scan_policy(rule={**RECOMMENDED, "select": select})]
+    scene.scan(20, CVE, "CVE-2026-2")
+    scene.scan(1)
+    flags = without_retries(tmp_path, limits={"vulnerabilitiesKept": 1})
+    assert await removed_days(scene, tmp_path, "--older-than", "15d", *flags) == removed
+
+
+@pytest.mark.parametrize(("original", "removed"), [("shop", []), ("bank", [20])])
+async def test_a_policy_for_another_name_objects_only_for_a_copy_of_the_image(
+    scene: Scanned, tmp_path: Path, original: str, removed: list[int]
+) -> None:
+    scene.policies.append(scan_policy("copies", {"select": "Any"}, match={"images": ["copies.example.com/**"]}))
+    scene.scan(20, CVE)
+    scene.scan(1)
+    flags = without_retries(tmp_path, remap={"copies.example.com/all": f"{scene.registry.host}/{original}"})
+    assert await removed_days(scene, tmp_path, "--older-than", "15d", *flags) == removed
+
+
 async def test_the_policies_of_all_namespaces_are_asked(scene: Scanned, tmp_path: Path, api: ApiServer) -> None:
     api.put("clustertrustpolicies", scan_policy())
     api.put("trustroots", trust_root_of(SIGSTORE))
@@ -269,6 +356,8 @@ async def test_the_policies_of_all_namespaces_are_asked(scene: Scanned, tmp_path
     assert (await ask())[:2] == (1, [])
     api.put("namespaces", {"metadata": {"name": "bank"}})
     api.put("trustpolicies", scan_policy("own", {"select": "Any", "maxAge": "30d"}, kind="TrustPolicy", namespace="bank"))
+    assert (await ask())[:2] == (0, ["bank/own"])
+    api.put("trustpolicies", scan_policy("own", {**RECOMMENDED, "of": ["unknown"]}, kind="TrustPolicy", namespace="bank"))
     assert (await ask())[:2] == (0, ["bank/own"])
     api.faults["trustpolicies"] = 403
     removals, _, errors = await ask()
@@ -350,6 +439,21 @@ async def test_an_image_whose_listing_has_changed_is_left_alone(scene: Scanned, 
     scene.registry.inject(attest_meanwhile, Kind.BLOB, times=1)
     ran = await scene.prune(tmp_path, "--delete")
     assert (ran.code, len(scene.listed()), "has changed the listing" in ran.out) == (3, 3, True)
+
+
+@pytest.mark.parametrize("scene", ["tag"], indirect=True)
+async def test_a_change_of_a_listing_without_removals_also_counts(scene: Scanned, tmp_path: Path) -> None:
+    scene.scan(2)
+    scene.scan(1)
+
+    async def sign_a_copy_meanwhile(call: faults.Call) -> web.StreamResponse:
+        scene.storage = "referrers"
+        scene.attest(0, scene.report(2))
+        return await call.proceed()
+
+    scene.registry.inject(sign_a_copy_meanwhile, Kind.BLOB, times=1)
+    ran = await scene.prune(tmp_path, "--delete")
+    assert (ran.code, scene.writes, "has changed the listing" in ran.out) == (3, [], True)
 
 
 @in_every_storage
@@ -454,6 +558,25 @@ async def test_an_image_without_a_usable_scan_says_why(
     ran = await scene.prune(tmp_path)
     assert (ran.code, f"it has no trusted and usable scan (found {found}" in ran.out) == (1, True), ran.out
     assert "0 left" not in ran.out
+
+
+async def test_a_scan_with_a_malformed_statement_says_why(scene: Scanned, tmp_path: Path) -> None:
+    content = statement(VULN, scene.report(1), scene.image.digest).replace(b"{", b'{"predicate": {}, ', 1)
+    attach(Signer(scene.registry), scene.image, SigningParties(SCANNER, scene.now - DAY, SIGSTORE.rekor1), content)
+    ran = await scene.prune(tmp_path)
+    assert (ran.code, "twice" in ran.out) == (1, True), ran.out
+
+
+async def test_an_index_without_platforms_has_no_scan(scene: Scanned, tmp_path: Path) -> None:
+    scene.image = ImageBuilder(scene.registry).index("shop/empty", "1", platforms=())
+    ran = await scene.prune(tmp_path)
+    assert (ran.code, "the index has no platform" in ran.out) == (1, True), ran.out
+
+
+async def test_an_unreadable_image_does_not_count_as_deleted(scene: Scanned, tmp_path: Path) -> None:
+    scene.registry.inject(faults.status(200), Kind.MANIFEST)
+    ran = await scene.prune(tmp_path, "-o", "json", *without_retries(tmp_path))
+    assert (ran.code, ran.document["images"][0]["result"]) == (3, "Error")
 
 
 async def test_an_image_that_no_policy_matches_is_not_looked_up(scene: Scanned, tmp_path: Path) -> None:
