@@ -112,7 +112,10 @@ class Search(Struct, frozen=True):
         for position, time in enumerate(times):
             if position + 1 == len(times) or time in borders or times[position + 1] in borders:
                 if refuses(time):
-                    first = times[bisect_left(times, True, start, position, key=refuses)]  # noqa: FBT003 - the value to find
+                    # Of nightly scans, usually the last one decides.
+                    if position == start or not refuses(times[position - 1]):
+                        return time, result_after(time)
+                    first = times[bisect_left(times, True, start, position - 1, key=refuses)]  # noqa: FBT003 - the value to find
                     return first, result_after(first)
                 start = position + 1
         return None

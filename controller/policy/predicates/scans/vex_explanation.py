@@ -35,13 +35,15 @@ class Explanation(NamedTuple):
 def explain(remaining: Sequence[ScanFinding], vex: TrustedVex) -> Explanation | None:
     """Return why a statement about one of the first findings does not apply; None if no statement is about them."""
     for finding in remaining[:MAX_FINDINGS]:
-        if explanation := _explanation(finding, vex):
+        mentioning = map(_with_misplaced_name, vex.statements_mentioning(finding))
+        newest_first = sorted((*vex.statements_naming(finding), *mentioning), key=lambda statement: -statement.since)
+        if newest_first and (explanation := _explanation(finding, newest_first, vex)):
             why, needed = explanation
             return Explanation(f"the OpenVEX statement about {finding.id[:MAX_VALUE_LENGTH]} {why}", needed)
     return None
 
 
-def _explanation(finding: ScanFinding, vex: TrustedVex) -> tuple[str, str] | None:
+def _explanation(finding: ScanFinding, newest_first: Sequence[VexStatement], vex: TrustedVex) -> tuple[str, str] | None:
     """Return the end of the sentence "the OpenVEX statement about CVE-… ", and what a newer statement needs, or None.
 
     Several statements may name the vulnerability. The first of these cases that fits is explained:
@@ -52,8 +54,6 @@ def _explanation(finding: ScanFinding, vex: TrustedVex) -> tuple[str, str] | Non
     3. A statement that suppresses is about something else, such as another version or image, or has a flaw.
     """
     occurrence = _unsuppressed_occurrence(finding, vex)
-    mentioning = map(_with_misplaced_name, vex.statements_mentioning(finding))
-    newest_first = sorted((*vex.statements_naming(finding), *mentioning), key=lambda statement: -statement.since)
     suppressing = [statement for statement in newest_first if statement.suppresses]
     # If the current version of a document still has a statement, its fault matters, and not what earlier versions said.
     kept = {statement.source for statement in suppressing if not vex.is_replaced(statement)}
