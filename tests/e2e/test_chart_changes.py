@@ -19,7 +19,7 @@ from tests.e2e.shop import RELEASE, Shop
 from tests.interop import tools
 from tests.support.servers.registry import FaultyRegistry
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 
 @pytest.fixture(scope="module", autouse=True)

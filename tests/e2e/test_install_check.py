@@ -28,7 +28,11 @@ from tests.support.servers.registry import FaultyRegistry
 pytestmark = pytest.mark.e2e
 
 _NUMBERS = itertools.count(1)
-HELMS = pytest.mark.parametrize("release", [Helm3Installation, Installation], ids=["helm3", "helm4"], indirect=True)
+HELMS = pytest.mark.parametrize(
+    "release",
+    [pytest.param(Helm3Installation, id="helm3", marks=pytest.mark.release), pytest.param(Installation, id="helm4")],
+    indirect=True,
+)
 FAILED = (HelmError, AssertionError)
 
 
@@ -220,6 +224,7 @@ def test_a_first_sync_starts_open_and_no_sync_or_loss_of_all_nodes_opens_again(r
     assert_closed(shop)
 
 
+@pytest.mark.release
 def test_a_first_sync_with_a_policy_and_the_health_check_ends_and_enforces(release: Fresh, shop: Shop) -> None:
     require(argo_cd.LUA)
     release.values |= {"extraObjects": [shop.corp()], "installCheck": {"timeoutSeconds": 60}}
@@ -240,6 +245,7 @@ def test_a_first_sync_with_a_policy_and_the_health_check_ends_and_enforces(relea
             shop.settles(shop.signed(), admitted=True, at_once=True)
 
 
+@pytest.mark.release
 def test_a_binding_with_another_name_is_reported_while_it_opens(release: Fresh, shop: Shop) -> None:
     cluster, name = release.cluster, release.name
 
@@ -274,6 +280,7 @@ def test_a_binding_with_another_name_is_reported_while_it_opens(release: Fresh, 
 
 
 @pytest.mark.parametrize("cause", ["the port is blocked", "the CA is not injected", "configuration is missing"])
+@pytest.mark.release
 def test_the_check_names_the_cause(release: Fresh, cause: str) -> None:
     release.values |= release._certificate_values()
     release.values["tls"]["caBundle"] = self_signed(["other"]).certificate.decode()
@@ -289,6 +296,7 @@ def test_the_check_names_the_cause(release: Fresh, cause: str) -> None:
 
 
 @pytest.mark.parametrize(("first", "excluded"), [("rancher", ["cattle-system"]), ("", [])])
+@pytest.mark.release
 def test_an_upgrade_excludes_no_further_namespace(release: Fresh, first: str, excluded: list[str]) -> None:
     cluster = release.cluster
     cluster.kubectl("create", "namespace", "cattle-system", check=False)

@@ -16,7 +16,7 @@ from tests.e2e.scenes.helm3 import Helm3, Helm3Installation
 from tests.e2e.scenes.release_changes import empty as empty  # noqa: PLC0414 - a fixture
 from tests.support.tables.lint import corp
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 _NUMBERS = itertools.count(1)
 

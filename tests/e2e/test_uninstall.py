@@ -16,7 +16,7 @@ from tests.e2e.shop import Shop, namespace_shop
 from tests.support.builders.policies import config_map
 from tests.support.servers.registry import FaultyRegistry
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 BOTH = f"{VALIDATING},{MUTATING}"
 CLUSTER_SCOPED = f"{BOTH},clusterrole,clusterrolebinding,validatingadmissionpolicy,validatingadmissionpolicybinding"

@@ -12,6 +12,8 @@ from tests.interop import tools
 from tests.interop.conftest import missing
 from tests.support.builders.migration import CASES, MigrationCase, Signers
 
+pytestmark = pytest.mark.release
+
 
 def _check_offline(case: MigrationCase) -> None:
     """The tester downloads keys by TUF for a CA or log without `trustRootRef`, and for a remote TrustRoot."""

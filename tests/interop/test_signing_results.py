@@ -88,6 +88,7 @@ async def test_a_key_of_cosign_signs_in_a_real_registry(peer: RunningRegistry, t
         assert outcome.accepted, outcome.errors
 
 
+@pytest.mark.release
 async def test_policy_controller_admits_the_image_once_it_is_signed(tmp_path: Path) -> None:
     try:
         tester = find("policy-tester")

@@ -20,7 +20,8 @@ ON_REQUEST := policy-controller
 .NOTPARALLEL:
 .PHONY: all clean conda newest sigstore-js $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) $(ON_REQUEST)
 
-all: conda $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) sigstore-js
+# WITHOUT names programs that are not needed.
+all: conda $(filter-out $(WITHOUT),$(GO_TOOLS)) $(SIGSTORE) $(BUILDKIT) sigstore-js
 
 # An environment holds one version of a package, so the older versions have their own.
 main_PACKAGES  := kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 cosign=3.0.4 \
