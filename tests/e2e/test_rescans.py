@@ -220,8 +220,10 @@ def test_a_new_finding_refuses_running_images_only_at_the_announced_time(tmp_pat
         rescue_as_on_call(day, current)
 
         rule["maxAge"] = "14d"
-        rule["ignore"] = [{"id": CVE, "until": format_time(time.time() + 86400), "reason": "rebuilds are under way"}]
+        section = section_of(BREAK_GLASS, "Ignore one vulnerability")
+        (print_time,), (entry,) = re.findall(r"\$ (date .*)", section), re.findall(r"\+ +(- \{id: .*)", section)
+        rule["ignore"] = yaml.safe_load(entry.replace("TIME", day.must(print_time).strip()))
         shop.settles(vulnerable, admitted=False, saying="recent-scan", at_once=True)  # its only scan may be too old
         day.edits.append(lambda: save(day, policy))
-        day.follow(section_of(BREAK_GLASS, "Ignore one vulnerability"))
+        day.follow(section)
         shop.settles(vulnerable, admitted=True)

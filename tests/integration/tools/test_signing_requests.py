@@ -2,7 +2,9 @@
 
 import json
 import re
+import subprocess
 from collections.abc import AsyncIterator
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +15,8 @@ from sigstore.models import ClientTrustConfig
 from controller.base.errors import Invalid
 from controller.base.settings import Limits
 from controller.cli.commands.demo.signing import two_approvals
-from controller.policy.api.files import Document
+from controller.inspection.evaluation.undated_exceptions import with_creation_time
+from controller.policy.api.files import read_text
 from controller.policy.compile.exceptions import compile_exception
 from controller.tools.demo.signer import Signer, Style
 from controller.tools.demo.signing_keys import SigningKey
@@ -240,10 +243,12 @@ async def test_an_invalid_signer_accepts_no_request(release: Release, change: di
         await release.request()
 
 
+@pytest.mark.linux
 def test_an_exception_names_its_request() -> None:
-    value = example("TrustException", "registry.example.com")
-    value["metadata"]["creationTimestamp"] = "2027-01-30T00:00:00Z"
-    assert compile_exception(Document(value), Limits()).ticket == "INC-1234, SigningRequest shop/shop-1-4"
+    (script,) = re.findall(r"```sh\n(UNTIL=.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
+    printed = subprocess.run(["sh", "-ec", f"kubectl() {{ cat; }}\n{script}"], capture_output=True, check=True).stdout
+    (document,) = with_creation_time(read_text(printed, "exception.yaml", Limits()), datetime.now(UTC))
+    assert compile_exception(document, Limits()).ticket == "INC-1234, SigningRequest shop/shop-1-4"
 
 
 async def test_the_demo_admits_the_approved_release() -> None:
