@@ -52,6 +52,8 @@ from tests.support.signers.sigstore import PrivateSigstore
 
 CYCLONEDX: Final = "https://cyclonedx.org/bom"
 PROVENANCE: Final = "https://slsa.dev/provenance/v1"
+_ROOT_DAYS: Final = 1000 * 365
+"""The lifetime of root certificates. `sigward lint` fails on an example whose root has expired."""
 _BLOCK: Final = re.compile(r"^( *)-----BEGIN (?P<what>[A-Z ]+)-----\n.*?-----END (?P=what)-----\n", re.DOTALL | re.MULTILINE)
 _GENERATOR: Final = (
     "https://github.com/slsa-framework/slsa-github-generator/.github/workflows/generator_container_slsa3.yml@{}"
@@ -366,7 +368,7 @@ def hybrid(bench: ExampleBuilder) -> None:
 
 def certificates(bench: ExampleBuilder) -> None:
     company = "C=DE, ST=Berlin, O=Acme"
-    root = CertificateAuthority.create(f"{company}, CN=Acme Code Signing Root", _now(), days=3650)
+    root = CertificateAuthority.create(f"{company}, CN=Acme Code Signing Root", _now(), days=_ROOT_DAYS)
     release = Notary(f"{company}, OU=Release", authority=root)
     bench.blocks.append(release.root_pem)
     release.sign(bench.signer, bench.image("tools/lint:jws"))
@@ -385,7 +387,8 @@ def kms_key(bench: ExampleBuilder) -> None:
 
 
 def signing_profile(bench: ExampleBuilder) -> None:
-    certificate = pki.signer("AWS Signer", issuer=pki.issue(pki.ca_spec("C=US, O=Example, CN=Example Root")))
+    root = pki.issue(pki.ca_spec("C=US, O=Example, CN=Example Root", end=pki.NOW + _ROOT_DAYS * pki.DAY))
+    certificate = pki.signer("AWS Signer", issuer=root)
     bench.blocks.append(certificate.chain[-1].pem.decode())
     chain, version = tuple(each.read for each in certificate.chain), f"{aws_signer.PROFILE}/{aws_signer.VERSION}"
     revoked_job = f"{aws_signer.JOB[:-1]}2"

@@ -14,15 +14,15 @@ spec:
             # Replace it with the root certificate of AWS Signer.
             pem: |
               -----BEGIN CERTIFICATE-----
-              MIIBiTCCAS+gAwIBAgIMVVbv0zAqZMB6bqV7MAoGCCqGSM49BAMCMDYxCzAJBgNV
+              MIIBjDCCATGgAwIBAgIMGR1csjAKjsWPob90MAoGCCqGSM49BAMCMDYxCzAJBgNV
               BAYTAlVTMRAwDgYDVQQKDAdFeGFtcGxlMRUwEwYDVQQDDAxFeGFtcGxlIFJvb3Qw
-              HhcNMjYwODEwMTEwNjQwWhcNMzYxMTE1MTEwNjQwWjA2MQswCQYDVQQGEwJVUzEQ
-              MA4GA1UECgwHRXhhbXBsZTEVMBMGA1UEAwwMRXhhbXBsZSBSb290MFkwEwYHKoZI
-              zj0CAQYIKoZIzj0DAQcDQgAEa3hjPVXCASWd17FNxCncWZo9k12/A9DLYtmnSJs6
-              44H1QsZ00Z2RaoBVWHnqIPtL/WYR9cyRgCGDRu6YnfFn2aMjMCEwDgYDVR0PAQH/
-              BAQDAgEGMA8GA1UdEwEB/wQFMAMBAf8wCgYIKoZIzj0EAwIDSAAwRQIhAKnaWNPD
-              EdT0oHBJjbBoSm+VA2h4ucie3sogT9Ou4NJjAiAN5casYwJqOwhAJYocXxru0w7n
-              JmqGW1WnSZvQraPe/w==
+              IBcNMjYwODEwMTEwNjQwWhgPMzAyNjAzMjExMTA2NDBaMDYxCzAJBgNVBAYTAlVT
+              MRAwDgYDVQQKDAdFeGFtcGxlMRUwEwYDVQQDDAxFeGFtcGxlIFJvb3QwWTATBgcq
+              hkjOPQIBBggqhkjOPQMBBwNCAATAN0A4x6BDuo73FUt6eAazS4D1WsEmfQoSltmn
+              McnHJe+VPQ0gJzES6fvTaUR89rXSQ45Qv/elkWyfwtB8DkBzoyMwITAOBgNVHQ8B
+              Af8EBAMCAQYwDwYDVR0TAQH/BAUwAwEB/zAKBggqhkjOPQQDAgNJADBGAiEAxQF2
+              gs+O3Enu4T2HIn5Klg4W0CTqH9uXOO0OvsghJ2MCIQDXoyPMGtFopLvmi1ufO6wy
+              Fa8m92s3q9miSLL6Hrvl9A==
               -----END CERTIFICATE-----
         signingProfiles:
           - arn:aws:signer:eu-west-1:111122223333:/signing-profiles/release

@@ -14,16 +14,16 @@ spec:
             # Replace it with your root certificate. Several certificates can follow each other.
             pem: |
               -----BEGIN CERTIFICATE-----
-              MIIBxDCCAWqgAwIBAgIUNaCCng45d8H1PdnqeUARICHfUT4wCgYIKoZIzj0EAwIw
+              MIIBxjCCAWygAwIBAgIUCylE2lI9q41eL7LBJT/WLXXjveowCgYIKoZIzj0EAwIw
               TjELMAkGA1UEBhMCREUxDzANBgNVBAgMBkJlcmxpbjENMAsGA1UECgwEQWNtZTEf
-              MB0GA1UEAwwWQWNtZSBDb2RlIFNpZ25pbmcgUm9vdDAeFw0yNjExMjgwNTQxMjNa
-              Fw0zNjExMjUwNjQxMjNaME4xCzAJBgNVBAYTAkRFMQ8wDQYDVQQIDAZCZXJsaW4x
-              DTALBgNVBAoMBEFjbWUxHzAdBgNVBAMMFkFjbWUgQ29kZSBTaWduaW5nIFJvb3Qw
-              WTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAAQSyquV09ImxOd8L2+Ogfu80aoYkttC
-              AJxHD9ONiPv6Fqv5Y14e4r/7RWhlTaQw3ICn7ifDgEGYHDE+YDji0SD2oyYwJDAS
-              BgNVHRMBAf8ECDAGAQH/AgEAMA4GA1UdDwEB/wQEAwIBBjAKBggqhkjOPQQDAgNI
-              ADBFAiBtIGHlaLwy5ELBsj3imeqeOMChijNNkyeL1VWswjGIQAIhAP5ejoVMgevX
-              6aaZVS5OJrCy/Pv1wQanjZETJ4ucLGFA
+              MB0GA1UEAwwWQWNtZSBDb2RlIFNpZ25pbmcgUm9vdDAgFw0yNzAxMDExNjE4NTZa
+              GA8zMDI2MDUwNDE3MTg1NlowTjELMAkGA1UEBhMCREUxDzANBgNVBAgMBkJlcmxp
+              bjENMAsGA1UECgwEQWNtZTEfMB0GA1UEAwwWQWNtZSBDb2RlIFNpZ25pbmcgUm9v
+              dDBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABENASnjWQ8H7uWgXP4prXUnEw2K4
+              LfKHgrQdm1uHz6XPSuhzwn6q0SlqOqSEV86Y4h8Vy/38xlwpSJL+HPJG1tmjJjAk
+              MBIGA1UdEwEB/wQIMAYBAf8CAQAwDgYDVR0PAQH/BAQDAgEGMAoGCCqGSM49BAMC
+              A0gAMEUCIQCRDiQn3NUMC7DkSJMw9acsIJPn6kWPWTO+VHQOwYEnKwIgTqyn+e0f
+              5qOD+UlU7Zo8AgkEkpjOM7IkQ2WtzhKd82o=
               -----END CERTIFICATE-----
         identities:
           - "C=DE, ST=Berlin, O=Acme, OU=Release"

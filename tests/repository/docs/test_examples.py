@@ -29,6 +29,7 @@ from controller.tools.demo.signer import Signer
 from controller.webhook import response as refusal
 from scripts.examples import EXAMPLES, ExampleBuilder, make, replaced
 from tests.support.builders.policies import LIMITS
+from tests.support.drivers.commandline import sigward
 from tests.support.tables.advice.follower import faults_of_advice, follow, keys_by_authority, open_causes
 
 pytestmark = pytest.mark.slow
@@ -37,6 +38,8 @@ ROOT = Path(__file__).parents[3] / "policies"
 FOLDERS = sorted(path.parent for path in ROOT.glob("*/policy.yaml"))
 ENDS_BY_NATURE = {"exception-expired", "missing-warns"}
 """An exception in a repository has expired when it is read; the runtime flow warns on purpose."""
+
+CENTURY = 100 * 365 * 86400
 
 SNAPSHOT = Path(__file__).parent / "refusals.md"
 WRITE = os.environ.get("SIGWARD_SNAPSHOTS") == "write"
@@ -82,6 +85,14 @@ def test_examples_have_no_lint_findings(folder: Path) -> None:
     made = read_record(folder / "tests" / "record", LIMITS).time.timestamp()
     found = lint(read_directory(folder, LIMITS).documents, LIMITS, made)
     assert [one for one in found if one.rule not in ENDS_BY_NATURE and one.severity is not LintSeverity.INFO] == []
+
+
+async def test_no_example_starts_to_fail_as_time_passes(monkeypatch: pytest.MonkeyPatch) -> None:
+    real_time = time.time
+    monkeypatch.setattr(time, "time", lambda: real_time() + CENTURY)
+    for arguments in (*(("lint", "--strict", folder) for folder in FOLDERS), ("test", ROOT)):
+        done = await sigward(*arguments)
+        assert done.code == 0, done.out
 
 
 def test_a_replaced_trust_root_is_reported(ran: Run) -> None:
