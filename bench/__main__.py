@@ -1,6 +1,6 @@
 """Measure all budgets and print the table (`make bench`).
 
-Most budgets are ratios and counts, because absolute times depend on the machine. With a missed budget, the exit status is 1.
+Budgets are ratios, counts and memory, because times depend on the machine. With a missed budget, the exit status is 1.
 """
 
 import asyncio

@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+from bench import machine
 from bench.processes import run_measured
 from bench.table import HEAD, Row
 from controller.policy.api.predicate_types import CYCLONEDX
@@ -21,7 +22,7 @@ _COMPONENTS = 2000
 _AFFECTED = 3
 _LATENCY = 0.02
 _MEBIBYTES = 500
-_SECONDS = {"first": 30, "next": 10}
+_BUDGETS = {"first": machine.FIRST_SEARCH, "next": machine.NEXT_SEARCH}
 
 
 async def rows() -> AsyncIterator[Row]:
@@ -31,13 +32,14 @@ async def rows() -> AsyncIterator[Row]:
             scene = SearchScene(registry, Path(folder))
             _push_images(scene)
             registry.inject(faults.slow(_LATENCY))
-            for which, budget in _SECONDS.items():
+            for which, budget in _BUDGETS.items():
+                unit = await machine.measure_unit()
                 registry.requests.clear()
                 seconds, cpu_seconds, mebibytes = await _search(scene)
                 what = f"`find` in {_IMAGES} SBOMs of {_COMPONENTS:,} components, R = 20 ms, {which} search"
                 downloads = len(registry.requests.of(Kind.BLOB))
-                value = f"{seconds:.1f} s (CPU {cpu_seconds:.1f} s), {downloads} downloads"
-                yield Row(what, value, f"<= {budget} s", seconds <= budget)
+                value = f"{downloads} downloads, {seconds:.1f} s (CPU {cpu_seconds:.1f} s)"
+                yield budget.row(what, value, seconds, unit)
                 yield Row("its peak memory", f"{mebibytes:.0f} MiB", f"<= {_MEBIBYTES} MiB", mebibytes <= _MEBIBYTES)
 
 

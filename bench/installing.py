@@ -6,6 +6,7 @@ import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+from bench import machine
 from bench.table import Row
 from tests.e2e.background import Loop
 from tests.e2e.cluster import PROGRAMS, running_cluster
@@ -17,8 +18,7 @@ from tests.interop import tools
 from tests.support.servers.registry import FaultyRegistry
 
 _WHAT = "fresh install, first pod gated (no image pulled)"
-_INSTALL_BUDGET = 20.0
-_READY, _READY_BUDGET = "start to ready, before a real API server", 5.0
+_READY = "start to ready, before a real API server"
 
 
 async def rows() -> AsyncIterator[Row]:
@@ -27,12 +27,13 @@ async def rows() -> AsyncIterator[Row]:
         for name in PROGRAMS:
             tools.find(name)
     except tools.ToolMissingError:
-        for what, budget in ((_WHAT, _INSTALL_BUDGET), (_READY, _READY_BUDGET)):
-            yield Row(what, "not measured: make tools", f"<= {budget:.0f} s", None)
+        for what, budget in ((_WHAT, machine.FRESH_INSTALL), (_READY, machine.READY_WITH_REAL_API_SERVER)):
+            yield Row(what, "not measured: make tools", str(budget), None)
         return
+    unit = await machine.measure_unit()
     gated, ready = await asyncio.to_thread(_install)
-    yield Row(_WHAT, f"{gated:.1f} s", f"<= {_INSTALL_BUDGET:.0f} s", gated <= _INSTALL_BUDGET)
-    yield Row(_READY, f"{ready:.1f} s", f"<= {_READY_BUDGET:.0f} s", ready <= _READY_BUDGET)
+    yield machine.FRESH_INSTALL.row(_WHAT, f"{gated:.1f} s", gated, unit)
+    yield machine.READY_WITH_REAL_API_SERVER.row(_READY, f"{ready:.1f} s", ready, unit)
 
 
 def _install() -> tuple[float, float]:

@@ -5,6 +5,7 @@ import statistics
 import time
 from collections.abc import AsyncIterator
 
+from bench import machine
 from bench.table import Row
 from controller.gate.admission.subject import Workload
 from controller.tools.demo.images import Image, ImageBuilder
@@ -26,7 +27,6 @@ _QUORUM = snapshot(
     )
 )
 _LATENCY = 0.05
-_ALLOWANCE = 0.025
 _RUNS = 15
 _BURST_LATENCY = 0.5
 """Seconds. It is long, so that round trips and not the CPU determine the time."""
@@ -39,9 +39,9 @@ async def rows() -> AsyncIterator[Row]:
     yield await _count(Style.BUNDLE, "bundles", 4 + 2 * 3, referrers_api=True)
     yield await _count(Style.BUNDLE, "bundles, no referrers API", 4 + 2 * 3, referrers_api=False)
     yield await _concurrent()
-    yield await _cold(Style.TAG, "cosign tags", 2)
-    yield await _cold(Style.TAG, "cosign tags", 1, by="digest")
-    yield await _cold(Style.BUNDLE, "referrers", 4)
+    yield await _cold(Style.TAG, "cosign tags", 2, machine.COLD_BY_TAG)
+    yield await _cold(Style.TAG, "cosign tags", 1, machine.COLD_BY_DIGEST, by="digest")
+    yield await _cold(Style.BUNDLE, "referrers", 4, machine.COLD_WITH_REFERRERS)
     yield await _burst()
 
 
@@ -71,9 +71,12 @@ async def _concurrent() -> Row:
     return Row("registry requests for 1,000 concurrent admissions of one cold image", str(count), f"{alone}", count == alone)
 
 
-async def _cold(style: Style, name: str, trips: int, by: str = "tag") -> Row:
-    """Return the median for new images in a registry that responds after `_LATENCY` seconds, over an open connection."""
-    key = SigningKey.generate()
+async def _cold(style: Style, name: str, trips: int, budget: machine.Budget, by: str = "tag") -> Row:
+    """Return the median for new images in a registry that responds after `_LATENCY` seconds, over an open connection.
+
+    The budget applies to the time beyond `trips` round trips.
+    """
+    key, unit = SigningKey.generate(), await machine.measure_unit()
     one = snapshot(policy(authorities=[authority("release", key)]))
     async with FaultyRegistry() as registry, RunningGate(local(registry.host)) as running_gate:
         images = _signed(registry, key, style)
@@ -85,9 +88,9 @@ async def _cold(style: Style, name: str, trips: int, by: str = "tag") -> Row:
             report = await running_gate.evaluate(image.reference if by == "tag" else image.pinned, one)
             taken.append(time.perf_counter() - start)
             assert report.verdict == "Allow"
-    median, budget = statistics.median(taken), trips * _LATENCY + _ALLOWANCE
-    value = f"{trips} R + {1000 * (median - trips * _LATENCY):.0f} ms"
-    return Row(f"cold admission by {by}, registry R = 50 ms away ({name})", value, f"<= {trips} R + 25 ms", median <= budget)
+    beyond = statistics.median(taken) - trips * _LATENCY
+    what = f"cold admission by {by}, registry R = 50 ms away ({name})"
+    return budget.row(what, f"{trips} R + {1000 * beyond:.0f} ms", beyond, unit)
 
 
 async def _burst() -> Row:

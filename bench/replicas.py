@@ -10,6 +10,7 @@ from typing import Any
 
 import aiohttp
 
+from bench import machine
 from bench.processes import Server, sigward, trusting
 from bench.table import HEAD, Row
 from controller.tools.demo.images import Image, ImageBuilder
@@ -58,12 +59,14 @@ async def _measure(cache: dict[str, Any] | None) -> list[Row]:
                 assert await admits(server, images[max(_COUNTS)])
                 seconds, again = time.perf_counter() - start, len(registry.requests.counted)
     scaled = f"registry requests for {_IMAGES} new images at 1, 2, 5, 10 replicas", ", ".join(map(str, counts))
-    restart = f"restarted replica, from ready to {_IMAGES} images admitted", f"{again} requests, {seconds:.2f} s"
+    restart = f"restarted replica, from ready to {_IMAGES} images admitted"
     if cache is None:
-        return [Row(*scaled, "", None), Row(*restart, "", None)]
+        return [Row(*scaled, "", None), Row(restart, f"{again} requests, {seconds:.2f} s", "", None)]
+    unit = await machine.measure_unit()
     return [
         Row(f"{scaled[0]} (shared cache)", scaled[1], f"<= {counts[0]}", max(counts) <= counts[0]),
-        Row(f"{restart[0]} (shared cache)", restart[1], "0 requests, <= 1 s", again == 0 and seconds <= 1),
+        machine.RESTART_WITH_SHARED_CACHE.row(f"{restart} (shared cache)", f"{seconds:.2f} s", seconds, unit),
+        Row("its registry requests", str(again), "0", again == 0),
     ]
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import aiohttp
 
+from bench import machine
 from bench.load import Order
 from bench.processes import Server, echo, load, resident, sigward, trusting
 from bench.table import Row
@@ -35,12 +36,14 @@ _MODULES_LOADED = 5.0
 
 async def rows() -> AsyncIterator[Row]:
     """Return the rows of the table."""
-    key = SigningKey.generate()
+    key, unit = SigningKey.generate(), await machine.measure_unit()
     with tempfile.TemporaryDirectory() as folder:
         async with EmbeddedRegistry() as registry:
             places = {registry.host: {"insecure": True, "privateAddress": True}}
             async with sigward(Path(folder), _twenty(key, registry.host), {"registries": places}) as server:
-                yield Row("start to ready, standalone", f"{server.started:.1f} s", "<= 3 s", server.started <= 3)
+                yield machine.READY_STANDALONE.row(
+                    "start to ready, standalone", f"{server.started:.1f} s", server.started, unit
+                )
                 await asyncio.sleep(_MODULES_LOADED)
                 idle = resident(server.pid)
                 yield Row("resident memory, standalone, idle", f"{idle:.0f} MiB", "<= 110 MiB", idle <= 110)
@@ -54,11 +57,14 @@ async def rows() -> AsyncIterator[Row]:
 
 async def _inside(key: SigningKey) -> AsyncIterator[Row]:
     """Measure a replica in a cluster with a hundred namespaces. The API server is simulated, so that it takes no time."""
+    unit = await machine.measure_unit()
     with tempfile.TemporaryDirectory() as folder:
         async with ApiServer() as api:
             put(api, *_twenty(key, "registry.example.com"), *(named(f"team-{number}") for number in range(100)))
             async with sigward(Path(folder), [], {}, api.kubeconfig(Path(folder))) as server:
-                yield Row("start to ready, in cluster", f"{server.started:.1f} s", "<= 5 s", server.started <= 5)
+                yield machine.READY_IN_CLUSTER.row(
+                    "start to ready, in cluster", f"{server.started:.1f} s", server.started, unit
+                )
                 await asyncio.sleep(_MODULES_LOADED)
                 idle = resident(server.pid)
                 yield Row("resident memory, in cluster, idle", f"{idle:.0f} MiB", "<= 140 MiB", idle <= 140)

@@ -3,7 +3,6 @@
 import asyncio
 import compileall
 import statistics
-import sys
 import tempfile
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -12,6 +11,7 @@ from pathlib import Path
 import aiohttp
 
 import controller
+from bench import machine
 from bench.processes import sigward, trusting
 from bench.table import Row
 from controller.tools.demo.images import ImageBuilder
@@ -24,13 +24,6 @@ from tests.support.drivers.webhook_in_cluster import put
 from tests.support.servers.apiserver import ApiServer
 
 _ROUNDS = 5
-_LIBRARIES = """
-import gc
-gc.disable()
-import aiohttp, cryptography.hazmat.primitives.serialization, msgspec, pydantic
-pydantic.create_model("Model", field=int)
-gc.freeze()
-"""
 
 
 async def rows() -> AsyncIterator[Row]:
@@ -46,21 +39,14 @@ async def rows() -> AsyncIterator[Row]:
             document = policy(match={"images": [f"{registry.host}/**"]}, authorities=[trusted])
             put(api, document)
             measures: dict[str, Callable[[], Awaitable[float]]] = {
-                "a process that only imports the main libraries": lambda: _python("-c", _LIBRARIES),
-                "`verify --key`, whole process": lambda: _python("-m", "controller", *verify),
+                "M: a process that only imports the main libraries": machine.import_libraries,
+                "`verify --key`, whole process": lambda: machine.time_python("-m", "controller", *verify),
                 "start to first admitted Pod, standalone": lambda: _first_pod(folder, document, image, None),
                 "start to first admitted Pod, with a kubeconfig": lambda: _first_pod(folder, document, image, api),
             }
             rounds = [{what: await measure() for what, measure in measures.items()} for _ in range(_ROUNDS)]
     for what in measures:
         yield Row(what, f"{statistics.median(each[what] for each in rounds):.2f} s", "", None)
-
-
-async def _python(*arguments: str) -> float:
-    start = time.perf_counter()
-    process = await asyncio.create_subprocess_exec(sys.executable, *arguments, stdout=asyncio.subprocess.DEVNULL)
-    assert await process.wait() == 0
-    return time.perf_counter() - start
 
 
 async def _first_pod(folder: Path, document: object, image: str, api: ApiServer | None) -> float:

@@ -1,12 +1,49 @@
-"""`make growth` and `make soak` detect the faults that they look for."""
+"""`make bench`, `make growth` and `make soak` detect the faults that they look for."""
 
 import pytest
 
+from bench import machine
 from bench.growth.curve import Curve
 from bench.soak.oracle import Image, Oracle
 from bench.soak.results import Miss, Results, memory_row
 
 SIGNED, BLUE, GREEN, UNSIGNED = (Image(f"app:{signer}@digest", signer) for signer in ("release", "blue", "green", ""))
+UNITS = (0.75, 0.27)
+"""M in seconds, on a slow and on a fast machine."""
+SECONDS = {
+    "COLD_BY_DIGEST": (0.009, 0.006),
+    "COLD_BY_TAG": (0.011, 0.008),
+    "COLD_WITH_REFERRERS": (0.015, 0.014),
+    "READY_STANDALONE": (1.3, 0.5),
+    "READY_IN_CLUSTER": (2.0, 0.7),
+    "READY_WITH_REAL_API_SERVER": (2.9, 1.4),
+    "FRESH_INSTALL": (8.7, 4.5),
+    "RESTART_WITH_SHARED_CACHE": (0.52, 0.31),
+    "FIRST_SEARCH": (44, 15),
+    "NEXT_SEARCH": (13, 4.1),
+}
+"""The results of `make bench` on these two machines."""
+
+
+@pytest.mark.parametrize(
+    ("which", "machine_slowdown", "code_slowdown", "met"),
+    [
+        pytest.param(0, 1, 1.5, True, id="noise"),
+        pytest.param(0, 3, 1, True, id="slower machine"),
+        pytest.param(0, 1, 2, False, id="slower code"),
+        pytest.param(1, 1, 1.3, True, id="noise on the fast machine"),
+        pytest.param(1, 1, 2, False, id="slower code on the fast machine"),
+    ],
+)
+def test_budgets_for_times_follow_the_machine(
+    which: int, machine_slowdown: float, code_slowdown: float, *, met: bool
+) -> None:
+    rows = [
+        budget.row(name, "", SECONDS[name][which] * machine_slowdown * code_slowdown, UNITS[which] * machine_slowdown)
+        for name, budget in vars(machine).items()
+        if isinstance(budget, machine.Budget)
+    ]
+    assert {row.what: row.met for row in rows} == dict.fromkeys(SECONDS, met)
 
 
 @pytest.mark.parametrize(
