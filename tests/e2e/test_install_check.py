@@ -1,4 +1,4 @@
-"""A first installation is open until the API server reaches the webhook. Nothing opens it again (ADR 0033)."""
+"""A first installation is open until the API server reaches the webhook. Nothing opens it again (ADR 0016)."""
 
 import itertools
 import socket

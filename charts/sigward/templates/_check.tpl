@@ -1,4 +1,4 @@
-{{/* The installation check and the open start (ADR 0033). After `helm upgrade --reuse-values`, installCheck may be missing. */}}
+{{/* The installation check and the open start (ADR 0016). After `helm upgrade --reuse-values`, installCheck may be missing. */}}
 {{- define "sigward.checks" -}}
 {{ if and .Values.rbac.create (ne (toString (.Values.installCheck).enabled) "false") }}yes{{ end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{/* The Job that fails an installation or upgrade if the API server does not reach the webhook (ADR 0033). */}}
+{{/* The Job that fails an installation or upgrade if the API server does not reach the webhook (ADR 0016). */}}
 {{- if include "sigward.checks" . }}
 {{- $name := printf "%s-check" (include "sigward.name" .) -}}
 {{- $labels := include "sigward.labels" (list . "check") -}}

@@ -1,5 +1,5 @@
 {{/*
-The API server skips the webhooks for Pods while this Role is bound (ADR 0033). The RoleBinding must never be an object of the release, and never
+The API server skips the webhooks for Pods while this Role is bound (ADR 0016). The RoleBinding must never be an object of the release, and never
 be rendered without a cluster: a rollback or a sync would create it again. Its ServiceAccount does not exist.
 */}}
 {{- $name := include "sigward.openName" . -}}

@@ -1,4 +1,4 @@
-"""What earlier searches have read in statements: their types, and the packages of SBOMs (ADR 0084).
+"""What earlier searches have read in statements: their types, and the packages of SBOMs (ADR 0053).
 
 Both follow from the bytes alone. Nothing here says whether a signature is valid, or its signer trusted.
 """

@@ -1,4 +1,4 @@
-"""A first installation is "open", and checks no image, until the API server reaches the webhook (ADR 0033).
+"""A first installation is "open", and checks no image, until the API server reaches the webhook (ADR 0016).
 
 Otherwise a webhook that cannot be reached, for example behind a firewall, would stop all new Pods of the cluster.
 

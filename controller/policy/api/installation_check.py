@@ -1,4 +1,4 @@
-"""Constants that the sender and the receiver of the installation check share (ADR 0033).
+"""Constants that the sender and the receiver of the installation check share (ADR 0016).
 
 To see that the API server reaches the webhook, the operator submits a deliberately invalid TrustPolicy named `PROBE_NAME`,
 and expects a refusal. The webhook recognizes this name, and adds `PROBE_NOTE` to the audit line, so that administrators
