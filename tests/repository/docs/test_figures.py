@@ -1,0 +1,50 @@
+"""The README and Sizing repeat a few figures of the benchmarks, and the values of the chart. They must agree."""
+
+import re
+from pathlib import Path
+from typing import Final
+
+import pytest
+import yaml
+
+ROOT: Final = Path(__file__).parents[3]
+README, SIZING, BENCHMARKS = "README.md", "docs/guides/operations/sizing.md", "bench/README.md"
+ROUNDING: Final = 0.1
+"""The share by which a page may round a result."""
+RATE: Final = r"warm admission .* {}-container pod .*\(([\d,]+)/s\)"
+SBOM_MILLISECONDS: Final = r"signature and SBOM in tags: new image / its CPU time, ms \| [\d,]+ / ([\d,]+) "
+
+
+def figure(page: str, pattern: str) -> float:
+    (found,) = re.findall(pattern, (ROOT / page).read_text(encoding="utf-8"))
+    return float(found.replace(",", ""))
+
+
+@pytest.mark.parametrize(
+    ("page", "stated", "measured"),
+    [
+        (README, r"about ([\d,]+) requests per second", RATE.format(3)),
+        (SIZING, r"about ([\d,]+) requests per second", RATE.format(3)),
+        (SIZING, r"about ([\d,]+) with ten", RATE.format(10)),
+        (SIZING, r"about (\d+) ms of CPU time", SBOM_MILLISECONDS),
+        (SIZING, r"memory, idle \| (\d+) MiB", r"in cluster, idle .* <= (\d+) MiB"),
+        (SIZING, r"10,000 images cached \| (\d+) MiB", r"10,000 distinct images cached .* <= (\d+) MiB"),
+        (README, r"([\d.]+) GHz", r"([\d.]+) GHz"),
+        (SIZING, r"([\d.]+) GHz", r"([\d.]+) GHz"),
+    ],
+)
+def test_a_repeated_figure_agrees_with_the_benchmarks(page: str, stated: str, measured: str) -> None:
+    assert figure(page, stated) == pytest.approx(figure(BENCHMARKS, measured), rel=ROUNDING)
+
+
+@pytest.mark.parametrize("millicores", [100, 500])
+def test_the_images_in_ten_seconds_follow_from_the_cpu_time_of_one(millicores: int) -> None:
+    possible = 10 * millicores / figure(BENCHMARKS, SBOM_MILLISECONDS)
+    assert figure(SIZING, rf"about (\d+) (?:such images )?at `{millicores}m`") == pytest.approx(possible, rel=ROUNDING)
+
+
+def test_sizing_has_the_default_requests_of_the_chart() -> None:
+    values = yaml.safe_load((ROOT / "charts/sigward/values.yaml").read_text(encoding="utf-8"))
+    page = (ROOT / SIZING).read_text(encoding="utf-8")
+    for name, resources in (("resources", values["resources"]), ("operator.resources", values["operator"]["resources"])):
+        assert "(the default) | `{}.requests` | `{cpu}` | `{memory}` |".format(name, **resources["requests"]) in page
