@@ -139,7 +139,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-2e76513a
+  name: sigward-check-fbf73b0c
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check

@@ -164,7 +164,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-9584736f
+  name: gate-check-44c27614
   namespace: sigward-system
   labels:
     app.kubernetes.io/component: check
