@@ -158,6 +158,18 @@ async def test_the_last_good_root_is_kept_and_the_error_reported(
     assert sorted(path.name for path in (tmp_path / "seen").iterdir()) == ["private"], "nothing is written elsewhere"
 
 
+@pytest.mark.parametrize(("successor", "word"), [("missing", "ExpiredMetadataError"), ("forged", "UnsignedMetadataError")])
+async def test_an_expired_first_root_needs_a_successor_that_it_has_signed(
+    successor: str, word: str, repository: TufRepository, tmp_path: Path
+) -> None:
+    repository.expire_first_root()
+    if successor == "forged":
+        repository.rotate(signed_by_old=False)
+    (refreshed,) = await keeper(repository, tmp_path).refresh()
+    assert refreshed.failure is not None
+    assert (refreshed.failure.code, word in str(refreshed.failure)) == (Code.ROOT_UNAVAILABLE, True)
+
+
 async def test_known_versions_are_kept_across_restarts(repository: TufRepository, tmp_path: Path) -> None:
     repository.publish(SECOND)
     await keeper(repository, tmp_path).refresh()

@@ -16,7 +16,18 @@ from controller.base.settings import RootSettings, Settings
 from tests.support.drivers.gates import Clock, authority, policy
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
-from tests.support.scenes.trusted_root_refresh import NAMING, NEW, OLD, OWN_NAMING, SOON, Cluster, number, own, root_json
+from tests.support.scenes.trusted_root_refresh import (
+    BUILTIN,
+    NAMING,
+    NEW,
+    OLD,
+    OWN_NAMING,
+    SOON,
+    Cluster,
+    number,
+    own,
+    root_json,
+)
 from tests.support.scenes.trusted_root_refresh import cluster as cluster  # noqa: PLC0414 - a fixture
 from tests.support.scenes.trusted_root_refresh import mirror as mirror  # noqa: PLC0414 - a fixture
 from tests.support.signers.keys import signing_key
@@ -51,6 +62,21 @@ async def test_a_changed_trusted_root_takes_effect_without_a_restart(cluster: Cl
         )
         assert metric(webhook, "sigward_trusted_root_refreshes_total", outcome="changed") == 2
         assert metric(webhook, "sigward_trusted_root_refresh_failing") == 0
+
+
+async def test_a_refresh_starts_from_an_expired_built_in_tuf_root(cluster: Cluster) -> None:
+    """Only the last root of the chain must be unexpired (TUF specification, 5.3.10)."""
+    repository = cluster.mirror.repository
+    repository.expire_first_root()
+    (BUILTIN.DATA / "public-good.root.json").write_bytes(repository.first)
+    repository.publish(root_json(NEW))
+    async with cluster.webhook() as webhook:
+        await until(lambda: metric(webhook, "sigward_trusted_root_refresh_failing") == 1)
+        assert await cluster.ask(webhook) == (False, ["LogUntrusted"]), "the repository has no later root"
+        before = number(webhook)
+        repository.rotate()
+        await until(lambda: number(webhook) > before)
+        assert await cluster.ask(webhook) == (True, [])
 
 
 async def test_an_unchanged_trusted_root_does_not_recompile_policies(cluster: Cluster) -> None:

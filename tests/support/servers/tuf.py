@@ -72,6 +72,13 @@ class TufRepository:
         (self.folder / f"{self.root.version}.root.json").write_bytes(metadata.to_bytes())
         self.signers["root"] = new
 
+    def expire_first_root(self) -> None:
+        """Replace the first root by one that expired yesterday. The roots of later rotations are valid."""
+        self.root.expires = dt.datetime.now(dt.UTC) - dt.timedelta(days=1)
+        self.first = self.sign(self.root, "root")
+        (self.folder / "1.root.json").write_bytes(self.first)
+        self.root.expires = self.expires
+
     def stored_target(self) -> Path:
         (path,) = [path for path in (self.folder / "targets").iterdir() if path.read_bytes() == self.target]
         return path
