@@ -131,6 +131,15 @@ async def test_a_worker_that_has_ended_is_collected_without_a_further_statement(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("version", ["0.9.0", "0.100.0"])
+async def test_an_older_or_newer_worker_is_stopped(scene: Scene, monkeypatch: pytest.MonkeyPatch, version: str) -> None:
+    monkeypatch.setattr("controller.__version__", version)  # only in the replica
+    while not scene.workers or scene.workers[0].poll() is None:
+        assert (await scene.admit(LONG_SBOM)).allowed
+        assert scene.parsed_in_replica == scene.images
+
+
+@pytest.mark.slow
 async def test_a_hanging_worker_is_killed_and_replaced(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "_ANSWER_SECONDS", 1)
     monkeypatch.setattr(offloading, "_SECONDS_BETWEEN_STARTS", 0.0)

@@ -115,6 +115,14 @@ async def test_the_next_search_reads_only_listings_and_lists(scene: SearchScene,
     assert await scene.answer(*OLD_LOG4J) == (3, [], ["web"])
 
 
+async def test_each_version_reads_only_its_own_lists(scene: SearchScene, monkeypatch: pytest.MonkeyPatch) -> None:
+    scene.image("web", LOG4J)
+    for count, version in enumerate(("0.9.0", "0.10.0", "0.1.0"), start=1):
+        monkeypatch.setattr("controller.inspection.find.known_statements.__version__", version)
+        assert await scene.answer(*OLD_LOG4J) == (1, ["web"], [])
+        assert len(cached(scene, "record-*")) == count
+
+
 async def test_a_damaged_list_hides_nothing(scene: SearchScene) -> None:
     scene.image("web", LOG4J)
     await scene.answer(*OLD_LOG4J)
