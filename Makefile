@@ -237,14 +237,14 @@ e2e-1 e2e-2 e2e-3 e2e-upgrades: dev
 	$(if $($*_FILES),,$(error there is no list of test files named "$*"))
 	$(PYTEST) --durations=10 -m release $($*_FILES)
 
-# The files of tests/interop that run cosign 3.
-COSIGN_FILES = $(shell grep -rlE 'Cosign|cosign3' tests/interop --include='test_*.py' | sort)
+# The files of tests/interop that run cosign 3. In tests/interop/producers, it signs at a real Sigstore.
+COSIGN_FILES = $(sort $(shell grep -rlE 'Cosign|cosign3' tests/interop --include='test_*.py') $(wildcard tests/interop/producers/test_*.py))
 .PHONY: interop-cosign
 
 interop-cosign: dev
 	$(PYTEST) -k 'not cosign2' $(COSIGN_FILES)
 
-test-newest: dev ## Build the newest Kubernetes and cosign, and run e2e and cosign's interop tests with them (needs `make tools`)
+test-newest: dev ## Build the newest Kubernetes and cosign, and run e2e and cosign's interop tests with them (needs root, `make tools` and Debian's programs)
 	$(MAKE) -C tests/tools newest
 	SIGWARD_NEWEST=1 SIGWARD_REQUIRE_E2E=1 SIGWARD_REQUIRE_INTEROP=1 \
 	  $(MAKE) --no-print-directory --keep-going --jobs=4 --output-sync e2e-3 e2e-2 e2e-1 e2e-upgrades interop-cosign
