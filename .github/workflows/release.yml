@@ -25,19 +25,14 @@ jobs:
           image=$REGISTRY/${GITHUB_REPOSITORY,,}
           printf 'image=%s\ncharts=%s\n' "$image" "$image/charts" >> "$GITHUB_OUTPUT"
 
-  # The tests and their dependencies run without the permission to sign or push.
-  test:
+  version:
     runs-on: ubuntu-24.04
     permissions:
       contents: read
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # tests start the released commits
           persist-credentials: false
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.13" # as in the image
       - id: version
         name: Compare the tag with the versions
         run: |
@@ -46,13 +41,73 @@ jobs:
           expect controller/__init__.py "__version__ = \"$version\""
           expect charts/sigward/Chart.yaml "version: $version"
           expect charts/sigward/Chart.yaml "appVersion: \"$version\""
-      - run: make lint test test-slow
 
-  publish:
-    needs: [addresses, test]
+  # Both tiers and `make test-newest`. The tests and their dependencies run without the permission to sign or push.
+  checks:
+    needs: version
+    permissions:
+      contents: read
+    uses: ./.github/workflows/checks.yml
+
+  # Until the job `publish`, the image has neither a tag nor a signature.
+  build:
+    needs: [addresses, checks]
     runs-on: ubuntu-24.04
     env:
       IMAGE: ${{ needs.addresses.outputs.image }}
+    permissions:
+      contents: read
+      packages: write
+    outputs:
+      digest: ${{ steps.build.outputs.digest }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
+      - name: Log in
+        env:
+          TOKEN: ${{ github.token }}
+        run: docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+      - id: build
+        name: Build the image and its SBOMs, and push them by digest
+        run: |
+          docker buildx build . --platform "$PLATFORMS" --sbom=true --output "type=image,name=$IMAGE,push=true,push-by-digest=true" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --metadata-file build.json
+          digest=$(jq -er '."containerimage.digest"' build.json)
+          echo "digest=$digest" >> "$GITHUB_OUTPUT"
+
+  # Each platform has a runner of its own architecture, because emulation could exceed the webhook's timeouts.
+  demo:
+    needs: [addresses, build]
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {platform: linux/amd64, runner: ubuntu-24.04}
+          - {platform: linux/arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    env:
+      IMAGE: ${{ needs.addresses.outputs.image }}
+      IMAGE_DIGEST: ${{ needs.build.outputs.digest }}
+      PLATFORM: ${{ matrix.platform }}
+    permissions:
+      packages: read
+    steps:
+      - name: Log in, because a new package is private
+        env:
+          TOKEN: ${{ github.token }}
+        run: docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+      - run: docker run --rm --network none --platform "$PLATFORM" "$IMAGE@$IMAGE_DIGEST" demo --all
+
+  publish:
+    needs: [addresses, build, demo]
+    runs-on: ubuntu-24.04
+    env:
+      IMAGE: ${{ needs.addresses.outputs.image }}
+      IMAGE_DIGEST: ${{ needs.build.outputs.digest }}
       CHARTS: ${{ needs.addresses.outputs.charts }}
     permissions:
       contents: read
@@ -60,14 +115,11 @@ jobs:
       id-token: write
       attestations: write
     outputs:
-      image: ${{ steps.image.outputs.digest }}
       chart: ${{ steps.chart.outputs.digest }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: docker/setup-qemu-action@v4
-      - uses: docker/setup-buildx-action@v4
       - uses: sigstore/cosign-installer@v4.0.0
         with:
           cosign-release: v3.0.4 # the version of the tests
@@ -77,21 +129,14 @@ jobs:
         run: |
           docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
           helm registry login "${CHARTS%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
-      - id: image
-        name: Build the image and its SBOMs
+      - name: Read the SBOMs from the image
         run: |
-          docker buildx build . --platform "$PLATFORMS" --sbom=true --push --tag "$IMAGE:${GITHUB_REF_NAME#v}" \
-            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" --metadata-file build.json
-          digest=$(jq -er '."containerimage.digest"' build.json)
-          echo "digest=$digest" >> "$GITHUB_OUTPUT"
           for platform in ${PLATFORMS//,/ }; do
-            docker buildx imagetools inspect "$IMAGE@$digest" --format '{{ json .SBOM }}' |
+            docker buildx imagetools inspect "$IMAGE@$IMAGE_DIGEST" --format '{{ json .SBOM }}' |
               jq -e --arg platform "$platform" '.[$platform].SPDX' > "${platform//\//-}.spdx.json"
           done
       - id: chart
         name: Publish the chart, with the digest of the image in its values
-        env:
-          IMAGE_DIGEST: ${{ steps.image.outputs.digest }}
         run: |
           sed -i "/^image:/,/^$/ {
             s|^  registry: .*|  registry: \"${IMAGE%%/*}\"|
@@ -105,7 +150,6 @@ jobs:
       - id: sign
         name: Sign the image, its SBOMs and the chart
         env:
-          IMAGE_DIGEST: ${{ steps.image.outputs.digest }}
           CHART_DIGEST: ${{ steps.chart.outputs.digest }}
         run: |
           cosign sign --yes --recursive "$IMAGE@$IMAGE_DIGEST"
@@ -117,7 +161,7 @@ jobs:
         uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ env.IMAGE }}
-          subject-digest: ${{ steps.image.outputs.digest }}
+          subject-digest: ${{ env.IMAGE_DIGEST }}
           push-to-registry: true
       - name: Attest the provenance of the chart
         uses: actions/attest-build-provenance@v3
@@ -125,13 +169,21 @@ jobs:
           subject-name: ${{ env.CHARTS }}/sigward
           subject-digest: ${{ steps.chart.outputs.digest }}
           push-to-registry: true
+      # This comes last, so that the tag never names an unsigned image. With a single source, buildx copies the index unchanged.
+      - id: tag
+        name: Give the image the tag of the release
+        run: |
+          tagged=$IMAGE:${GITHUB_REF_NAME#v}
+          docker buildx imagetools create --tag "$tagged" "$IMAGE@$IMAGE_DIGEST"
+          test "$(docker buildx imagetools inspect "$tagged" --format '{{ json .Manifest }}' | jq -r .digest)" = "$IMAGE_DIGEST"
 
   # Without credentials, as a user would.
   verify:
-    needs: [addresses, publish]
+    needs: [addresses, build, publish]
     runs-on: ubuntu-24.04
     env:
       IMAGE: ${{ needs.addresses.outputs.image }}
+      IMAGE_DIGEST: ${{ needs.build.outputs.digest }}
       CHARTS: ${{ needs.addresses.outputs.charts }}
     permissions:
       contents: read
@@ -146,7 +198,6 @@ jobs:
       - id: verify
         name: Verify the release with the example policy, adapted to this repository
         env:
-          IMAGE_DIGEST: ${{ needs.publish.outputs.image }}
           CHART_DIGEST: ${{ needs.publish.outputs.chart }}
         run: |
           sed -E -i -e "s|^( +images:) .*|\1 [\"$IMAGE\", \"$CHARTS/sigward\"]|" \
@@ -156,8 +207,6 @@ jobs:
       # On a registry without the referrers API, each attestation rewrites one tag, and can lose the entry of another.
       - id: sboms
         name: Require a signed SBOM for each platform
-        env:
-          IMAGE_DIGEST: ${{ needs.publish.outputs.image }}
         run: |
           signed=$(sigward tree "$IMAGE@$IMAGE_DIGEST" --policy policies/sigward-itself --output json |
             jq '[.attachments[] | select(.proved and .predicateType == "https://spdx.dev/Document")] | length')

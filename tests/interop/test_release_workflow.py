@@ -17,6 +17,7 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
+from tests.interop import tools
 from tests.interop.ci_scripts import run_script
 from tests.interop.cosign import Cosign
 from tests.support.builders.evidence import statement
@@ -30,7 +31,7 @@ pytestmark = pytest.mark.interop
 ROOT = Path(__file__).parents[2]
 FILE = ".github/workflows/release.yml"
 WORKFLOW = yaml.safe_load((ROOT / FILE).read_bytes())
-STEPS = {step["id"]: step["run"] for job in WORKFLOW["jobs"].values() for step in job["steps"] if "id" in step}
+STEPS = {step["id"]: step["run"] for job in WORKFLOW["jobs"].values() for step in job.get("steps", []) if "id" in step}
 BASH = "bash -o pipefail"
 TAG = f"v{__version__}"
 REPOSITORY = "Example-Org/Admission"
@@ -83,9 +84,29 @@ class Release:
             Signer(self.registry).refer(image, SIGSTORE_BUNDLE, payloads.encode(bundle), {})
 
 
-@pytest.mark.parametrize(("tag", "code"), [(TAG, 0), (f"{TAG}1", 1)])
+@pytest.mark.parametrize(("tag", "code"), [(TAG, 0), (f"{TAG}1", 1), (TAG.rpartition(".")[0], 1), ("v0.1.0", 1)])
 async def test_the_tag_must_be_the_version(tag: str, code: int) -> None:
     assert (await run_script(BASH, STEPS["version"], ROOT, "", GITHUB_REF_NAME=tag)).returncode == code
+
+
+@pytest.mark.parametrize(("copy_flags", "code"), [("", 0), ("--platform linux/amd64", 1)])
+async def test_the_tag_must_name_the_digest_that_was_tested(
+    tmp_path: Path, registry: EmbeddedRegistry, copy_flags: str, code: int
+) -> None:
+    """crane stands in for `docker buildx imagetools`. With `--platform`, its copy has another digest."""
+    release, crane = Release(tmp_path, registry), f'"{tools.find("crane")}" --insecure'
+    release.variables |= {"IMAGE": str(release.image.repository), "GITHUB_REF_NAME": "v1.10.0"}
+    docker = f"""docker() {{
+      case $3 in
+        create) {crane} copy {copy_flags} "$6" "$5" ;;
+        inspect) {crane} digest "$4" | jq --raw-input '{{digest: .}}' ;;
+      esac
+    }}
+    """
+    done = await release.run(docker + STEPS["tag"])
+    tagged = await release.run(f'{crane} digest "$IMAGE:1.10.0"')
+    assert (done.returncode, tagged.returncode) == (code, 0), done.stderr + tagged.stderr
+    assert (tagged.stdout.strip() == str(release.image.digest)) is (code == 0)
 
 
 async def test_the_published_chart_runs_the_image_by_its_digest(tmp_path: Path, registry: EmbeddedRegistry) -> None:

@@ -1,0 +1,132 @@
+# Runs the first tier of .ci/run for a pull request, and for a push to the default branch. Every week, on request and for a release,
+# it runs both tiers and `make test-newest`. This workflow has never run on GitHub.
+name: checks
+on:
+  pull_request:
+  push:
+    branches: ["**"] # this filter cannot name the default branch, so the job `plan` does
+  schedule:
+    - cron: "29 3 * * 1"
+  workflow_dispatch:
+  workflow_call: # from release.yml, whose event is the push of a tag
+permissions:
+  contents: read
+concurrency:
+  group: checks-${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+defaults:
+  run:
+    shell: bash # sets pipefail; in a container, the default is sh
+jobs:
+  plan:
+    if: github.event_name != 'push' || github.ref_type == 'tag' || github.ref_name == github.event.repository.default_branch
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.plan.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: plan
+        name: List the parts for this event
+        run: |
+          case $GITHUB_EVENT_NAME/$GITHUB_REF_TYPE in
+            pull_request/* | push/branch) parts=$(.ci/run --list | awk '$2 == "first" { print $1 }') ;;
+            *) parts=$(.ci/run --list | awk '{ print $1 } END { print "newest" }') ;;
+          esac
+          echo "parts=[\"${parts//$'\n'/\",\"}\"]" >> "$GITHUB_OUTPUT"
+
+  # A part of .ci/run, or `make test-newest`. Both need root and Debian 12.
+  part:
+    needs: plan
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.plan.outputs.parts) }}
+    container:
+      image: python:3.11-bookworm
+      # --privileged: tests create namespaces and mounts.
+      # --cgroupns=host: the nodes need controllers, which the container's own cgroup cannot pass on while it has processes.
+      # --init: the container's first process would not reap the orphans of tests.
+      # --shm-size: Chromium needs more than Docker's 64 MB.
+      options: --privileged --cgroupns=host --init --shm-size=2g
+      volumes:
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
+    steps:
+      - name: Free disk space for the programs and Go's caches
+        run: find /unused -mindepth 2 -delete
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 procps
+      - name: Let ordinary users create user namespaces, as on Debian
+        run: sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests start the released commits
+          persist-credentials: false
+      # Git refuses a directory of the runner's user. `safe.directory` does not help, because tests get an empty home directory.
+      - run: chown --recursive root:root .
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "20"
+      - uses: mamba-org/setup-micromamba@v3
+      - if: matrix.part != 'newest'
+        env:
+          PART: ${{ matrix.part }}
+        run: .ci/run --release "$PART"
+      - if: matrix.part == 'newest'
+        run: |
+          make tools
+          .ci/debian-tools .build/tools
+          .ci/node-tools
+          make test-newest
+
+  # The quickstart as a new user runs it: with only the programs that its page names.
+  quickstart:
+    needs: plan
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        kind: [v0.27.0, v0.33.0] # the oldest and the newest supported version
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: sigstore/cosign-installer@v4.0.0
+        with:
+          cosign-release: v3.0.4 # the version of the tests
+      - name: Install kind
+        env:
+          VERSION: ${{ matrix.kind }}
+        run: |
+          GOBIN=$RUNNER_TEMP/bin go install "sigs.k8s.io/kind@$VERSION"
+          echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
+      - run: make cluster
+
+  # Builds the image on its real base, and installs it in a kind cluster.
+  nodes:
+    needs: plan
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13" # as in the image
+      - uses: mamba-org/setup-micromamba@v3
+      - run: make -C tests/tools conda
+      # With kind, the tests that control a node are skipped, so SIGWARD_REQUIRE_NODES cannot be set.
+      - run: make nodes | tee "$RUNNER_TEMP/nodes.log"
+      - name: Fail if every test was skipped
+        run: grep -E '^=+ [0-9]+ passed' "$RUNNER_TEMP/nodes.log"
