@@ -452,7 +452,8 @@ class Leader:
             "image": deadline.image,
             "message": (
                 f"{deadline.workload}{owner} {outlook(deadline)}. Next: {deadline.next}. "
-                f"Other images and workloads may have a deadline, too: `sigward report -n {deadline.namespace}` lists them"
+                "Other images and workloads may have a deadline, too: "
+                f"`sigward verify --running -n {deadline.namespace}` lists them"
             ),
         }
         self._deadline_notifier.notify("RefusalAhead", fields)

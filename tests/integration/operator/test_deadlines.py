@@ -154,7 +154,7 @@ async def test_a_failing_rescan_is_announced_everywhere_and_fails_nothing(shop: 
             assert all(part in text for part in (soon, "has found CVE-2026-1", "deploy a build without")), text
     (urgent,) = (each for each in shop.notifications() if each["urgent"])
     assert (urgent["object"], urgent["at"], urgent["owner"]) == ("ReplicaSet/web", soon, "")
-    assert "`sigward report -n shop`" in urgent["message"]
+    assert "`sigward verify --running -n shop`" in urgent["message"]
 
 
 async def test_neither_a_postponed_date_nor_an_outage_nor_a_new_leader_repeats_an_announcement(shop: Shop) -> None:
@@ -265,10 +265,10 @@ async def test_a_refusal_that_depends_on_the_request_is_announced_as_possible(sh
         assert ("may be refused" in words, "will be refused" in words) == (True, False), text
 
 
-async def test_a_user_who_may_not_read_the_list_is_sent_to_the_report(shop: Shop) -> None:
+async def test_a_user_who_may_not_read_the_list_is_sent_to_verify(shop: Shop) -> None:
     shop.api.faults["configmaps"] = 403
     done = await sigward("status", "--failing", "shop")
-    assert "`sigward report -n shop`" in " ".join(done.err.split())
+    assert "`sigward verify --running -n shop`" in " ".join(done.err.split())
 
 
 def put_at_zero(shop: Shop, kind: str, name: str, image: Image, **metadata: Any) -> None:

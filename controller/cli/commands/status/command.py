@@ -138,7 +138,8 @@ def _missing_list_error(overview: "Overview", arguments: argparse.Namespace) -> 
         namespace = shlex.quote(arguments.failing or "NAMESPACE")
         command = f"{_kubectl_prefix(arguments)}describe deployments,statefulsets,daemonsets,jobs -n {namespace}"
         return error.advising(
-            f"to check your workloads and their deadlines, run `sigward report{_cluster_flags(arguments)} -n {namespace}`, "
+            "to check your workloads and their deadlines, "
+            f"run `sigward verify --running{_cluster_flags(arguments)} -n {namespace}`, "
             f"or read their Events: {command}. The list needs the rights of platform operators ('Access' in the manual)"
         )
     if overview.namespace and not reason:

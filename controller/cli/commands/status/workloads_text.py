@@ -31,7 +31,7 @@ def as_text(workloads: FailingWorkloads, warned_unmatched: int, style: TerminalS
         summary += f"; {upcoming}"
     if workloads.omitted_deadlines:
         remarks.append(
-            f"Left out: {counted(workloads.omitted_deadlines, 'deadline')} that did not fit: run `sigward report`"
+            f"Left out: {counted(workloads.omitted_deadlines, 'deadline')} that did not fit: run `sigward verify --running`"
         )
     if any(not entry.image for entry in workloads.images):
         remarks.append(_END_BACKOFF)
