@@ -1,7 +1,7 @@
 """Deadlines in words: why an admitted image will be refused, what averts that, and which workloads share a cause."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, assert_never
 
 from msgspec import Struct
@@ -249,9 +249,16 @@ def step(deadline: Deadline) -> str:  # noqa: PLR0911 - a step for each cause
             assert_never(deadline.cause)
 
 
+def findings(deadline: Deadline) -> list[str]:
+    """Return the identifiers of the vulnerabilities, the worst first, or the packages with an advisory."""
+    return list(dict.fromkeys(_findings(deadline)))
+
+
 def _finding(deadline: Deadline) -> str:
-    """Return the identifier of the worst vulnerability, or the first package with an advisory; empty for other reasons."""
-    reason = deadline.reason
-    if reason is None or reason.code not in {Code.VULNERABLE, Code.ADVISORY_MATCH} or not reason.items:
-        return ""
-    return clean(str(getattr(reason.items[0], "id", reason.items[0])), _LONGEST_FINDING)
+    """Return the first of the `findings`; empty for other reasons."""
+    return next(_findings(deadline), "")
+
+
+def _findings(deadline: Deadline) -> Iterator[str]:
+    if deadline.reason and deadline.reason.code in {Code.VULNERABLE, Code.ADVISORY_MATCH}:
+        yield from (clean(str(getattr(item, "id", item)), _LONGEST_FINDING) for item in deadline.reason.items)

@@ -29,6 +29,7 @@ from controller.base.errors import API_SERVER, Code, Invalid, Trait, Undecided
 from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.base.structs import replace
+from controller.base.wording import first_few
 from controller.cli.evaluation import evaluate
 from controller.cli.evaluation.forbidden_trust import missing_for_policy, missing_for_requirement
 from controller.cli.evaluation.unread_waivers import unread_waivers
@@ -37,6 +38,7 @@ from controller.gate.decision.exceptions import names_of_all_requirements
 from controller.gate.decision.report import (
     DOCUMENT_KINDS,
     Deadline,
+    DeadlineCause,
     Outcome,
     PolicyResult,
     Report,
@@ -68,6 +70,9 @@ _WITHOUT_PERMISSION: Final = (
     "get the missing credentials or permission ('Access' in the manual), or see 'Write an exception by hand' "
     "('Exceptions' in the manual)"
 )
+_MIN_RENEWAL: Final = 0.1
+"""The share of `--duration` that a new exception must add to an earlier one, so that a repeated command prints no copies."""
+_MAX_FINDINGS: Final = 10
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8
 _MAX_NAMESPACES: Final = 256
@@ -88,6 +93,20 @@ class _Postponement(NamedTuple):
 
     report: Report
     deadline: Deadline
+
+
+class _Period(NamedTuple):
+    """The lifetime of the printed exceptions, in seconds."""
+
+    start: float
+    duration: float
+
+    def covers(self, deadline: Deadline) -> bool:
+        return deadline.at < int(self.start + self.duration)
+
+    def repeats(self, deadline: Deadline) -> bool:
+        """Whether the deadline is the expiry of an exception that lasts almost as long."""
+        return deadline.cause is DeadlineCause.EXCEPTION and deadline.at > self.start + self.duration * (1 - _MIN_RENEWAL)
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -131,7 +150,7 @@ def _print_exceptions(
 ) -> int:
     """Print the exceptions that admit the `denied` images, and what they waive. Return the exit status."""
     request, now = evaluation.request, time.time()
-    expires = int(now + arguments.duration)
+    period = _Period(now, arguments.duration)
     reports, unread = evaluation.reports, evaluation.shown_left_out
     violating = [report for report in denied if _distrusted_violations(report)]
     eligible = [report for report in denied if report not in violating]
@@ -152,7 +171,7 @@ def _print_exceptions(
         if before.forecast.deadline:
             averted = [each for each in tried if each.report is before and _is_averted(each.deadline, after)]
             postponed += averted
-            notes += _deadline_notes(before, after, averted, expires, request)
+            notes += _deadline_notes(before, after, averted, period, request)
             notes += [f"{image}: {text}" for text in _unread_postponed(averted, request.policies, unread_mirrors)]
     if not denied and not notes:
         notes.append("no image is refused, so no exception is needed")
@@ -168,7 +187,7 @@ def _evaluate_with_exceptions(
     evaluation: evaluate.EvaluatedRequest, denied: Sequence[Report], arguments: argparse.Namespace, now: float
 ) -> tuple[evaluate.EvaluatedRequest, list[_Postponement]]:
     """Add exceptions for the `denied` images and for deadlines. Return the last evaluation, and these deadlines."""
-    request, reports, expires = evaluation.request, evaluation.reports, int(now + arguments.duration)
+    request, reports, period = evaluation.request, evaluation.reports, _Period(now, arguments.duration)
     tried: list[_Postponement] = []
 
     def evaluate_again() -> evaluate.EvaluatedRequest:
@@ -179,19 +198,23 @@ def _evaluate_with_exceptions(
 
     if denied:
         evaluation = evaluate_again()
-    while more := list(_next_postponements(reports, evaluation.reports, tried, expires, request)):
+    while more := list(_next_postponements(reports, evaluation.reports, tried, period, request)):
         tried += more
         evaluation = evaluate_again()
     return evaluation, tried
 
 
 def _next_postponements(
-    reports: Sequence[Report], latest: Sequence[Report], tried: Sequence[_Postponement], expires: float, inventory: Inventory
+    reports: Sequence[Report],
+    latest: Sequence[Report],
+    tried: Sequence[_Postponement],
+    period: _Period,
+    inventory: Inventory,
 ) -> Iterator[_Postponement]:
     """Yield the deadlines that remain with the exceptions so far, and that need another requirement to be waived."""
     for before, after in zip(reports, latest, strict=True):
         deadline = after.forecast.deadline
-        if not before.forecast.deadline or not deadline or deadline.at >= expires:
+        if not before.forecast.deadline or not deadline or not period.covers(deadline) or period.repeats(deadline):
             continue
         earlier = [each.deadline for each in tried if each.report is before and each.deadline.policy == deadline.policy]
         is_new = set(deadline.waivable) - {name for each in earlier for name in each.waivable}
@@ -222,7 +245,7 @@ def _obstacles(report: Report, deadline: Deadline, inventory: Inventory) -> Iter
 
 
 def _deadline_notes(
-    before: Report, after: Report, averted: Sequence[_Postponement], expires: float, inventory: Inventory
+    before: Report, after: Report, averted: Sequence[_Postponement], period: _Period, inventory: Inventory
 ) -> Iterator[str]:
     """Say what the exceptions for an admitted image waive, and which deadline remains."""
     image = before.container_image.image
@@ -232,13 +255,17 @@ def _deadline_notes(
             f"{image}: the exception waives {names} of policy {deadline.policy} from today, also for later findings. "
             f"Without it, the image is refused from {format_time(deadline.at)}, because {deadlines.why(deadline)}"
         )
+        if others := deadlines.findings(deadline)[1:]:
+            yield f"{image}: the exception also waives {first_few(others, _MAX_FINDINGS)}"
     if averted:
         yield from (f"{image}: {text}" for text in _risks(before, inventory.settings, inventory.policies))
     remaining = after.forecast.deadline
-    if remaining is None or (averted and remaining.at >= expires):
+    if remaining is None or (averted and not period.covers(remaining)):
         return
-    if remaining.at >= expires:
+    if not period.covers(remaining):
         causes = ["that is not within --duration"]
+    elif period.repeats(remaining):
+        causes = ["a new one would expire at almost the same time, so repeat the command closer to that date"]
     else:
         causes = list(_obstacles(before, remaining, inventory)) or [
             "see 'Write an exception by hand' ('Exceptions' in the manual)"

@@ -345,7 +345,7 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         shop.api.put("pods", {**pod, "metadata": {**pod["metadata"], "namespace": namespace}})
         shop.scan(image, 12)
         if number < 20:
-            shop.scan(image, 1, "CVE-2026-1234")
+            shop.scan(image, 1, "CVE-2026-1234", *["CVE-2026-9"][number:])
             affected.add((namespace, str(image.digest), "scan"))
         elif number == 20:
             shop.scan(image, 1, "CVE-2026-12345")
@@ -362,7 +362,7 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         arguments = [shop.folder / "pods.json" if word == "-" else word for word in verify[1 : verify.index(">")]]
         printed = await sigward(*arguments, "--insecure-registry", shop.registry.host)
         shop.api.faults.clear()
-        assert printed.code == 0, printed.err
+        assert (printed.code, printed.err.count("also waives"), "also waives CVE-2026-9" in printed.err) == (0, 1, True)
         exceptions = list(yaml.safe_load_all(printed.out))
         specs = [each["spec"] for each in exceptions]
         assert {
