@@ -8,6 +8,7 @@ from cachetools import LRUCache
 from msgspec import Struct
 
 from controller.base.structs import replace
+from controller.gate.decision.report import DeadlineCause
 from controller.kube.events import Regarding
 from controller.messages.deadlines import Announcement, Told
 from controller.operator.reverification.results import Tally
@@ -115,8 +116,20 @@ def as_told(deadline: Announcement, now: float) -> Told:
 
 
 def _audience(deadline: Announcement) -> _Key:
-    """Return what is equal for the deadlines of a namespace that can share a notification. A team may ignore idle ones."""
-    return deadline.owner, "idle" if deadline.is_idle else "", *deadline.group
+    """Return what is equal for the deadlines of a namespace that can share a notification.
+
+    A team may ignore idle ones. A postponement has an exception for each digest, so their names do not matter.
+    """
+    why = "" if deadline.cause == DeadlineCause.EXCEPTION else deadline.why
+    return (
+        deadline.owner,
+        "idle" if deadline.is_idle else "",
+        deadline.cause,
+        deadline.policy,
+        deadline.requirement,
+        why,
+        deadline.next,
+    )
 
 
 def _has_moved_closer(deadline: Announcement, last: Told) -> bool:

@@ -371,3 +371,7 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         for each in exceptions:
             put(shop.api, {**each, "metadata": {**each["metadata"], "creationTimestamp": at(0)}})
         await announced(soon, soon, *(each["expiresAt"] for each in specs))
+        await until(lambda: sum(each["cause"] == "Exception" for each in shop.notifications()) >= 4)
+        await asyncio.sleep(0.5)  # more would follow at once
+    postponed = [each["namespace"] for each in shop.notifications() if each["cause"] == "Exception"]
+    assert sorted(postponed) == [f"team-{number}" for number in range(4)]
