@@ -47,6 +47,9 @@ _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
 _ORDINARY_CONTAINER: Final = re.compile(r".*/containers/\d+/image")
 _FURTHER_STEPS: Final = "More steps do not fit here: deploy again after these to see them."
+_ROLLBACK: Final = (
+    "Or: only to restart or roll back to a release that has run before, ask the platform team for an exception"
+)
 _NEEDS_MANIFEST: Final = " (a policy reads the object: for the same result, give the command -f FILE instead of the image)"
 
 
@@ -162,6 +165,8 @@ def _causes_and_steps(report: Report, chosen: Sequence[Step], room: int) -> list
     """Return the lines below the name of an image. The causes leave the steps up to half of the space."""
     steps = [_step_lines(step, is_first=not number) for number, step in enumerate(chosen)]
     causes = complete_causes(report, refusal_causes(report))
+    if _may_be_earlier_release(causes):
+        steps.append([_ROLLBACK])
     notes = [f"  ({clean(note, _STEP_LENGTH)})" for note in _notes(report, causes)]
     room -= _length(notes)
     steps_room = min(sum(map(_length, steps)), room // 2)
@@ -174,6 +179,16 @@ def _causes_and_steps(report: Report, chosen: Sequence[Step], room: int) -> list
         lines += step
         room -= _length(step)
     return lines
+
+
+def _may_be_earlier_release(causes: Sequence[Cause]) -> bool:
+    """Whether the image may have been admitted until its last passing scan became too old. That scan may be pruned."""
+    return bool(causes) and all(
+        cause.kind is Kind.VULNERABILITY
+        and cause.result.demand.has_window
+        and not any(getattr(finding, "exploited", "") for finding in cause.root.items)
+        for cause in causes
+    )
 
 
 def in_one_line(text: str) -> str:

@@ -210,6 +210,7 @@ class Demand(Struct, frozen=True, gc=False):
         select: Which statements decide.
         vex: The names of the authorities for OpenVEX statements.
         builders: The accepted builders of provenance.
+        has_window: Whether a passing scan admits an image only for a limited time after a later scan has failed.
     """
 
     signers: tuple[DemandedSigner, ...] = ()
@@ -223,6 +224,7 @@ class Demand(Struct, frozen=True, gc=False):
     select: Select = Select.ANY
     vex: tuple[str, ...] = ()
     builders: tuple[str, ...] = ()
+    has_window: bool = False
 
 
 DOCUMENT_KINDS: Final = frozenset({"attestation", "sbom", "provenance", "vulnerabilities"})

@@ -256,7 +256,16 @@ def required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement) 
         )
     vex = tuple(each.verifier.name for each in rule.vex_verifiers) if isinstance(rule, CompiledVulnerabilities) else ()
     builders = rule.builders if isinstance(rule, CompiledProvenance) else ()
-    return Demand(signers, rule.predicate_types, stored_as=rule.stored_as, select=rule.select, vex=vex, builders=builders)
+    has_window = isinstance(rule, CompiledVulnerabilities) and rule.has_window
+    return Demand(
+        signers,
+        rule.predicate_types,
+        stored_as=rule.stored_as,
+        select=rule.select,
+        vex=vex,
+        builders=builders,
+        has_window=has_window,
+    )
 
 
 def result_without_evidence(
