@@ -137,6 +137,7 @@ async def test_a_failing_rescan_is_announced_everywhere_and_fails_nothing(shop: 
 
         report = await sigward("report", "-n", "shop", *local_registry, "-o", "json")
         assert report.document["deadlines"] == found["deadlines"]
+        assert "To refuse those without a deadline" in report.out
         assert (await sigward("status", "-o", "json")).document["deadlines"] == found["deadlines"]
         assert not (await sigward("status", "--failing", "other", "-o", "json")).document["deadlines"]
         for command in (
@@ -154,7 +155,7 @@ async def test_a_failing_rescan_is_announced_everywhere_and_fails_nothing(shop: 
             assert all(part in text for part in (soon, "has found CVE-2026-1", "deploy a build without")), text
     (urgent,) = (each for each in shop.notifications() if each["urgent"])
     assert (urgent["object"], urgent["at"], urgent["owner"]) == ("ReplicaSet/web", soon, "")
-    assert "`sigward report -n shop`" in urgent["message"]
+    assert "`sigward verify --running -n shop`" in urgent["message"]
 
 
 async def test_neither_a_postponed_date_nor_an_outage_nor_a_new_leader_repeats_an_announcement(shop: Shop) -> None:
@@ -265,10 +266,10 @@ async def test_a_refusal_that_depends_on_the_request_is_announced_as_possible(sh
         assert ("may be refused" in words, "will be refused" in words) == (True, False), text
 
 
-async def test_a_user_who_may_not_read_the_list_is_sent_to_the_report(shop: Shop) -> None:
+async def test_a_user_who_may_not_read_the_list_is_sent_to_verify(shop: Shop) -> None:
     shop.api.faults["configmaps"] = 403
     done = await sigward("status", "--failing", "shop")
-    assert "`sigward report -n shop`" in " ".join(done.err.split())
+    assert "`sigward verify --running -n shop`" in " ".join(done.err.split())
 
 
 def put_at_zero(shop: Shop, kind: str, name: str, image: Image, **metadata: Any) -> None:
@@ -344,7 +345,7 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         shop.api.put("pods", {**pod, "metadata": {**pod["metadata"], "namespace": namespace}})
         shop.scan(image, 12)
         if number < 20:
-            shop.scan(image, 1, "CVE-2026-1234")
+            shop.scan(image, 1, "CVE-2026-1234", *["CVE-2026-9"][number:])
             affected.add((namespace, str(image.digest), "scan"))
         elif number == 20:
             shop.scan(image, 1, "CVE-2026-12345")
@@ -361,7 +362,7 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         arguments = [shop.folder / "pods.json" if word == "-" else word for word in verify[1 : verify.index(">")]]
         printed = await sigward(*arguments, "--insecure-registry", shop.registry.host)
         shop.api.faults.clear()
-        assert printed.code == 0, printed.err
+        assert (printed.code, printed.err.count("also waives"), "also waives CVE-2026-9" in printed.err) == (0, 1, True)
         exceptions = list(yaml.safe_load_all(printed.out))
         specs = [each["spec"] for each in exceptions]
         assert {
@@ -370,3 +371,7 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         for each in exceptions:
             put(shop.api, {**each, "metadata": {**each["metadata"], "creationTimestamp": at(0)}})
         await announced(soon, soon, *(each["expiresAt"] for each in specs))
+        await until(lambda: sum(each["cause"] == "Exception" for each in shop.notifications()) >= 4)
+        await asyncio.sleep(0.5)  # more would follow at once
+    postponed = [each["namespace"] for each in shop.notifications() if each["cause"] == "Exception"]
+    assert sorted(postponed) == [f"team-{number}" for number in range(4)]
