@@ -46,6 +46,16 @@ def test_a_pass_expires_after_the_clock_is_corrected(change: Step, seconds: floa
     assert report.verdict is Verdict.DENY
 
 
+@pytest.mark.parametrize("change", [Delete(SIGNATURE), MoveTag("next")])
+@pytest.mark.parametrize("seconds", [1190, 1210])
+def test_the_correction_of_the_clock_makes_no_expired_answer_fresh(change: Step, seconds: float) -> None:
+    """The clock returns to about the time that it showed at the first request."""
+    ask, other = Ask(("tag",)), Ask(("next",))
+    report = answer(CORP, Push(SIGNATURE), SetClock(1200), ask, change, Wait(seconds), other, SetClock(), Wait(15), ask)
+
+    assert report.verdict is Verdict.DENY
+
+
 def test_earlier_evidence_from_before_a_jump_is_kept() -> None:
     jump = (SetClock(YEAR), Ask(("next",)), SetClock())
 

@@ -209,11 +209,15 @@ class Gate:
         return tuple([explain_copy(reports[position], self._settings, index) for position in range(len(subjects))])
 
     def _follow_clock(self) -> None:
-        """If the clock was set back, forget what was cached while it was ahead."""
-        if (wrong_from := self._setbacks.wrong_from(self._clock())) is not None:
-            self._reports.clear()
-            self._digests.forget_after(wrong_from)
-            self._store.forget_after(wrong_from)
+        """If the clock was set back, forget the answers from the future, and let all others expire.
+
+        A clock may have been ahead for longer than its error. The answers of that time are older than they seem.
+        """
+        now = self._clock()
+        if (wrong_from := self._setbacks.wrong_from(now)) is not None:
+            self._digests.forget_after(min(wrong_from, now))
+            self._store.forget_after(min(wrong_from, now))
+            self.expire(None)
 
     async def _gather(self, work: Sequence[Awaitable[T]]) -> list[T]:
         """Run all work at once. A replica awaits a single item directly: an additional turn of its loop can take seconds."""

@@ -60,7 +60,6 @@ class DigestResolver:
 
     def forget_after(self, time: float) -> None:
         """Forget the tags that were resolved while the clock was ahead."""
-        self._expired_at = min(self._expired_at, self._clock())
         for key, entry in self._tags.entries().items():
             if entry.since > time:
                 self._tags.forget(key)
