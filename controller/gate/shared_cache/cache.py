@@ -23,6 +23,7 @@ from valkey.exceptions import OutOfMemoryError
 
 from controller import __version__
 from controller.base.concurrency.lookup import current_requesters
+from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE
 from controller.base.errors import SigwardError, Undecided
 from controller.base.model.source import Source
 from controller.base.settings import Settings, SharedCacheSettings
@@ -260,7 +261,7 @@ class ValkeyCache:
         """
         commands: list[Command] = [("DEL", key.entry_name(lookup_hash)) for key in keys]
         size = _WRITE_OVERHEAD_BYTES
-        if sealed and 0 <= self._clock() - self._full_at < self._full_server_pause:
+        if sealed and -ORDINARY_DIFFERENCE <= self._clock() - self._full_at < self._full_server_pause:
             self._count_write("failed")
             sealed = None
         if sealed:

@@ -16,6 +16,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
+from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE
 from controller.base.errors import Code, DecidingClue, Invalid, Reason, Undecided
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -110,8 +111,8 @@ class CommandRoots:
         if is_offline:
             found = f"--offline, {OFFLINE_VARIABLE} or roots.refresh: 0"
             return local_copy or Reason(Code.ROOT_UNAVAILABLE, f"trusted root {name} is not in the cache", found=found)
-        # A negative age means that the clock was changed. The cache is then not taken for fresh.
-        if cached and 0 <= age < settings.refresh and not is_too_old:
+        # A copy from a clock that was ahead has an unknown age, so it is not fresh.
+        if cached and -ORDINARY_DIFFERENCE <= age < settings.refresh and not is_too_old:
             return cached.root
         longest_wait = _WAIT_WITH_COPY if local_copy else _WAIT_WITHOUT_COPY
         try:

@@ -7,6 +7,7 @@ from typing import Final
 from cachetools import LRUCache
 from msgspec import Struct
 
+from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE
 from controller.base.structs import replace
 from controller.kube.events import Regarding
 from controller.messages.deadlines import Announcement, Told
@@ -71,7 +72,8 @@ class DeadlineNews:
                 self._announcers.workload(workload, each)
                 told[identity] = self._notify(each, notified[_audience(each)], now, is_new=last is None)
             else:
-                told[identity] = Told(max(last.at, each.at), each.is_urgent(now), last.notified_at)
+                is_urgent = last.is_urgent and each.is_urgent(now + ORDINARY_DIFFERENCE)  # the last leader may be ahead
+                told[identity] = Told(max(last.at, each.at), is_urgent, last.notified_at)
             notified[_audience(each)].add(told[identity])
         return [(workload, replace(each, told=told[each.identity])) for workload, each in found]
 

@@ -46,9 +46,9 @@ class World:
         path.write_text(json.dumps(document), encoding="utf-8")
         return path
 
-    def age_cache(self) -> None:
+    def age_cache(self, seconds: float = 86400) -> None:
         (path,) = self.folder.glob("cache/sigward/roots/*/last_good.json")
-        os.utime(path, (path.stat().st_mtime - 86400,) * 2)
+        os.utime(path, (path.stat().st_mtime - seconds,) * 2)
 
     async def run(self, *flags: object, command: str = "verify", **roots: object) -> CommandResult:
         """Run a command with a policy for a TrustRoot, unless the flags name an identity."""
@@ -88,6 +88,14 @@ async def test_a_root_is_fetched_once_and_again_when_it_is_old(world: World) -> 
     world.age_cache()
     assert ((await world.run("--offline")).code, world.requests) == (0, requests)
     assert (await world.run()).code == 1
+
+
+@pytest.mark.parametrize(("ahead", "is_fetched"), [(25, False), (86400, True)])
+async def test_only_a_copy_from_a_wrong_clock_is_fetched_again(world: World, ahead: float, *, is_fetched: bool) -> None:
+    await world.run()
+    world.age_cache(-ahead)
+    world.requests = 0
+    assert ((await world.run()).code, world.requests > 0) == (0, is_fetched)
 
 
 async def test_the_cached_copy_bridges_an_outage_until_it_is_too_old(world: World) -> None:

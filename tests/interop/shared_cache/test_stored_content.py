@@ -207,3 +207,16 @@ async def test_the_lag_of_a_replica_is_no_failure_of_the_server(fleet: Fleet) ->
     load.stop()
     await asyncio.gather(operator.close(), replica.close())
     assert reading.result() == b"content"
+
+
+@pytest.mark.parametrize(("step", "is_paused"), [(-HOUR, False), (HOUR, False), (-5, True), (5, True)])
+async def test_only_the_correction_of_a_wrong_clock_ends_the_backoff_from_a_full_server(
+    fleet: Fleet, step: float, *, is_paused: bool
+) -> None:
+    member = fleet.replica(outages=True)
+    fleet.server.call("CONFIG", "SET", "maxmemory", 1)
+    assert await member.admits(fleet.signed("shop/rejected").pinned)
+    fleet.server.call("CONFIG", "SET", "maxmemory", 0)
+    fleet.clock.pass_(step)
+    assert await member.admits(fleet.signed("shop/next").pinned)
+    assert ("stored" not in member.counted("writes")) is is_paused

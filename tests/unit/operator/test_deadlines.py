@@ -136,6 +136,24 @@ def test_each_owner_gets_one_notification_and_one_reminder_for_the_workloads_of_
     assert [each.partition("/")[2] for each in shop.notifications] == ["web", "api", "web", "api", "late"]
 
 
+@pytest.mark.parametrize(("error", "early_reminders"), [(7 * DAY, 1), (-7 * DAY, 0), (5, 0), (-5, 0)])
+def test_a_clock_that_was_wrong_suppresses_no_reminder(error: float, early_reminders: int) -> None:
+    shop = Shop()
+    for shop.now in (0, error, 0):
+        assert shop.run(web=[ending(9)]) == ["web"]
+    assert len(shop.events) == len(shop.notifications) == 1 + early_reminders
+    shop.now = 7 * DAY
+    shop.run(web=[ending(9)])
+    assert len(shop.events) == len(shop.notifications) == 2 + early_reminders
+
+
+def test_a_difference_of_some_seconds_repeats_no_reminder() -> None:
+    shop, urgent_from = Shop(), 6 * DAY
+    for shop.now in (0, urgent_from + 1, urgent_from - 4, urgent_from + 2):
+        shop.run(web=[ending(9)])
+    assert (len(shop.events), len(shop.notifications)) == (2, 2)
+
+
 @pytest.mark.parametrize("is_upgrade", [False, True])
 def test_a_new_leader_repeats_nothing_and_still_reminds(*, is_upgrade: bool) -> None:
     earlier, shop, workloads = Shop(), Shop(), {"web": [ending(2)], "cart": [ending(9)]}
