@@ -25,7 +25,7 @@ from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.concurrency.cache import gather
-from controller.base.concurrency.clock_changes import ClockSetbacks
+from controller.base.concurrency.clock_changes import ClockSetbacks, is_in_future
 from controller.base.concurrency.load import Load
 from controller.base.errors import Invalid, Refused, Undecided
 from controller.base.model.attachments import EvidenceKind
@@ -260,11 +260,12 @@ class Gate:
         will_be_pinned = is_pinned_later and self._pins_pods
 
         async def evaluate_one(image: PendingImage, resolved: Resolved) -> tuple[Hashable, Report]:
-            prepares_outage = self._prepares_outage()
+            prepares_outage, began_at = self._prepares_outage(), self._clock()
             evaluated = await self._evaluator.evaluate(
                 image, resolved, caller, suppliers, requested, prepares_outage=prepares_outage
             )
-            if evaluated.report.cached_until:  # 0 if the report must not be reused
+            # `cached_until` is 0 if the report must not be reused. It is too late if the clock was set back in between.
+            if evaluated.report.cached_until and not is_in_future(began_at, self._clock()):
                 self._reports[image.cache_key] = evaluated
             return image.cache_key, evaluated.report
 
@@ -342,6 +343,7 @@ class Gate:
         self._index_of(snapshot)  # otherwise each copy would build its own
         gate = copy.copy(self)
         gate._evaluator, gate._reports = evaluator, LRUCache(cache.entries)  # noqa: SLF001 - a copy of this object
+        gate._setbacks = copy.copy(self._setbacks)  # noqa: SLF001 - each gate must notice them, to clear its reports
         return gate
 
     def has_policy_for(self, subjects: Sequence[Subject], snapshot: Snapshot) -> bool:

@@ -22,8 +22,8 @@ from msgspec import DecodeError, Struct, msgpack
 from valkey.exceptions import OutOfMemoryError
 
 from controller import __version__
-from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import SigwardError, Undecided
 from controller.base.model.source import Source
 from controller.base.settings import Settings, SharedCacheSettings

@@ -18,6 +18,7 @@ from contextlib import suppress
 from functools import partial
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
+from controller.base.concurrency.clock_changes import corrected
 from controller.base.concurrency.sightings import Sighting, next_sighting
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import media_types
@@ -320,6 +321,7 @@ class DigestResolver:
     def _note_tag(self, key: Hashable, resolved: Resolved | None, asked_at: float) -> None:
         """Record a tag's digest; None for a refusal or a rejected login. Cache nothing if overlapping lookups differ."""
         now = self._clock()
+        asked_at = corrected(asked_at, now)  # the clock may have been set back during the lookup
         sighting = next_sighting(self._last_sighting(key), resolved.digest if resolved else None, asked_at, now)
         self._tag_sightings.put(key, sighting, now)
         if resolved and sighting.is_certain:

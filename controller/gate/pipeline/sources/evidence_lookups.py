@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget
+from controller.base.concurrency.clock_changes import corrected
 from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Reason, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry
@@ -355,7 +356,9 @@ class EvidenceLookups:
             evidence_by_entry, shared_at = await self.shared_cache.run(caller, accepted, ask, repeat)
             if shared_at is not None:
                 asked_by, since = AskedBy.REPLICA, shared_at
-        if asked_by is not AskedBy.THIS_PROCESS:
+        if asked_by is AskedBy.THIS_PROCESS:
+            since = corrected(since, self.clock())
+        else:
             readings = [self.store.note_repeated_listing(caller.source, listed, since) for listed in repeated_listings]
         return {entry_id: Answer(each, asked_by, since, tuple(readings)) for entry_id, each in evidence_by_entry.items()}
 
@@ -497,7 +500,8 @@ class FirstRound:
             if evidence is None:  # the lookup has timed out, and the store must still keep what it has seen
                 store.put(scope, self._unfinished(locations, _CANCELED))
             self._searches.pop(locations, None)
-        answers = self._lookups.divide(locations, Answer(evidence, AskedBy.THIS_PROCESS, self._since, tuple(readings)))
+        since = corrected(self._since, self._lookups.clock())  # the clock may have been set back during the lookup
+        answers = self._lookups.divide(locations, Answer(evidence, AskedBy.THIS_PROCESS, since, tuple(readings)))
         store.put(scope, answers)
         self.answers |= answers
         self._stop_serving(locations)
