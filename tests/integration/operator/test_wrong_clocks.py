@@ -10,6 +10,7 @@ import pytest
 from controller.base.net.webhook_ca import Issued, read_bundle
 from controller.base.settings import Settings
 from controller.base.settings.operator import CertificateSettings
+from controller.operator.reverification import failing_workloads
 from tests.support.drivers.cluster import NAMESPACE, QUICK, VALIDATING, operating, webhook_configuration
 from tests.support.drivers.gates import Clock
 from tests.support.drivers.webhook_in_cluster import until
@@ -69,6 +70,25 @@ async def test_the_correction_of_the_clock_starts_a_round(
         await until_stored(operator, rounds=2)
     site.fail()
     assert await site.verdict() == ADMITTED
+
+
+@pytest.mark.parametrize("error", [100 * DAY, -100 * DAY, 5, -5])
+async def test_the_list_of_failing_workloads_has_the_right_time_of_evidence_after_a_correction(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, error: float
+) -> None:
+    site = Installation(api, faulty_registry, tmp_path)
+    expected, is_ordinary = site.clock() - site.settings.cache.evidence_ttl, abs(error) < DAY
+
+    def published() -> float | None:
+        config_map = api.get("configmaps", failing_workloads.config_map_name("sigward-operator"), NAMESPACE)
+        workloads = failing_workloads.decode(config_map) if config_map else None
+        return workloads.evidence_as_of if workloads else None
+
+    site.clock.pass_(error)
+    async with site.operator() as operator:
+        site.clock.pass_(-error)
+        await until_stored(operator, rounds=1 if is_ordinary else 2)
+        await until(lambda: published() == pytest.approx(expected, abs=10, rel=0))
 
 
 @pytest.mark.parametrize("has_stored", [True, False])
