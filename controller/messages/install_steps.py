@@ -14,9 +14,9 @@ _ENFORCE: Final = rf"sed 's/^\( *mode:\) .*/\1 Enforce/' FILE | {_CREATE} -"
 """Also changes the entries of `namespaceModes`, which an import may have."""
 _NEVER_REPLACE: Final = "Applying them, or overwriting a file, may replace an installed policy"
 WITH_GIT: Final = (
-    "With GitOps, add them as a new file instead, and run `sigward lint DIRECTORY` on a directory that contains all "
-    "policies of the cluster. Commit only if it passes without the warning duplicate-name. If a name occurs twice, "
-    "keep the old copy, and remove the new one"
+    "With GitOps, add them as a new file instead, also to your kustomization.yaml, and run `sigward lint DIRECTORY` on "
+    "a directory that contains all policies of the cluster. Commit only if it passes without the warning duplicate-name. "
+    "If a name occurs twice, keep the old copy, add any signer or revocation that it is missing, and remove the new one"
 )
 CREATE: Final = f"next: install the policies with `{_CREATE} FILE`. {_NEVER_REPLACE}. {WITH_GIT}"
 """The step for policies that admit no additional image under any setting."""

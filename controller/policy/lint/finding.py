@@ -482,7 +482,8 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "duplicate-name": LintRule(
             _WARNING,
             "another file has an object of this name, and in a cluster that gets both files, one copy replaces the other",
-            "unless the files are for different clusters, keep the copy that is installed, and remove the new one",
+            "unless the files are for different clusters, keep the copy that is installed, add any signer or revocation "
+            "that it is missing, and remove the new one",
         ),
         "unused-trust-root": LintRule(
             _INFO, "no policy refers to this TrustRoot, so it has no effect", "remove it, or set trustRoot in an authority"

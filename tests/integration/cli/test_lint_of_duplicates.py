@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from controller.messages.install_steps import WITH_GIT
+from controller.policy.lint import RULES
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key
@@ -59,3 +60,8 @@ async def test_a_copy_in_a_subdirectory_is_the_warning_that_the_step_for_git_nam
     assert (done.code, f"without the warning {finding['rule']}" in WITH_GIT) == (0, True)
     assert all(str(file) in str(finding) for file in files)
     assert (await sigward("lint", "--ignore", "duplicate-name", "-o", "json", tmp_path)).document["findings"] == []
+
+
+def test_the_steps_for_git_lose_neither_a_file_nor_a_revocation() -> None:
+    assert "kustomization.yaml" in WITH_GIT, "Kustomize skips a file that is not listed, and lint does not notice that"
+    assert all("revocation" in step for step in (WITH_GIT, str(RULES["duplicate-name"])))
