@@ -120,7 +120,7 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class Own:
-    """An API server started here: its address, etcd, audit log, administrator token and process."""
+    """An API server started here: its address, etcd, audit log, administrator token, process and that of etcd."""
 
     server: str
     etcd: str
@@ -128,6 +128,7 @@ class Own:
     token: str
     certificate: Path
     program: Program
+    etcd_program: Program
 
     def requests(self, user: str) -> list[dict[str, Any]]:
         """The requests of `user` in the audit log. A request may appear there after its response."""
@@ -176,16 +177,16 @@ def _go_environment() -> dict[str, str]:
     return {**os.environ, **tools.GO_RUNTIME}
 
 
-def _start_etcd(stack: ExitStack, folder: Path) -> str:
+def _start_etcd(stack: ExitStack, folder: Path) -> tuple[str, Program]:
     client, peer = (f"http://{LOOPBACK_IN_URL}:{free_port()}" for _ in range(2))
     command = [_program("etcd"), "--data-dir", str(folder / "etcd"), "--listen-client-urls", client]
     command += ["--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
     command += ["--initial-cluster", f"default={peer}", "--unsafe-no-fsync"]  # its data ends with the test
-    stack.enter_context(running(command, folder / "etcd.log", env=_go_environment()))
-    return client
+    return client, stack.enter_context(Program(command, folder / "etcd.log", _go_environment()))
 
 
-def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "kube-apiserver") -> Own:
+def _start_api_server(stack: ExitStack, folder: Path, etcd: tuple[str, Program], name: str = "kube-apiserver") -> Own:
+    etcd_address, etcd_program = etcd
     certificate, key = self_signed([LOOPBACK, "localhost"]).write(folder)
     signing = folder / "service-accounts.key"
     signing.write_bytes(_private_key())
@@ -196,7 +197,7 @@ def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "ku
     port = free_port()
     server = f"https://{LOOPBACK_IN_URL}:{port}"
     flags = {
-        "etcd-servers": etcd,
+        "etcd-servers": etcd_address,
         "secure-port": str(port),
         "bind-address": LOOPBACK,
         "advertise-address": LOOPBACK,  # without it, the server needs a default route
@@ -220,7 +221,7 @@ def _start_api_server(stack: ExitStack, folder: Path, etcd: str, name: str = "ku
     command = [_program(name), *(f"--{flag}={value}" for flag, value in flags.items())]
     program = stack.enter_context(Program(command, folder / "kube-apiserver.log", _go_environment()))
     until(lambda: _is_ready(server, certificate), "kube-apiserver", folder / "kube-apiserver.log", _STARTING)
-    return Own(server, etcd, folder / "audit.log", _ADMIN, certificate, program)
+    return Own(server, etcd_address, folder / "audit.log", _ADMIN, certificate, program, etcd_program)
 
 
 def _private_key() -> bytes:
