@@ -9,12 +9,11 @@ import subprocess
 import time
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from controller.base.telemetry import Telemetry
 from tests.interop.tools import environment
 from tests.support.drivers import chart
 from tests.support.drivers.webhook_in_cluster import PATIENCE
@@ -27,6 +26,13 @@ _NEVER_RESET: Final = 2.0
 """Seconds. An age above this is not being reset, and keeps growing in the replay."""
 
 
+class Scraped(Protocol):
+    """A process with metrics."""
+
+    def render(self) -> bytes:
+        """Return the metrics in Prometheus' text format."""
+
+
 @dataclass
 class Replay:
     """The replay for one alert. `processes` are scraped, and their names are the labels `instance` and `pod`."""
@@ -34,7 +40,7 @@ class Replay:
     promtool: str
     folder: Path
     alert: str
-    processes: dict[str, Telemetry] = field(default_factory=dict)
+    processes: dict[str, Scraped] = field(default_factory=dict)
     healthy: dict[str, float] = field(default_factory=dict)
     later: float = 0.0
     """Seconds by which the replay lies in the future."""
@@ -98,7 +104,7 @@ def _values(series: str, healthy: float | None, present: float | None, *, aging:
     if present is None:
         return f"{before} stale"
     name, step = series.partition("{")[0], 0.0
-    if name.endswith(("_total", "_bucket")):
+    if name.endswith(("_total", "_bucket", "_count")):
         step = present - (healthy or 0)
     elif name.endswith("_age_seconds") and aging and present > _NEVER_RESET:
         step = 60

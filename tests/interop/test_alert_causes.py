@@ -3,7 +3,7 @@
 import datetime as dt
 import re
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -23,6 +23,9 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.signer import Signer
 from controller.verify.roots.builtin import builtin
+from tests.e2e.cluster import Cluster as RealCluster
+from tests.e2e.cluster import without_controllers
+from tests.e2e.processes import free_port
 from tests.interop.alert_replay import RULES, Replay
 from tests.interop.situations import SITUATIONS
 from tests.support.builders.evidence import statement
@@ -148,12 +151,12 @@ NOT_CHECKED = {
 }
 
 Cause = Callable[[Site], Awaitable[None]]
-CAUSES: list[tuple[str, Cause]] = []
+CAUSES: list[tuple[str, Cause, Sequence[pytest.MarkDecorator]]] = []
 
 
-def cause_of(*alerts: str) -> Callable[[Cause], Cause]:
+def cause_of(*alerts: str, marks: Sequence[pytest.MarkDecorator] = ()) -> Callable[[Cause], Cause]:
     def register(cause: Cause) -> Cause:
-        CAUSES.extend((alert, cause) for alert in alerts)
+        CAUSES.extend((alert, cause, marks) for alert in alerts)
         return cause
 
     return register
@@ -417,6 +420,51 @@ async def the_receiver_rejects_a_notification(site: Site) -> None:
     assert not await admits(webhook, site.image("web", signed=False))
 
 
+@dataclass
+class RealApiServer:
+    """A kube-apiserver, because only the real one has the metrics of its webhook calls."""
+
+    cluster: RealCluster
+
+    def render(self) -> bytes:
+        # Without the types, the parser keeps the names of counters that do not end with _total.
+        page = self.cluster.kubectl("get", "--raw", "/metrics").stdout
+        return "".join(re.findall(r"^(?:apiserver_admission_webhook|process_start)_.*\n", page, re.MULTILINE)).encode()
+
+    def call_closed_port(self, failure_policy: str) -> None:
+        """Send requests until one was refused, or admitted unchecked."""
+        webhook = {
+            "name": "validate.sigward.dev",
+            "clientConfig": {"url": f"https://127.0.0.1:{free_port('127.0.0.1')}/validate"},
+            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"], "operations": ["CREATE"]}],
+            "failurePolicy": failure_policy,
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
+        kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+        self.cluster.apply({**kind, "metadata": {"name": "sigward"}, "webhooks": [webhook]})
+        self.cluster.catch_up()
+        self.cluster.kubectl("create", "configmap", "trial", "--dry-run=server", check=False)
+
+
+async def the_webhook_was_unreachable(site: Site, failure_policy: str) -> None:
+    """It works again, so `status` can only say what it has not checked."""
+    real = site.replay.processes["apiserver"] = RealApiServer(site.stack.enter_context(without_controllers(site.folder)))
+    await site.replay.is_quiet()
+    real.call_closed_port(failure_policy)
+    await site.replica()
+
+
+@cause_of("SigwardWebhookCallsFail", marks=[pytest.mark.release])
+async def a_closed_port_refuses_requests(site: Site) -> None:
+    await the_webhook_was_unreachable(site, "Fail")
+
+
+@cause_of("SigwardWebhookFailsOpen", marks=[pytest.mark.release])
+async def a_closed_port_admits_requests_unchecked(site: Site) -> None:
+    await the_webhook_was_unreachable(site, "Ignore")
+
+
 @pytest.fixture
 async def site(
     alert: str,
@@ -432,7 +480,10 @@ async def site(
         yield Site(api, faulty_registry, tmp_path, Replay(promtool, tmp_path, alert), stack, monkeypatch)
 
 
-@pytest.mark.parametrize(("alert", "cause"), CAUSES, ids=lambda value: getattr(value, "__name__", value))
+@pytest.mark.parametrize(
+    ("alert", "cause"),
+    [pytest.param(alert, cause, marks=marks, id=f"{alert}-{cause.__name__}") for alert, cause, marks in CAUSES],
+)
 async def test_the_cause_fires_the_alert_and_status_agrees(site: Site, alert: str, cause: Cause) -> None:
     await cause(site)
     await site.replay.fires()
@@ -469,7 +520,6 @@ async def test_a_broken_mirror_fires_the_alert_for_stale_roots(
 
 def test_every_alert_has_a_test_of_its_cause() -> None:
     on_nodes = (Path(__file__).parents[1] / "nodes" / "test_alerts.py").read_text(encoding="utf-8")
-    tested = {alert for alert, _ in CAUSES} | {"SigwardRootsStale", *re.findall(r'"(Sigward\w+)"', on_nodes)}
+    tested = {alert for alert, *_ in CAUSES} | {"SigwardRootsStale", *re.findall(r'"(Sigward\w+)"', on_nodes)}
     tested |= {alert for situation in SITUATIONS for alert in situation.alerts}
-    assert RULES.keys() - tested == {"SigwardWebhookFailsOpen"}, "its metric is the API server's"
-    assert tested <= RULES.keys()
+    assert tested == RULES.keys()
