@@ -120,8 +120,13 @@ _PROBLEMS: Final = (
     *(f"{number} > 0" for number in (_BLOCKED, _BROKEN, _UNAVAILABLE, _STALE_FEEDS)),
 )
 _CERTIFICATE_LEFT: Final = "clamp_min(min(sigward_certificate_expiry_timestamp_seconds > 0) - time(), 0)"
+_CERTIFICATE_EXPIRES: Final = (
+    f"count((sigward_certificate_expiry_timestamp_seconds > 0) - time() < {14 * _DAY} "
+    "unless sigward_certificate_expiry_timestamp_seconds - time() >= sigward_certificate_lifetime_seconds / 4)"
+)
+"""The rule of the alert SigwardCertificateExpires. A short-lived certificate always has less than 14 days left."""
 _WARNINGS: Final = (
-    f"({_CERTIFICATE_LEFT} < bool {14 * _DAY})",
+    _CERTIFICATE_EXPIRES,
     _FAILING,
     _UNDECIDED,
     "sigward_renamed_workloads",
@@ -240,8 +245,9 @@ _TILES: Final = (
     _tile(
         "Certificate expires in",
         _CERTIFICATE_LEFT,
-        ((0, _BAD), (14 * _DAY, _GOOD)),
-        "The webhook's serving certificate. Below 14 days and a quarter of its lifetime, SigwardCertificateExpires fires.",
+        ((0, _BAD), (1, _NEUTRAL), (14 * _DAY, _GOOD)),
+        "The webhook's serving certificate. Below 14 days and a quarter of its lifetime, SigwardCertificateExpires fires, "
+        "and the first tile warns.",
         unit="s",
     ),
 )

@@ -145,3 +145,25 @@ def test_every_query_of_the_dashboard_is_valid(promtool: str, tmp_path: Path) ->
     path.write_text(yaml.safe_dump({"groups": [{"name": "asked", "rules": rules}]}), encoding="utf-8")
     done = subprocess.run([promtool, "check", "rules", str(path)], capture_output=True, text=True, check=False, timeout=600)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(("days_left", "lifetime", "warns"), [(13, 90, True), (15, 90, False), (5, 7, False), (1, 7, True)])
+def test_the_dashboard_warns_of_the_certificate_when_the_alert_fires(
+    promtool: str, tmp_path: Path, days_left: int, lifetime: int, *, warns: bool
+) -> None:
+    dashboard = json.loads(ALERTS.with_name("dashboard.json").read_text(encoding="utf-8"))
+    (tile,) = (panel["targets"][0]["expr"] for panel in dashboard["panels"] if panel["title"] == "Is anything wrong?")
+    # Without the metrics of an operator, the tile is "unknown". So evaluate only its case for warnings.
+    warnings = tile[tile.index("(vector(1) and") : tile.rindex(" or (vector(0) and")]
+    days = {"sigward_certificate_expiry_timestamp_seconds": days_left, "sigward_certificate_lifetime_seconds": lifetime}
+    expected = {"eval_time": "20m", "exp_samples": [{"labels": "{}", "value": 1}] if warns else []}
+    scene = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": f"{value * 86400}x20"} for name, value in days.items()],
+        "promql_expr_test": [
+            {"expr": expression, **expected}
+            for expression in (warnings, 'count(ALERTS{alertname="SigwardCertificateExpires", alertstate="firing"})')
+        ],
+    }
+    done = run_promtool(promtool, tmp_path, ALERTS.read_text(encoding="utf-8"), yaml.safe_dump({"tests": [scene]}))
+    assert done.returncode == 0, done.stdout + done.stderr
