@@ -25,7 +25,7 @@ from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.concurrency.cache import gather
-from controller.base.concurrency.clock_changes import ClockSetbacks
+from controller.base.concurrency.clock_changes import ClockSetbacks, is_in_future
 from controller.base.concurrency.load import Load
 from controller.base.errors import Invalid, Refused, Undecided
 from controller.base.model.attachments import EvidenceKind
@@ -209,11 +209,15 @@ class Gate:
         return tuple([explain_copy(reports[position], self._settings, index) for position in range(len(subjects))])
 
     def _follow_clock(self) -> None:
-        """If the clock was set back, forget what was cached while it was ahead."""
-        if (wrong_from := self._setbacks.wrong_from(self._clock())) is not None:
-            self._reports.clear()
-            self._digests.forget_after(wrong_from)
-            self._store.forget_after(wrong_from)
+        """If the clock was set back, forget the answers from the future, and let all others expire.
+
+        A clock may have been ahead for longer than its error. The answers of that time are older than they seem.
+        """
+        now = self._clock()
+        if (wrong_from := self._setbacks.wrong_from(now)) is not None:
+            self._digests.forget_after(min(wrong_from, now))
+            self._store.forget_after(min(wrong_from, now))
+            self.expire(None)
 
     async def _gather(self, work: Sequence[Awaitable[T]]) -> list[T]:
         """Run all work at once. A replica awaits a single item directly: an additional turn of its loop can take seconds."""
@@ -256,11 +260,12 @@ class Gate:
         will_be_pinned = is_pinned_later and self._pins_pods
 
         async def evaluate_one(image: PendingImage, resolved: Resolved) -> tuple[Hashable, Report]:
-            prepares_outage = self._prepares_outage()
+            prepares_outage, began_at = self._prepares_outage(), self._clock()
             evaluated = await self._evaluator.evaluate(
                 image, resolved, caller, suppliers, requested, prepares_outage=prepares_outage
             )
-            if evaluated.report.cached_until:  # 0 if the report must not be reused
+            # `cached_until` is 0 if the report must not be reused. It is too late if the clock was set back in between.
+            if evaluated.report.cached_until and not is_in_future(began_at, self._clock()):
                 self._reports[image.cache_key] = evaluated
             return image.cache_key, evaluated.report
 
@@ -338,6 +343,7 @@ class Gate:
         self._index_of(snapshot)  # otherwise each copy would build its own
         gate = copy.copy(self)
         gate._evaluator, gate._reports = evaluator, LRUCache(cache.entries)  # noqa: SLF001 - a copy of this object
+        gate._setbacks = copy.copy(self._setbacks)  # noqa: SLF001 - each gate must notice them, to clear its reports
         return gate
 
     def has_policy_for(self, subjects: Sequence[Subject], snapshot: Snapshot) -> bool:
