@@ -57,11 +57,16 @@ jobs:
         - /usr/local/lib/android:/unused/android
         - /usr/share/dotnet:/unused/dotnet
     steps:
+      # These two steps change the host, so they run only on a machine that ends with the job.
       - name: Free disk space for the programs and Go's caches
+        if: runner.environment == 'github-hosted'
         run: find /unused -mindepth 2 -delete
-      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 procps
       - name: Let ordinary users create user namespaces, as on Debian
-        run: sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
+        if: runner.environment == 'github-hosted'
+        run: |
+          setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+          [ ! -e "$setting" ] || echo 0 > "$setting"
+      - run: apt-get update && apt-get install --yes --no-install-recommends iproute2 procps
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # tests start the released commits

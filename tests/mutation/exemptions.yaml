@@ -267,6 +267,14 @@ controller/gate/decision/signature_conditions.py:
   - function: age_reason
     checks: [is_openpgp]
     reason: It only chooses the advice for a requirement that has failed.
+controller/gate/decision/advisories.py:
+  - function: _with_way_out
+    checks: [scan.holder]
+    reason: It only chooses the advice. The scan refuses the image in both cases.
+controller/gate/decision/vex.py:
+  - function: VexStatements._explained
+    checks: [self._limit_reason and self.results]
+    reason: It only adds a remark to the reason of a finding that remains.
 
 controller/inspection/prune/rules.py:
   - function: _without_earliest_copies
