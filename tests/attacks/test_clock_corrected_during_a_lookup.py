@@ -92,3 +92,20 @@ async def test_a_correction_that_a_copy_of_the_gate_notices_also_applies_to_the_
         gate.clock.pass_(3600)
         report = await gate.evaluate(image.pinned, POLICIES)
         assert (report.verdict, codes(report)) == ("Deny", ["NoEvidence"])
+
+
+async def test_copies_of_the_gate_discard_the_answers_only_once(faulty_registry: FaultyRegistry) -> None:
+    image = ImageBuilder(faulty_registry).image("shop/web", "1")
+    Signer(faulty_registry).sign(image, KEY, style=Style.TAG)
+    async with RunningGate(local(faulty_registry.host)) as gate:
+        gate.clock.pass_(ERROR)
+        assert (await gate.evaluate(image.pinned, POLICIES)).passed
+        gate.clock.pass_(-ERROR)
+        original, requests = gate.gate, []
+        for _ in range(3):
+            gate.clock.pass_(60)
+            faulty_registry.requests.clear()
+            gate.gate = original.with_evidence_ttl(3600, POLICIES)
+            assert (await gate.evaluate(image.pinned, POLICIES)).passed
+            requests.append(bool(list(faulty_registry.requests)))
+        assert requests == [True, False, False]

@@ -341,6 +341,7 @@ class Gate:
         cache = self._settings.cache.model_copy(update={"evidence_ttl": seconds})
         evaluator = replace(self._evaluator, settings=self._settings.model_copy(update={"cache": cache}))
         self._index_of(snapshot)  # otherwise each copy would build its own
+        self._follow_clock()  # otherwise each copy would discard the answers again
         gate = copy.copy(self)
         gate._evaluator, gate._reports = evaluator, LRUCache(cache.entries)  # noqa: SLF001 - a copy of this object
         gate._setbacks = copy.copy(self._setbacks)  # noqa: SLF001 - each gate must notice them, to clear its reports
