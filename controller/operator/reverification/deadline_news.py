@@ -86,8 +86,8 @@ class DeadlineNews:
             is_same_date = abs(other.notified_at - told.at) <= _SAME_DATE
             if told.is_urgent:
                 is_covered = is_same_date and other.is_urgent
-            else:  # a new deadline gets its own notification when it becomes urgent
-                is_covered = is_same_date or (is_new and other.notified_at < told.at)
+            else:  # a new deadline gets its own notification when it becomes urgent, which a brief exception never does
+                is_covered = is_same_date or (is_new and not deadline.is_brief and other.notified_at < told.at)
             if is_covered:
                 return replace(told, notified_at=other.notified_at)
         self._announcers.namespace(deadline)

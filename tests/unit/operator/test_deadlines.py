@@ -136,6 +136,17 @@ def test_each_owner_gets_one_notification_and_one_reminder_for_the_workloads_of_
     assert [each.partition("/")[2] for each in shop.notifications] == ["web", "api", "web", "api", "late"]
 
 
+def test_a_brief_exception_is_notified_although_another_one_expires_earlier() -> None:
+    def expiring(name: str, day: float, granted: float) -> list[Report]:
+        deadline = Deadline(day * DAY, DeadlineCause.EXCEPTION, reports.CORP, name=name, granted=granted * DAY)
+        return [replace(HEALTHY, forecast=Forecast(deadline))]
+
+    shop = Shop()
+    shop.run(web=expiring("old", 1, granted=7))
+    shop.run(web=expiring("old", 1, granted=7), cart=expiring("hotfix", 2.5, granted=2.5))
+    assert [each.partition("/")[2] for each in shop.notifications] == ["web", "cart"]
+
+
 @pytest.mark.parametrize(("error", "early_reminders"), [(7 * DAY, 1), (-7 * DAY, 0), (5, 0), (-5, 0)])
 def test_a_clock_that_was_wrong_suppresses_no_reminder(error: float, early_reminders: int) -> None:
     shop = Shop()
