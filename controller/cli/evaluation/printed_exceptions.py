@@ -70,8 +70,8 @@ _WITHOUT_PERMISSION: Final = (
     "get the missing credentials or permission ('Access' in the manual), or see 'Write an exception by hand' "
     "('Exceptions' in the manual)"
 )
-_MIN_RENEWAL: Final = 0.1
-"""The share of `--duration` that a new exception must add to an earlier one, so that a repeated command prints no copies."""
+_MIN_RENEWAL: Final = 3600.0
+"""Seconds. A renewal that adds less is a second run. A longer time could make a scheduled job miss an expiry."""
 _MAX_FINDINGS: Final = 10
 _STEM_LENGTH: Final = 40
 _HASH_LENGTH: Final = 8
@@ -106,7 +106,8 @@ class _Period(NamedTuple):
 
     def repeats(self, deadline: Deadline) -> bool:
         """Whether the deadline is the expiry of an exception that lasts almost as long."""
-        return deadline.cause is DeadlineCause.EXCEPTION and deadline.at > self.start + self.duration * (1 - _MIN_RENEWAL)
+        added = self.start + self.duration - deadline.at
+        return deadline.cause is DeadlineCause.EXCEPTION and added < min(self.duration / 10, _MIN_RENEWAL)
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -67,9 +67,9 @@ async def test_the_printed_exceptions_admit_only_what_was_refused(
     again = await sigward("verify", "-f", manifests, *flags, *PRINT[:-1], "2d")
     assert (again.code, again.out, "no exception is needed" in again.err) == (0, "", False)
     assert f"It will be refused from {specs[0]['expiresAt']}, because the exception legacy-" in again.err
-    repeated = await sigward("verify", "-f", manifests, *flags, *PRINT[:-1], "73h")
+    repeated = await sigward("verify", "-f", manifests, *flags, *PRINT[:-1], "4350m")
     assert (repeated.code, repeated.out, "at almost the same time" in repeated.err) == (0, "", True)
-    renewed = await sigward("verify", "-f", manifests, *flags, *PRINT[:-1], "5d")
+    renewed = await sigward("verify", "-f", manifests, *flags, *PRINT[:-1], "74h")
     assert [{**each["spec"], "expiresAt": ""} for each in yaml.safe_load_all(renewed.out)] == [
         {**spec, "expiresAt": ""} for spec in specs
     ]
