@@ -255,6 +255,7 @@ def test_the_job_fails_without_a_usable_scan_of_tonight(night: Night) -> None:
     night.program("trivy", "exec sleep 60")
     assert unscanned in night.job(1, STEP_TIMEOUT="5s")
     assert "found no image that starts with" in night.job(1, PREFIX=f"{night.repository.host}/mistyped/")
+    assert "must end with a slash" in night.job(2, PREFIX=night.repository.host)
     assert night.stored() == before
 
 

@@ -9,6 +9,7 @@ SIGWARD_NAMESPACE=${SIGWARD_NAMESPACE:-sigward-system}
 STEP_TIMEOUT=${STEP_TIMEOUT:-15m} # for each call of kubectl, crane, Trivy and cosign
 
 set -uo pipefail
+[[ $PREFIX == */ ]] || { echo "error: PREFIX must end with a slash, or it would match other registries and teams" >&2; exit 2; }
 started=$(date -u +%Y-%m-%dT%H:%M:%SZ)
 work=$(mktemp -d) || exit
 trap 'rm -r "$work"' EXIT
