@@ -56,7 +56,7 @@ def test_an_event_selects_the_first_tier_or_everything(
 def test_each_planned_part_runs_in_a_privileged_container_with_the_whole_history() -> None:
     job = CHECKS["jobs"]["part"]
     assert job["strategy"]["matrix"] == {"part": "${{ fromJSON(needs.plan.outputs.parts) }}"}
-    last_commands = {step["if"]: step["run"].splitlines()[-1] for step in job["steps"] if "if" in step}
+    last_commands = {step["if"]: step["run"].splitlines()[-1] for step in job["steps"] if "matrix" in step.get("if", "")}
     assert last_commands == {
         "matrix.part != 'newest'": '.ci/run --release "$PART"',
         "matrix.part == 'newest'": "make test-newest",
@@ -121,3 +121,8 @@ def test_the_demo_runs_on_every_platform_in_the_image_that_is_published() -> Non
 def test_the_newest_cosign_signs_at_a_real_sigstore() -> None:
     (run,) = pytest_runs("interop-cosign")
     assert {"tests/interop/producers/test_sigstore.py", "tests/interop/producers/test_buildkit.py"} <= set(paths(run))
+
+
+def test_a_step_changes_its_host_only_on_a_runner_that_ends_with_the_job() -> None:
+    steps = [step for step in CHECKS["jobs"]["part"]["steps"] if re.search(r"/unused|/proc/sys|sysctl", step.get("run", ""))]
+    assert [step.get("if") for step in steps] == ["runner.environment == 'github-hosted'"] * 2
