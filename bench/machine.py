@@ -42,7 +42,7 @@ class Budget(NamedTuple):
         return Row(what, value, f"{self} ({allowed:.3g} s)", seconds <= allowed)
 
 
-# Each budget is less than twice the usual result, so that code that is twice as slow fails.
+# Each budget is less than twice the usual result, so that twice the result misses it.
 COLD_BY_DIGEST: Final = Budget(0.015, waiting=0.005)
 COLD_BY_TAG: Final = Budget(0.017, waiting=0.007)
 COLD_WITH_REFERRERS: Final = Budget(0.018, waiting=0.014)
