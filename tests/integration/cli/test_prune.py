@@ -222,12 +222,12 @@ async def test_scans_that_differ_only_beyond_the_limit_stay(scene: Scanned, tmp_
 async def test_only_a_cluster_policy_that_cannot_verify_stops_the_command(
     scene: Scanned, tmp_path: Path, api: ApiServer, kind: str, expected: tuple[int, int]
 ) -> None:
-    without_root = {"authorities": [authority("scanner", SCANNER, trustRoot="deleted")]}
-    place = {"kind": kind, "namespace": "bank"} if kind == "TrustPolicy" else {}
+    without_root = [authority("scanner", SCANNER, trustRoot="deleted")]
+    place: dict[str, Any] = {"kind": kind, "namespace": "bank"} if kind == "TrustPolicy" else {}
     api.put("namespaces", {"metadata": {"name": "bank"}})
     api.put("trustroots", trust_root_of(SIGSTORE))
     api.put("clustertrustpolicies", scan_policy())
-    api.put(kind.lower().replace("policy", "policies"), scan_policy("broken", **without_root, **place))
+    api.put(kind.lower().replace("policy", "policies"), scan_policy("broken", authorities=without_root, **place))
     scene.scan(2)
     scene.scan(1)
     flags = ("--kubeconfig", api.kubeconfig(tmp_path), "--insecure-registry", scene.registry.host)
