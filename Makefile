@@ -237,8 +237,8 @@ e2e-1 e2e-2 e2e-3 e2e-upgrades: dev
 	$(if $($*_FILES),,$(error there is no list of test files named "$*"))
 	$(PYTEST) --durations=10 -m release $($*_FILES)
 
-# The files of tests/interop that run cosign 3. In tests/interop/producers, it signs at a real Sigstore.
-COSIGN_FILES = $(sort $(shell grep -rlE 'Cosign|cosign3' tests/interop --include='test_*.py') $(wildcard tests/interop/producers/test_*.py))
+# The files of tests/interop that mention cosign, because some run it only through a helper.
+COSIGN_FILES = $(sort $(shell grep -rli cosign tests/interop --include='test_*.py'))
 .PHONY: interop-cosign
 
 interop-cosign: dev
