@@ -3,7 +3,7 @@
 apiVersion: sigward.dev/v1alpha1
 kind: TrustException
 metadata:
-  name: signing-outage
+  name: signing-outage # use a new name each time, because the lifetime counts from the creation
   creationTimestamp: 2026-11-23T18:00:00Z # only for a policy directory; a cluster sets it by itself
 spec:
   match:

@@ -28,6 +28,7 @@ from tests.e2e.scenes.runbooks import (
     trust_release_elsewhere,
     write_sbom,
 )
+from tests.interop.scenes.nightly_job import printed
 from tests.support.advisories import osv_record
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.builders.policies import at, exception
@@ -258,8 +259,8 @@ def admit_without_access_to_the_key(day: Day) -> None:
 
     before = dict(day.values)
     day.values = {"shop/web:hotfix": "shop/urgent:1", "shop/web": "shop/urgent", **before}
-    day.values |= {"sha256:" + "3f" * 32: str(urgent.digest), "2026-11-24T06:00:00Z": at(3600)}
-    day.follow(section_of("guides/policies/exceptions.md", "Write an exception by hand"))
+    day.values["sha256:" + "3f" * 32] = str(urgent.digest)
+    day.must(printed("exceptions.md", "sh", "cat > exception.yaml"))
     day.follow(section_of(BREAK_GLASS, "2."))
     day.shop.settles(urgent, admitted=True)
     day.values = before

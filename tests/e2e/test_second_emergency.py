@@ -33,11 +33,13 @@ def test_the_manual_has_such_steps() -> None:
 def test_a_second_run_creates_another_exception(script: str, cluster: Cluster, tmp_path: Path) -> None:
     path = os.pathsep.join((str(tools.find("kubectl").parent), os.environ["PATH"]))
     environment = tools.environment(tmp_path, PATH=path, KUBECONFIG=str(cluster.kubeconfig))
+    if "> exception.yaml" in script:
+        script += "kubectl apply -f exception.yaml"  # as the next step, in the break-glass guide
     results: dict[str, str] = {}
     try:
         for _ in range(2):
             wait_for_next_second()
-            name, result = subprocess.check_output(["sh", "-ec", script], env=environment, text=True).split()
+            name, result = subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, env=environment, text=True).split()
             results[name] = result
     finally:
         for name in results:

@@ -143,13 +143,15 @@ async def test_wrong_flags_are_named(
 
 
 @pytest.mark.parametrize(
-    "block", re.findall(r"(?s)```yaml\n(.*?)```", GUIDE.read_text(encoding="utf-8")), ids=["printed", "own"]
+    "block",
+    re.findall(r"(?ms)^(apiVersion: .*?)^(?:```|EXCEPTION)", GUIDE.read_text(encoding="utf-8")),
+    ids=["printed", "own", "repositories"],
 )
 @pytest.mark.parametrize("seconds", [3600, -3600])
 async def test_the_exception_of_the_guide_fails_no_check_before_or_after_its_expiry(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, seconds: int, block: str
 ) -> None:
-    example = yaml.safe_load(block)
+    example = yaml.safe_load(block.replace("$(date +%s)", "1"))
     example["spec"]["expiresAt"] = at(seconds)
     file = write(tmp_path / "policies.yaml", corp(registry.host), example)
     linted = await sigward("lint", file, "--strict")

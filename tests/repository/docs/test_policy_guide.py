@@ -87,12 +87,13 @@ def test_the_examples_of_the_reference_are_valid() -> None:
     assert [item.name for each in policies for item in each.requirements] == names
 
 
-def test_the_exception_in_the_guide_is_valid_today() -> None:
+def test_the_emergency_exceptions_in_the_guide_are_valid_today(tmp_path: Path) -> None:
     text = (ROOT / "docs/guides/policies/exceptions.md").read_text(encoding="utf-8")
-    (block,) = re.findall(r"```sh\n(UNTIL=.*?)```", text, re.DOTALL)
-    shown = subprocess.run(["sh", "-euc", "kubectl() { cat; }\n" + block], check=True, capture_output=True).stdout
-    (exception,) = read_text(shown, "policy.yaml", LIMITS)
-    assert compile_exception(exception, LIMITS, time.time()).requirements == frozenset({"signed"})
+    for_a_digest, for_repositories = re.findall(r"```sh\n(UNTIL=.*?)```", text, re.DOTALL)
+    for script in (for_a_digest + "cat exception.yaml", "kubectl() { cat; }\n" + for_repositories):
+        shown = subprocess.run(["sh", "-euc", script], cwd=tmp_path, check=True, capture_output=True).stdout
+        (exception,) = read_text(shown, "policy.yaml", LIMITS)
+        assert compile_exception(exception, LIMITS, time.time()).requirements == frozenset({"signed"})
 
 
 def test_the_policy_in_the_readme_is_valid() -> None:
