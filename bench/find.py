@@ -39,7 +39,7 @@ async def rows() -> AsyncIterator[Row]:
                 what = f"`find` in {_IMAGES} SBOMs of {_COMPONENTS:,} components, R = 20 ms, {which} search"
                 downloads = len(registry.requests.of(Kind.BLOB))
                 value = f"{downloads} downloads, {seconds:.1f} s (CPU {cpu_seconds:.1f} s)"
-                yield budget.row(what, value, seconds, unit)
+                yield await budget.row(what, value, seconds, unit)
                 yield Row("its peak memory", f"{mebibytes:.0f} MiB", f"<= {_MEBIBYTES} MiB", mebibytes <= _MEBIBYTES)
 
 

@@ -32,8 +32,8 @@ async def rows() -> AsyncIterator[Row]:
         return
     unit = await machine.measure_unit()
     gated, ready = await asyncio.to_thread(_install)
-    yield machine.FRESH_INSTALL.row(_WHAT, f"{gated:.1f} s", gated, unit)
-    yield machine.READY_WITH_REAL_API_SERVER.row(_READY, f"{ready:.1f} s", ready, unit)
+    yield await machine.FRESH_INSTALL.row(_WHAT, f"{gated:.1f} s", gated, unit)
+    yield await machine.READY_WITH_REAL_API_SERVER.row(_READY, f"{ready:.1f} s", ready, unit)
 
 
 def _install() -> tuple[float, float]:

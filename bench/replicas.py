@@ -65,7 +65,7 @@ async def _measure(cache: dict[str, Any] | None) -> list[Row]:
     unit = await machine.measure_unit()
     return [
         Row(f"{scaled[0]} (shared cache)", scaled[1], f"<= {counts[0]}", max(counts) <= counts[0]),
-        machine.RESTART_WITH_SHARED_CACHE.row(f"{restart} (shared cache)", f"{seconds:.2f} s", seconds, unit),
+        await machine.RESTART_WITH_SHARED_CACHE.row(f"{restart} (shared cache)", f"{seconds:.2f} s", seconds, unit),
         Row("its registry requests", str(again), "0", again == 0),
     ]
 

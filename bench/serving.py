@@ -42,7 +42,7 @@ async def rows() -> AsyncIterator[Row]:
         async with EmbeddedRegistry() as registry:
             places = {registry.host: {"insecure": True, "privateAddress": True}}
             async with sigward(Path(folder), _twenty(key, registry.host), {"registries": places}) as server:
-                yield machine.READY_STANDALONE.row(
+                yield await machine.READY_STANDALONE.row(
                     "start to ready, standalone", f"{server.started:.1f} s", server.started, unit
                 )
                 await asyncio.sleep(_MODULES_LOADED)
@@ -63,7 +63,7 @@ async def _inside(key: SigningKey) -> AsyncIterator[Row]:
         async with ApiServer() as api:
             put(api, *_twenty(key, "registry.example.com"), *(named(f"team-{number}") for number in range(100)))
             async with sigward(Path(folder), [], {}, api.kubeconfig(Path(folder))) as server:
-                yield machine.READY_IN_CLUSTER.row(
+                yield await machine.READY_IN_CLUSTER.row(
                     "start to ready, in cluster", f"{server.started:.1f} s", server.started, unit
                 )
                 await asyncio.sleep(_MODULES_LOADED)

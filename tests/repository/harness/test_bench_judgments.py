@@ -35,11 +35,17 @@ SECONDS = {
         pytest.param(1, 1, 2, False, id="slower code on the fast machine"),
     ],
 )
-def test_budgets_for_times_follow_the_machine(
-    which: int, machine_slowdown: float, code_slowdown: float, *, met: bool
+async def test_budgets_for_times_follow_the_machine(
+    monkeypatch: pytest.MonkeyPatch, which: int, machine_slowdown: float, code_slowdown: float, *, met: bool
 ) -> None:
+    """The machine slows down right after the first measurement of M."""
+
+    async def time_python(*_: str) -> float:
+        return UNITS[which] * machine_slowdown
+
+    monkeypatch.setattr(machine, "time_python", time_python)
     rows = [
-        budget.row(name, "", SECONDS[name][which] * machine_slowdown * code_slowdown, UNITS[which] * machine_slowdown)
+        await budget.row(name, "", SECONDS[name][which] * machine_slowdown * code_slowdown, UNITS[which])
         for name, budget in vars(machine).items()
         if isinstance(budget, machine.Budget)
     ]
