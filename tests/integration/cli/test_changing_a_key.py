@@ -109,6 +109,7 @@ async def test_only_a_complete_list_says_that_nothing_has_the_key(site: Site, fo
     assert (ran.code, "No policy, feed or Signer" in ran.out) == ((3, False) if forbidden else (0, True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["Enforce", "Audit"])
 async def test_new_signatures_do_not_hide_that_the_sbom_rules_would_stop_applying(site: Site, mode: str) -> None:
     site.require(SIGNED, SBOM, mode=mode)
@@ -210,6 +211,7 @@ async def test_exactly_the_requirements_are_listed_that_a_real_removal_changes(
     assert set(predicted) == {name for name in before if before[name] != after[name]} != set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mode", "is_excepted", "consequence"),
     [
@@ -249,6 +251,7 @@ async def test_an_idle_workload_and_the_sboms_of_platforms_count(site: Site) -> 
     assert references >= {f"{index.repository}@{platform.digest}" for platform in index.platforms}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("on_stale", "expected"),
     [
@@ -343,6 +346,7 @@ async def test_the_digests_show_that_a_tag_has_moved(site: Site) -> None:
     assert shown == [str(moved.digest), str(running.digest)] != shown[::-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [(NEW, OLD), (NEW,)], ids=["listed", "removed"])
 async def test_an_exception_for_a_revoked_signer_needs_a_digest(site: Site, keys: tuple[SigningKey, ...]) -> None:
     site.require(SIGNED, keys=keys, revoked={"keys": [OLD.fingerprint]})
@@ -373,6 +377,7 @@ def distrust_old_key(site: Site, how: str, **spec: Any) -> None:
     site.api.put(CTP, policy(authorities=authorities, require=[SIGNED, SBOM], **spec))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["revoked", "expired"])
 @pytest.mark.parametrize("mode", ["Enforce", "Warn"])
 async def test_no_exception_is_printed_for_a_violation_in_a_distrusted_sbom(site: Site, how: str, mode: str) -> None:

@@ -133,6 +133,7 @@ LOSSES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("response", "is_logged_in"), LOSSES)
 @pytest.mark.parametrize("source", SOURCES)
 async def test_without_access_to_a_registry(site: Site, source: str, response: str, *, is_logged_in: bool) -> None:
@@ -147,6 +148,7 @@ async def test_without_access_to_a_registry(site: Site, source: str, response: s
     assert not can_tell or f"docker login {registry.host}" in less.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("status", [401, 403])
 @pytest.mark.parametrize("source", ["image", "complete mirror"])
 async def test_storage_that_denies_a_redirected_request_is_an_outage(site: Site, source: str, status: int) -> None:

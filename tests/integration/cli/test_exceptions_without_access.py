@@ -95,6 +95,7 @@ CASES: dict[str, tuple[Callable[[Site], None], str, str]] = {
 """How the policy is set up, what the user may not read, and words of the missing permission."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 async def test_nothing_is_waived_that_only_the_user_cannot_read(site: Site, case: str) -> None:
     set_up, forbidden, permission = CASES[case]
@@ -139,6 +140,7 @@ async def test_a_key_in_a_kms_needs_credentials(site: Site, monkeypatch: pytest.
     assert (ran.code, ran.out, "hashivault://release/1" in ran.err, "VAULT_TOKEN" in ran.err) == (3, "", True, True), ran.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", ["registry outage", "deleted key", "deleted feed", "feed outage", "no evidence"])
 async def test_an_exception_is_printed_if_no_permission_would_help(site: Site, cause: str) -> None:
     image = ImageBuilder(site.registry).image("shop/unsigned", "1") if cause == "no evidence" else site.image

@@ -103,6 +103,7 @@ class TestCluster:
         (row,) = csv.DictReader(io.StringIO(ran.out))
         assert (ran.code, row["state"], "could not be read: exceptions" in row["leftOut"]) == (3, "Refused", True)
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("mode", ["Enforce", "Warn"])
     async def test_suggest_shows_unread_exceptions_only_if_it_counts_an_image_as_enforced(self, mode: str) -> None:
         self.api.put(CTP, policy(authorities=TRUSTED, mode=mode))

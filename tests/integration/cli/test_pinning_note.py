@@ -109,6 +109,7 @@ async def test_the_note_stays_for_a_pod_that_sigward_may_have_pinned(
     )
 
 
+@pytest.mark.slow
 async def test_suggest_and_publishers_give_the_note(site: Adoption) -> None:
     run_pod(site, "cloudnative-pg/postgresql")
     for ran in (await site.suggest(), await sigward("publishers", "cloudnative-pg", "--mode", "Enforce")):

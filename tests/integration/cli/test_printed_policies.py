@@ -78,6 +78,7 @@ async def test_verify_with_many_images(key: Path) -> None:
     assert patterns(await sigward("verify", *REPOSITORIES, "--key", key, "--print-policy")) == sorted(REPOSITORIES)
 
 
+@pytest.mark.slow
 async def test_all_publishers() -> None:
     assert len(valid_specs(await sigward("publishers", *read_publishers()))) == len(read_publishers())
 

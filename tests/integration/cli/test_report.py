@@ -244,6 +244,7 @@ def test_the_page_is_not_printed_on_a_terminal(monkeypatch: pytest.MonkeyPatch, 
     assert "sigward report > report.html" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 async def test_the_demo_writes_a_report(tmp_path: Path) -> None:
     ran = await sigward("demo", "--only", "signed with cosign 3", "--report", tmp_path / "report.html")
     assert (ran.code, "1 of 5 workloads is verified" in (tmp_path / "report.html").read_text(encoding="ascii")) == (0, True)

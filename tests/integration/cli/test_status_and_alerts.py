@@ -135,6 +135,7 @@ async def test_a_certificate_that_was_not_renewed_is_a_problem(
     assert (await status())[0] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lifetime", "left", "expected"),
     [(90, 15, 0), (90, 13, 1), (7, 5, 0), (7, 2, 0), (7, 1, 1), (None, 5, 0), (None, -1, 1)],

@@ -80,6 +80,7 @@ async def test_replicas_on_one_node_get_a_warning(api: ApiServer) -> None:
     assert (await sigward("status", "-o", "json")).document["warnings"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("status", "why", "step"),
     [

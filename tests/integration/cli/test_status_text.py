@@ -116,6 +116,7 @@ async def test_the_text_says_what_the_json_says(
             assert is_clear or "\n→ " in shown.out, "a finding has a next step"
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("healthy")
 @pytest.mark.parametrize("seed", range(16))
 async def test_only_current_and_complete_results_have_a_tick_and_plain_counts(api: ApiServer, seed: int) -> None:

@@ -48,6 +48,7 @@ def signed(name: str, *images: str, **spec: Any) -> dict[str, Any]:
     return policy(name, match={"images": list(images)}, authorities=[authority("ci", RELEASE)], require=require, **spec)
 
 
+@pytest.mark.slow
 async def test_the_name_depends_on_the_repositories(site: Adoption) -> None:
     for team in ("cart", "pay"):
         deploy(site, team)
@@ -91,6 +92,7 @@ async def test_a_suggestion_that_was_widened_to_the_registry_covers_other_direct
     assert [each["spec"] for each in printed(await site.suggest("-n", "pay"))] == [first["spec"]]
 
 
+@pytest.mark.slow
 async def test_a_second_team_shares_the_trust_root(site: Adoption) -> None:
     for team in ("cart", "pay"):
         deploy(site, team, is_keyless=True)
@@ -122,6 +124,7 @@ async def test_the_report_names_installed_policies_and_what_they_are_missing(
     assert [text for text in ("corp", subject, MALICIOUS, "Update an installed policy") if text not in report] == []
 
 
+@pytest.mark.slow
 async def test_unread_policies_are_reported(site: Adoption) -> None:
     cart = deploy(site, "cart")
     assert "the installed policies" not in (await site.suggest()).err

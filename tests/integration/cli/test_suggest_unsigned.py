@@ -40,6 +40,7 @@ async def test_an_attestation_does_not_excuse_an_image_beside_signed_ones(scene:
     assert str(attested.reference) in report.partition(SUSPECT)[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sign", ["a verified signature", "an unknown key", "an unread image", "a known publisher"])
 async def test_a_repository_that_may_have_signed_images_is_not_offered(scene: SuggestScene, sign: str) -> None:
     unsigned, flags = scene.image(), []

@@ -61,6 +61,7 @@ async def outcomes(registry: FaultyRegistry, seeds: range, read: Callable[[World
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [range(1, 20), pytest.param(range(20, 300), marks=pytest.mark.slow)], ids=str)
 async def test_one_round_of_advice_is_safe_and_enough(faulty_registry: FaultyRegistry, seeds: range) -> None:
     found = await outcomes(faulty_registry, seeds, printed_advice)

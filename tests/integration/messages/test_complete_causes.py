@@ -149,6 +149,7 @@ async def test_a_broader_policy_gets_no_build_of_a_wrong_branch_signed(
     assert {step.target for step in scenario.steps} == {Target.IMAGE if awaits_approval else Target.NEW_IMAGE}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unmatched", ["Allow", "Warn", "Deny"])
 async def test_a_failing_trust_policy_does_not_conceal_that_unmatched_images_are_denied(
     scenario: Scenario, unmatched: str
@@ -163,6 +164,7 @@ async def test_a_failing_trust_policy_does_not_conceal_that_unmatched_images_are
     assert ["no cluster policy covers" in text for text in (refusal, explained.out)] == [stays_refused] * 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on_missing", ["Deny", "Warn", "Ignore"])
 @pytest.mark.parametrize("document", ["absent", "xml", "empty", "usable"])
 async def test_a_printed_exception_names_the_rules_without_a_usable_document(

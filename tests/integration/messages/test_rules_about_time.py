@@ -12,6 +12,7 @@ RECENT = "now - timestamp(predicate.finishedOn) <= duration('72h')"
 UNCHANGED = "an unchanged image can fail it"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("message", [{}, {"message": "the scan is too old"}])
 @pytest.mark.parametrize(
     ("select", "step", "new_scan_helps"),

@@ -19,6 +19,7 @@ ROLES = {"a": "dev", "b": "dev", "c": "security"}
 ALL = list(ROLES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("signature", "signed_by", "asked"),
     [

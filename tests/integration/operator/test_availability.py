@@ -29,6 +29,7 @@ def installed(api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
     api.put(CTP, policy(authorities=[authority("release", signing_key())]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("grace", "reason"), [(0.05, "WebhookUnreachable"), (3600, "InForce")])
 async def test_an_unreachable_webhook_shows_at_once_in_the_metric_and_later_in_the_policies(
     api: ApiServer, tmp_path: Path, grace: float, reason: str

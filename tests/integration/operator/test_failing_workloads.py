@@ -91,6 +91,7 @@ async def test_audit_names_the_workloads_that_enforce_would_refuse(
     assert (await sigward("status", "--failing")).code == 3, "no operator has seen the change"
 
 
+@pytest.mark.slow
 async def test_a_new_or_changed_policy_has_no_count_until_its_round(
     api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry, bad: Image
 ) -> None:

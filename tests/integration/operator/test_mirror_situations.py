@@ -173,6 +173,7 @@ async def test_status_says_that_a_verdict_rests_on_the_mirror(site: Cached, tmp_
         assert "is based on the mirrors alone" in " ".join((await sigward(*command)).out.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["verify", "explain"])
 @pytest.mark.parametrize("fault", ["none", "registry", "credentials", "403 for absent tags"])
 async def test_the_commands_name_what_is_wrong_behind_a_pass(site: Cached, tmp_path: Path, command: str, fault: str) -> None:

@@ -82,6 +82,7 @@ async def test_a_rejected_password_is_tried_again(api: ApiServer, tmp_path: Path
             assert (await sigward("recheck", *cluster)).code == 0
 
 
+@pytest.mark.slow
 async def test_only_the_named_repository_decides_the_exit_status(
     api: ApiServer, tmp_path: Path, faulty_registry: FaultyRegistry, images: ImageBuilder, settings: Settings
 ) -> None:

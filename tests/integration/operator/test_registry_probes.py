@@ -49,6 +49,7 @@ def has_outage(api: ApiServer) -> bool:
     return any(each["type"] == "RegistryUnavailable" for each in status(api).get("conditions", ()))
 
 
+@pytest.mark.slow
 async def test_undecided_images_are_verified_again_when_the_registry_answers(
     api: ApiServer, faulty_registry: FaultyRegistry, settings: Settings, tmp_path: Path
 ) -> None:

@@ -67,6 +67,7 @@ async def history(api: ApiServer, folder: Path, *arguments: str) -> CommandResul
     return await asyncio.to_thread(run, "history", "--kubeconfig", api.kubeconfig(folder, "shop"), *arguments)
 
 
+@pytest.mark.slow
 async def test_a_change_during_a_restart_is_reported(api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path) -> None:
     deploy(api, registry, "1", OLD)
     async with operating(api, tmp_path, settings(registry)):
@@ -138,6 +139,7 @@ async def test_a_confirmed_signer_is_stored_with_its_builder_and_not_reported(
     assert [each["builder"] for each in shown["signers"]] == [BUILDER, BUILDER]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_signed", [True, False], ids=["beside a signature", "alone"])
 async def test_a_new_signer_of_scans_is_reported_only_if_the_image_has_no_other_signer(
     api: ApiServer, registry: EmbeddedRegistry, tmp_path: Path, *, is_signed: bool

@@ -92,6 +92,7 @@ async def migration(tmp_path: Path) -> AsyncIterator[Migration]:
         yield Migration(registry, Signers(registry.host, tmp_path))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "condition",
     [
@@ -174,6 +175,7 @@ async def test_a_rule_about_the_payload_keeps_its_meaning(
     assert not await migration.admits_predicate(failing)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "operator", "value", "passing", "failing"),
     [

@@ -84,6 +84,7 @@ def webhooks(documents: Documents) -> dict[str, list[str]]:
     return {each["kind"]: [webhook["name"] for webhook in each["webhooks"]] for each in found}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SETS)
 @pytest.mark.parametrize("tool", TOOLS)
 def test_each_tool_applies_both_configurations_with_their_webhooks(

@@ -55,6 +55,7 @@ def running(world: SuggestScene, *signers: Identity | None) -> Image:
     return image
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("signers", "exit_code"),
     [

@@ -139,6 +139,7 @@ def test_every_field_has_an_example_and_every_example_has_a_field() -> None:
     assert set(EXCEPTION) == leaves(list(field_tables.rows(TrustExceptionSpec)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", sorted(leaves(list(field_tables.rows()))))
 def test_each_example_is_valid_in_its_field(path: str) -> None:
     spec = base(path)

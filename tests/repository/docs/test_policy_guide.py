@@ -50,6 +50,7 @@ def test_the_settings_table_matches_the_models() -> None:
     assert {row.description[-1:] for row in field_tables.rows(Settings)} <= {".", ""}
 
 
+@pytest.mark.slow
 def test_sigward_docs_finds_a_page_that_differs_from_the_code(tmp_path: Path) -> None:
     for name in PAGES:
         (tmp_path / name).write_text((ROOT / "docs/reference" / name).read_text(encoding="utf-8"), encoding="utf-8")

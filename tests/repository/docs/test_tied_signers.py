@@ -61,6 +61,7 @@ def admits(policy: Document, repository: str, subject: str, source: str) -> bool
 PINNED = in_guide("Trust a workflow that is pinned")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("organization", "path"), NAMES)
 @pytest.mark.parametrize(
     ("spec", "shared_repository", "ref"),

@@ -39,6 +39,7 @@ def files() -> list[str]:
     return [str(path.relative_to(ROOT)) for path in ROOT.glob("tests/**/test_*.py")]
 
 
+@pytest.mark.slow
 def test_every_test_without_the_marker_is_in_the_first_tier_once_also_in_a_new_file(
     files: list[str], tmp_path: Path
 ) -> None:
