@@ -62,8 +62,8 @@ async def outcomes(registry: FaultyRegistry, seeds: range, read: Callable[[World
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [range(1, 20), pytest.param(range(20, 300), marks=pytest.mark.slow)], ids=str)
-async def test_one_round_of_advice_is_safe_and_enough(faulty_registry: FaultyRegistry, seeds: range) -> None:
+async def test_one_round_of_advice_is_safe_and_enough(faulty_registry: FaultyRegistry) -> None:
+    seeds = range(1, 300)
     found = await outcomes(faulty_registry, seeds, printed_advice)
     assert {outcome: each for outcome, each in found.items() if outcome.startswith("wrong")} == {}
     assert min(len(found["replaced"]), len(found["repaired"])) > len(seeds) // 10
