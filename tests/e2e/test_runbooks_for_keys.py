@@ -260,7 +260,7 @@ def admit_without_access_to_the_key(day: Day) -> None:
     before = dict(day.values)
     day.values = {"shop/web:hotfix": "shop/urgent:1", "shop/web": "shop/urgent", **before}
     day.values["sha256:" + "3f" * 32] = str(urgent.digest)
-    day.must(printed("exceptions.md", "sh", "cat > exception.yaml"))
+    day.must(printed("exceptions.md", "sh", "'EXCEPTION' > exception.yaml"))
     day.follow(section_of(BREAK_GLASS, "2."))
     day.shop.settles(urgent, admitted=True)
     day.values = before

@@ -35,6 +35,7 @@ def test_a_second_run_creates_another_exception(script: str, cluster: Cluster, t
     environment = tools.environment(tmp_path, PATH=path, KUBECONFIG=str(cluster.kubeconfig))
     if "> exception.yaml" in script:
         script += "kubectl apply -f exception.yaml"  # as the next step, in the break-glass guide
+    script = script.replace("  reason: ", "  reason: see `touch ran` and $(touch ran), ")
     results: dict[str, str] = {}
     try:
         for _ in range(2):
@@ -45,3 +46,4 @@ def test_a_second_run_creates_another_exception(script: str, cluster: Cluster, t
         for name in results:
             cluster.kubectl("delete", name)
     assert list(results.values()) == ["created", "created"]
+    assert not (tmp_path / "ran").exists(), "the shell has run the reader's text"

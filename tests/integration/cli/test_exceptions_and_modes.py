@@ -151,7 +151,7 @@ async def test_wrong_flags_are_named(
 async def test_the_exception_of_the_guide_fails_no_check_before_or_after_its_expiry(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, seconds: int, block: str
 ) -> None:
-    example = yaml.safe_load(block.replace("$(date +%s)", "1"))
+    example = yaml.safe_load(block.replace("NOW", "1"))
     example["spec"]["expiresAt"] = at(seconds)
     file = write(tmp_path / "policies.yaml", corp(registry.host), example)
     linted = await sigward("lint", file, "--strict")
