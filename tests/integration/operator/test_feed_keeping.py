@@ -487,6 +487,11 @@ def test_a_process_without_a_feed_does_not_load_the_code_that_fetches_and_reads_
     assert not {fetch.__name__, Feed.__module__}.intersection(modules)
 
 
+def revoked_signers(replica: Webhook) -> set[str]:
+    assert replica.app.policies.current
+    return {signer for each in replica.app.policies.current.policies for signer in each.revoked.signers}
+
+
 def revoking(key: str, **more: Any) -> dict[str, Any]:
     return policy(f"leaked-{key}", mode="Audit", revoked={"keys": [signing_key(key).fingerprint], **more})
 
@@ -500,7 +505,7 @@ async def test_in_an_outage_a_feed_stays_until_its_last_signer_is_revoked(
     image = push_feed(site.registry, naming("a"))
     Signer(site.registry).sign(image, NEXT, style=style)
     put(site.api, advisory_feed(site.registry, SECURITY, NEXT))
-    replica = await site.replica()
+    replica = await site.replica(refresh=NEVER)  # a refresh that the outage interrupts may read only one signature
     site.registry.inject(faults.status(503))
     put(site.api, revoking(first, digests=[str(Digest.of(b"another image"))]))
     await until(lambda: (snapshot := replica.app.policies.current) and len(snapshot.policies) == 2)
@@ -509,6 +514,35 @@ async def test_in_an_outage_a_feed_stays_until_its_last_signer_is_revoked(
     assert in_use(replica) == image.digest
     put(site.api, revoking(second))
     await until(lambda: in_use(replica) is None)
+
+
+@pytest.mark.slow
+async def test_revocations_apply_to_a_feed_wherever_an_outage_interrupts_its_refresh(site: Site) -> None:
+    image = push_feed(site.registry, naming("a"))
+    Signer(site.registry).sign(image, NEXT, style=Style.BUNDLE)
+    put(site.api, advisory_feed(site.registry, SECURITY, NEXT))
+    replica = await site.replica(refresh=NEVER)
+
+    async def in_use_without(*keys: str) -> Digest | None:
+        """Revoke exactly these keys, and refresh."""
+        revoked = [signing_key(key).fingerprint for key in keys]
+        put(site.api, policy("leaked", mode="Audit", revoked={"keys": revoked}))
+        await until(lambda: revoked_signers(replica) == {f"key:sha256:{each}" for each in revoked})
+        await replica.app._engine.refresh_feeds()
+        await applied(replica)
+        return in_use(replica)
+
+    site.registry.requests.clear()
+    await replica.app._engine.refresh_feeds()
+    assert site.registry.requests
+    for answered in range(len(site.registry.requests)):
+        site.registry.inject(faults.status(503), skip=answered)
+        await replica.app._engine.refresh_feeds()
+        assert await in_use_without("unrelated") == image.digest, answered
+        assert await in_use_without("security", "next") is None, answered
+        site.registry.heal()
+        assert await in_use_without("security") == image.digest, answered
+        await in_use_without("another")  # the next refresh starts with both signers
 
 
 @pytest.mark.slow
