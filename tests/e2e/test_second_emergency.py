@@ -17,6 +17,7 @@ from tests.interop.scenes.nightly_job import wait_for_next_second
 
 pytestmark = pytest.mark.e2e
 
+REASON = "[INC-1] outage: see #123, `touch ran` and $(touch ran)"
 SCRIPTS = {
     f"{page.stem}-{number}": script
     for page in sorted((REPOSITORY / "docs").rglob("*.md"))
@@ -35,13 +36,14 @@ def test_a_second_run_creates_another_exception(script: str, cluster: Cluster, t
     environment = tools.environment(tmp_path, PATH=path, KUBECONFIG=str(cluster.kubeconfig))
     if "> exception.yaml" in script:
         script += "kubectl apply -f exception.yaml"  # as the next step, in the break-glass guide
-    script = script.replace("  reason: ", "  reason: see `touch ran` and $(touch ran), ")
+    script = re.sub(r"(  reason: (?:>-\s+)?).*", rf"\g<1>{REASON}", script)
     results: dict[str, str] = {}
     try:
         for _ in range(2):
             wait_for_next_second()
             name, result = subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, env=environment, text=True).split()
             results[name] = result
+            assert cluster.get(name)["spec"]["reason"] == REASON
     finally:
         for name in results:
             cluster.kubectl("delete", name)
