@@ -119,7 +119,8 @@ def sample(replica: Webhook, name: str, **labels: str) -> float | None:
 
 async def applied(replica: Webhook) -> None:
     """Wait until the replica has compiled the result of its last refresh."""
-    await replica.app._engine.recompile_if_roots_changed(replica.app.policies)
+    for _ in range(2):  # the first result is dropped if an earlier compilation ends meanwhile
+        await replica.app._engine.recompile_if_roots_changed(replica.app.policies)
 
 
 @pytest.mark.slow
@@ -514,6 +515,21 @@ async def test_in_an_outage_a_feed_stays_until_its_last_signer_is_revoked(
     assert in_use(replica) == image.digest
     put(site.api, revoking(second))
     await until(lambda: in_use(replica) is None)
+
+
+@pytest.mark.slow
+async def test_in_an_outage_a_feed_stays_by_a_signature_behind_many_revoked_ones(site: Site) -> None:
+    image = push_feed(site.registry, naming("a"))
+    for number in range(QUICK.signatures_per_image):
+        Signer(site.registry).sign(image, NEXT, style=Style.TAG, annotations={"run": str(number)})
+    put(site.api, advisory_feed(site.registry, SECURITY, NEXT))
+    replica = await site.replica(refresh=NEVER)
+    site.registry.inject(faults.status(503))
+    put(site.api, revoking("next"))
+    await until(lambda: revoked_signers(replica))
+    await replica.app._engine.refresh_feeds()
+    await applied(replica)
+    assert in_use(replica) == image.digest
 
 
 @pytest.mark.slow
