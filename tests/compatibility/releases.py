@@ -42,6 +42,7 @@ RELEASES: Final = (
     Release("0.7.0", "594373d2a9d0fd8a256bdfb43369ec6524a972d5"),
     Release("0.8.0", "07130b2d781dd4b36a227d1054473cb547d2f10b"),
     Release("0.9.0", "2a44c86c93e9fe0260f6f4b5453c6238cadbbc44"),
+    Release("0.10.0", "6fbdc9de37e9209d070826a10534f813478a9d2e"),
 )
 
 
