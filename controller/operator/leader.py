@@ -8,12 +8,15 @@ which wakes the status writer and *re-verification*: the running images that it 
 import asyncio
 import contextlib
 import logging
+import math
+import time
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Final
 
 from controller.base.concurrency.background import run_with_restarts
+from controller.base.concurrency.clock_changes import TwoClocks
 from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.errors import Invalid, Reason
 from controller.base.model.validity import format_time
@@ -69,6 +72,9 @@ _ROOT_CHECK: Final = 1.0
 """Seconds between two checks of the trusted roots."""
 _POLICY_CHECK: Final = 0.1
 """Seconds between two checks for the first policies."""
+_CLOCK_CHECK: Final = 30.0
+_CLOCK_WARNING_PAUSE: Final = 3600.0
+"""Seconds between two comparisons with the API server's clock, and between two warnings about it."""
 _LOG: Final = logging.getLogger("sigward.operator")
 
 
@@ -164,25 +170,25 @@ class Leader:
             return
         secrets = EvidenceSecrets(self._client, self._places.namespace, settings.cache.shared_secrets, settings.limits)
         self._evidence = EvidenceWriter(
-            secrets, self._writer, self._engine, settings, self._telemetry, self._storage_time, self._clock_error
+            secrets, self._writer, self._engine, settings, self._telemetry, self._clocks, self._is_namespace_deleted
         )
         self._evidence.on_coverage = self._coverage_changed
 
-    def _storage_time(self) -> float:
-        """Return the time for evidence and histories. A wrong clock must neither delete nor prolong them."""
-        return self._client.checked_time(self._clock())
-
-    def _clock_error(self) -> float:
-        """Return the seconds by which the clock of this process is ahead of `_storage_time`."""
+    def _clocks(self) -> TwoClocks:
         now = self._clock()
-        return now - self._client.checked_time(now)
+        return TwoClocks(now, self._client.checked_time(now))
+
+    def _is_namespace_deleted(self, name: str) -> bool:
+        """A snapshot exists only after a complete list of the namespaces, and a failed list does not replace that."""
+        snapshot = self._policies.current
+        return snapshot is not None and name not in snapshot.namespaces
 
     def _set_up_reverification(self, election: LeaderElection) -> None:
         """Create the re-verification of running images, and the tasks that store its results."""
         client, engine, settings, limits = self._client, self._engine, self._settings, self._settings.limits
         self._pull_secrets = PullSecretSources(client, engine.credentials, engine.source, engine.source_with, limits)
         self._history = HistoryWriter(
-            client, self._writer, self._policies, settings, self._warn_of_change, self._storage_time
+            client, self._writer, self._policies, settings, self._warn_of_change, lambda: self._clocks().server
         )
         announcers = Announcers(self._warn_of_deadline, self._notify_of_deadline)
         deadlines = Deadlines(announcers, self._wake_workload_publisher, self._telemetry, self._clock)
@@ -259,6 +265,7 @@ class Leader:
                 if self._reachability is not None:
                     group.create_task(run_with_restarts("reachability", self._reachability.run), name="reachability")
                 group.create_task(run_with_restarts("replicas", self._replicas.run), name="replicas")
+                group.create_task(run_with_restarts("clocks", self._compare_clocks), name="clocks")
                 for notifier in filter(None, (self._notifier, self._deadline_notifier)):
                     group.create_task(run_with_restarts("notifications", notifier.run), name="notifications")
 
@@ -293,6 +300,24 @@ class Leader:
         await self._apply_new_roots()
         with not_awaiting(self._engine.gate.unawaited):
             await self._reverification.run(await self._workloads.last_failures())
+
+    async def _compare_clocks(self) -> None:
+        """Warn while the clocks differ, and count the covered images again when that begins or ends."""
+        differed, warned_at = False, -math.inf
+        while True:
+            clocks = self._clocks()
+            if clocks.differ and time.monotonic() - warned_at >= _CLOCK_WARNING_PAUSE:
+                warned_at = time.monotonic()
+                _LOG.warning(
+                    "the clocks differ: the operator has %s, and the API server's Date header has %s. Fewer images may "
+                    "start in a registry outage. Next: correct the clock of the operator's node, the API server or a proxy "
+                    "between them, and run kubectl sigward recheck",
+                    *map(format_time, clocks),
+                )
+            if clocks.differ != differed and self._evidence is not None:
+                self._evidence.write_renewals()
+            differed = clocks.differ
+            await asyncio.sleep(_CLOCK_CHECK)
 
     async def _check_roots(self) -> None:
         """Follow the refreshes of trusted roots, KMS keys and feeds."""

@@ -22,7 +22,7 @@ from msgspec import Struct
 from msgspec.structs import astuple, replace
 
 from controller.base import settings as settings_file
-from controller.base.concurrency.clock_changes import corrected
+from controller.base.concurrency.clock_changes import ORDINARY_DIFFERENCE, TwoClocks
 from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.settings import Limits, Settings
 from controller.base.telemetry import Telemetry
@@ -136,6 +136,10 @@ def _folder() -> tempfile.TemporaryDirectory[str]:
     atexit.register(folder.cleanup)
     File(folder.name, "keys").write_text("k" * 44)
     return folder
+
+
+def _with_api_server(own: float) -> TwoClocks:
+    return TwoClocks(own, own if abs(own - time.time()) <= ORDINARY_DIFFERENCE else time.time())
 
 
 @cache
@@ -263,7 +267,7 @@ class _Running:
             gate.read = stored.answer
             if not is_replica:
                 self._writer = writer = EvidenceWriter(
-                    stored, secrets, self._engine, settings, _telemetry(), lambda: corrected(clock(), time.time())
+                    stored, secrets, self._engine, settings, _telemetry(), lambda: _with_api_server(clock())
                 )
                 self._writing = self.start(writer.run())
 

@@ -1,7 +1,7 @@
 """How a process notices that a clock was wrong. All times are POSIX seconds."""
 
 import time
-from typing import Final
+from typing import Final, NamedTuple
 
 ORDINARY_DIFFERENCE: Final = 30.0
 """Seconds by which two clocks may differ, or one may be corrected, before a time is treated as wrong."""
@@ -15,6 +15,28 @@ def is_in_future(past: float, now: float) -> bool:
 def corrected(past: float, now: float) -> float:
     """Return a time that should have passed, or `now` in place of one in the future."""
     return now if is_in_future(past, now) else past
+
+
+class TwoClocks(NamedTuple):
+    """The same moment by this process and by the API server. If they differ, nothing tells which one is wrong."""
+
+    own: float
+    server: float
+
+    @property
+    def earlier(self) -> float:
+        """The time that neither prolongs new evidence, nor lets stored evidence expire too soon."""
+        return min(self)
+
+    @property
+    def later(self) -> float:
+        """The time by which evidence is oldest."""
+        return max(self)
+
+    @property
+    def differ(self) -> bool:
+        """Whether one of them is wrong. `ClusterClient.checked_time` has removed an ordinary difference."""
+        return self.own != self.server
 
 
 class ClockSetbacks:

@@ -5,13 +5,13 @@ Of an answer that does not fit, it keeps all but the bytes. So it knows the size
 
 import asyncio
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Final
 
 from cachetools import TTLCache
 
-from controller.base.concurrency.clock_changes import corrected, is_in_future
+from controller.base.concurrency.clock_changes import TwoClocks, corrected, is_in_future
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
@@ -20,7 +20,7 @@ from controller.gate.decision.report import Report
 from controller.kube.shared_evidence import EVIDENCE_SECRETS, Answers, secret_of
 from controller.operator.outages.content_uploads import ContentUploads
 from controller.operator.outages.images import EvaluatedImages, State, with_needed
-from controller.operator.outages.placement import Held, Placement, place
+from controller.operator.outages.placement import Group, Held, Placement, place
 from controller.registry.replay.answer_format import ABSENT, CLOCK_DIFFERENCE, AnswerContent, SharedAnswer, fingerprint
 from controller.registry.replay.shared_answers import SeenAnswers
 
@@ -40,10 +40,11 @@ class HeldAnswers:
         uploads: Puts content on the server of the shared cache; None without `sharedCache.outages`.
         settings: `cache` and limits.
         telemetry: Counts dropped answers.
-        clock: POSIX seconds.
+        clocks: Answers are dated, and expire, by the earlier one. The times in `seen`, and those for `put` and `confirm`,
+            are by the clock of this process.
         changed: Called after a change that the Secrets must get at once.
         renewed: Called after a registry has repeated an answer. That may wait.
-        clock_error: The seconds by which the times in `seen`, and those for `put` and `confirm`, are ahead of `clock`.
+        is_deleted: Whether a complete list of the namespaces is missing this one.
     """
 
     def __init__(
@@ -52,26 +53,27 @@ class HeldAnswers:
         uploads: ContentUploads | None,
         settings: Settings,
         telemetry: Telemetry,
-        clock: Callable[[], float],
+        clocks: Callable[[], TwoClocks],
         *,
         changed: Callable[[], None],
         renewed: Callable[[], None],
-        clock_error: Callable[[], float] = lambda: 0.0,
+        is_deleted: Callable[[str], bool] = lambda _namespace: False,
     ) -> None:
         self._seen = seen
         self._uploads = uploads
         self._settings = settings
         self._telemetry = telemetry
-        self._clock = clock
-        self._clock_error = clock_error
+        self._clocks = clocks
         self._changed = changed
         self._renewed = renewed
-        self.images = EvaluatedImages(settings)
+        self.images = EvaluatedImages(settings, is_deleted)
         self._held: dict[bytes, Held] = {}
         self._placement = Placement()
         self._new_bytes = 0
         # The sizes of the answers whose evaluation may still run. Only its report tells whether they deserve space.
-        self._unreported: TTLCache[bytes, int] = TTLCache(_UNPLACED_BYTES, 2 * settings.limits.lookup_timeout, clock, int)
+        self._unreported: TTLCache[bytes, int] = TTLCache(
+            _UNPLACED_BYTES, 2 * settings.limits.lookup_timeout, lambda: clocks().earlier, int
+        )
         self._early_absences: dict[bytes, set[bytes]] | None = {}  # arguments of `note_absence`, queued until `inherit`
         self.inherited = asyncio.Event()
 
@@ -95,27 +97,28 @@ class HeldAnswers:
 
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         """Store an answer that a registry gave to `namespace` at `time` (POSIX seconds)."""
-        time = corrected(time - self._clock_error(), self._clock())
         is_long = len(content.raw) > self._settings.limits.large_payload_bytes
         packed, content_fingerprint = await asyncio.to_thread(_pack, content.raw) if is_long else _pack(content.raw)
         if self._early_absences:
             self._early_absences.pop(key, None)  # the registry has the content, so queued "not found" answers are outdated
         earlier = self._held.get(key)
+        time = corrected(time, self._clocks().own)
+        date = self._date(time, earlier)
         answer = SharedAnswer(
-            time, packed, content_fingerprint, content.needs, earlier.answer.namespace if earlier else namespace
+            date, packed, content_fingerprint, content.needs, earlier.answer.namespace if earlier else namespace
         )
-        if earlier is None and self._is_outdated(key, answer):
+        if earlier is None and self._seen.contradict(key, replace(answer, time=time)):
             return  # a slow request must not bring back what a later one has removed
         is_repeated = earlier is not None and _has_content_of(earlier.answer, answer)
         if earlier and is_repeated:
-            answer = replace(answer, time=self._renewed_time(earlier.answer, time))
+            answer = replace(answer, time=self._renewed_time(earlier.answer, date))
             if key in self._placement.wanted and not self.images.is_in_round:  # the end of a round writes anyway
                 self._changed()
-        elif earlier and _is_later(earlier.answer, time):
+        elif earlier and self._is_later(earlier, time):
             return
         else:
             self._changed()
-        self._held[key] = Held(answer, len(packed), content.is_named_by_digest)
+        self._held[key] = Held(answer, len(packed), content.is_named_by_digest, clock_offset=time - date)
         if self._uploads and content.is_named_by_digest:
             # A new leader writes every entry once, which repairs a damaged one.
             is_new = earlier is None or earlier.is_inherited or not is_repeated
@@ -129,28 +132,47 @@ class HeldAnswers:
 
     def confirm(self, blob: bytes, time: float) -> None:
         """Record that the registry still serves a blob, as `put` would."""
-        time = corrected(time - self._clock_error(), self._clock())
+        time = corrected(time, self._clocks().own)
         if self._early_absences:
             self._early_absences.pop(blob, None)
-        if (held := self._held.get(blob)) and not _is_later(held.answer, time):
+        if (held := self._held.get(blob)) and not self._is_later(held, time):
+            date = self._date(time, held)
+            held.clock_offset = time - date
             if held.answer.needs:
-                held.answer = replace(held.answer, time=time, needs=())
+                held.answer = replace(held.answer, time=date, needs=())
                 self._changed()
             else:
-                held.answer = replace(held.answer, time=self._renewed_time(held.answer, time))
+                held.answer = replace(held.answer, time=self._renewed_time(held.answer, date))
+
+    def _date(self, time: float, stored: Held | None) -> float:
+        """Return a time of this process by the earlier clock. That may be the wrong one, so it backdates nothing."""
+        clocks = self._clocks()
+        date = time - (clocks.own - clocks.earlier)
+        if stored and clocks.differ and not is_in_future(stored.answer.time, clocks.later):
+            return max(date, stored.answer.time)
+        return date
 
     def _renewed_time(self, stored: SharedAnswer, time: float) -> float:
         max_stale, age = self._settings.cache.max_stale, time - stored.time
         if -CLOCK_DIFFERENCE < age < max_stale / 2:
             self._renewed()
             return time if age >= max_stale / RENEWALS else stored.time
-        if age < 0 and not is_in_future(stored.time, self._clock()):
+        if age < 0 and not is_in_future(stored.time, self._clocks().later):
             return stored.time  # `time` is the wrong one: the clock was changed during the request
         self._changed()  # the stored time is wrong, or may expire during the wait
         return time
 
-    def _is_outdated(self, key: bytes, answer: SharedAnswer) -> bool:
-        return self._seen.contradict(key, replace(answer, time=answer.time + self._clock_error()))
+    def _own_time(self, held: Held) -> float:
+        """Return the date of an answer by the clock of this process, which may have been corrected since."""
+        time = held.answer.time + held.clock_offset
+        return held.answer.time if is_in_future(time, self._clocks().own) else time
+
+    def _is_later(self, held: Held, time: float) -> bool:
+        """Whether a stored answer came from a later request. If it is newer than clocks can differ, its time is wrong."""
+        return 0 < self._own_time(held) - time < CLOCK_DIFFERENCE
+
+    def _is_outdated(self, key: bytes, held: Held) -> bool:
+        return self._seen.contradict(key, replace(held.answer, time=self._own_time(held)))
 
     def find(self, key: bytes) -> SharedAnswer | None:
         """Return an answer, whatever its age, and even if its bytes were dropped."""
@@ -176,8 +198,8 @@ class HeldAnswers:
 
     def forget_if_outdated(self, key: bytes) -> None:
         """Remove a stored answer if the registry has since given this process a different one."""
-        stored = self.find(key)
-        if stored and self._is_outdated(key, stored):
+        held = self._held.get(key)
+        if held and self._is_outdated(key, held):
             self.forget(key)
 
     def note_absence(self, blob: bytes, absence: bytes) -> None:
@@ -203,7 +225,7 @@ class HeldAnswers:
 
     def note_report(self, report: Report, *, is_counted: bool = False) -> None:
         """Learn which answers an image needs. It `is_counted` if a Pod or template has it under this name."""
-        if self.images.note(report, self._clock(), self._held, is_counted=is_counted):
+        if self.images.note(report, self._clocks().earlier, self._held, is_counted=is_counted):
             self._changed()
         if needs := report.outage_needs:
             for key in (*needs.to_start, *needs.further):
@@ -214,10 +236,17 @@ class HeldAnswers:
     def inherit(self, stored: Answers) -> None:
         """Add the answers of earlier leaders. During an outage, they cannot be fetched again."""
         needed, absent = {key for answer in stored.values() for key in answer.needs}, fingerprint(ABSENT.raw)
+        clocks = self._clocks()
+        offset = clocks.own - clocks.later  # even if this process is behind, what it sees from here on is newer
         for key, answer in stored.items():
-            if key not in self._held and not self._is_outdated(key, answer):
-                is_content = not answer.packed or (key in needed and answer.fingerprint != absent)
-                self._held[key] = Held(answer, len(answer.packed), is_content, is_inherited=True)
+            is_content = not answer.packed or (key in needed and answer.fingerprint != absent)
+            held = Held(answer, len(answer.packed), is_content, is_inherited=True, clock_offset=offset)
+            if newer := self._held.get(key):
+                time = self._own_time(newer)
+                newer.answer = replace(newer.answer, time=self._date(time, held))
+                newer.clock_offset = time - newer.answer.time
+            elif not self._is_outdated(key, held):
+                self._held[key] = held
         early_absences, self._early_absences = self._early_absences or {}, None
         for blob, absences in early_absences.items():
             for absence in absences:
@@ -238,10 +267,11 @@ class HeldAnswers:
     def _place(self) -> None:
         cache = self._settings.cache
         # An old answer stays while a younger one needs it: the operator does not fetch a platform's manifest again.
-        cutoff = self._clock() - cache.max_stale
+        cutoff = self._clocks().earlier - cache.max_stale
         alive = with_needed([key for key, held in self._held.items() if held.answer.time > cutoff], self._held)
         self._held = {key: held for key, held in self._held.items() if key in alive}
         groups, bytes_per_secret = self.images.groups(self._held), cache.shared_bytes // EVIDENCE_SECRETS
+        self._hand_over(groups)
         placement = self._placement = place(groups, self._held, bytes_per_secret, has_server=self._uploads is not None)
         self._new_bytes = 0
         for key, held in list(self._held.items()):
@@ -253,17 +283,38 @@ class HeldAnswers:
             if key not in placement.placed and len(self._held) > cache.verdicts:
                 del self._held[key]
 
+    def _hand_over(self, groups: Collection[Group]) -> None:
+        """Let each answer name a namespace that needs it. That is all by which the next leader can tell if any does."""
+        remaining = [group for group in groups if not group.is_deleted]
+        namespaces = {group.namespace for group in remaining}
+        for group in remaining:
+            for held in filter(None, map(self._held.get, group.keys)):
+                if held.answer.namespace not in namespaces:
+                    held.answer = replace(held.answer, namespace=group.namespace)
+
     async def check_server(self) -> None:
-        """Keep the content on the server, and replace lost entries from memory. For the others, `wants` becomes true."""
+        """Keep the content on the server, and replace lost entries from memory. For the others, `wants` becomes true.
+
+        What only deleted namespaces need leaves the server, because nothing tells how much space is left there.
+        """
         if uploads := self._uploads:
-            await uploads.keep_only({held.answer.fingerprint for held in self._held.values() if held.is_content})
-            for held in self._held.values():
-                if held.is_content and held.answer.packed and uploads.wants(held.answer.fingerprint, held.packed_bytes):
+            groups = self.images.groups(self._held) if self.images.has_finished_round else []
+            unneeded = self._keys_of(groups, is_deleted=True) - self._keys_of(groups, is_deleted=False)
+            contents = [held for key, held in self._held.items() if held.is_content and key not in unneeded]
+            await uploads.keep_only({held.answer.fingerprint for held in contents})
+            for held in contents:
+                if held.answer.packed and uploads.wants(held.answer.fingerprint, held.packed_bytes):
                     uploads.add(held.answer.fingerprint, held.answer.packed)
 
-    def state_of(self, key: bytes, written: SharedAnswer | None) -> State:
-        """Return whether a replica gets an answer, of which the Secrets have `written`."""
+    def _keys_of(self, groups: Collection[Group], *, is_deleted: bool) -> set[bytes]:
+        keys = {key for group in groups if group.is_deleted is is_deleted for key in group.keys}
+        return set(with_needed(keys & self._held.keys(), self._held))
+
+    def state_of(self, key: bytes, written: SharedAnswer | None, now: float) -> State:
+        """Return whether a replica whose clock shows `now` gets an answer, of which the Secrets have `written`."""
         uploads, held = self._uploads, self._held.get(key)
+        if written and not (held and held.is_content) and not written.is_fresh(now, self._settings.cache.max_stale):
+            return State.INCOMPLETE
         if written and (written.packed or (uploads and uploads.has(written.fingerprint))):
             return State.COVERED
         if held is None or key in self._placement.whole or key in self._placement.wanted:
@@ -277,11 +328,6 @@ class HeldAnswers:
 def _has_content_of(stored: SharedAnswer, new: SharedAnswer) -> bool:
     # The bytes are compared as well, so that a damaged Secret is repaired.
     return (stored.fingerprint, stored.needs) == (new.fingerprint, new.needs) and stored.packed in {b"", new.packed}
-
-
-def _is_later(stored: SharedAnswer, time: float) -> bool:
-    """Whether a stored answer came from a later request. If it is newer than clocks can differ, its time is wrong."""
-    return 0 < stored.time - time < CLOCK_DIFFERENCE
 
 
 def _pack(raw: bytes) -> tuple[bytes, bytes]:

@@ -16,6 +16,7 @@ import math
 from collections.abc import Callable, Collection, Hashable, Sequence
 from typing import TYPE_CHECKING, Final
 
+from controller.base.concurrency.clock_changes import TwoClocks
 from controller.base.errors import SigwardError
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -64,30 +65,32 @@ class EvidenceWriter:
         engine: Engine,
         settings: Settings,
         telemetry: Telemetry,
-        clock: Callable[[], float],
-        clock_error: Callable[[], float] = lambda: 0.0,
+        clocks: Callable[[], TwoClocks],
+        is_deleted: Callable[[str], bool] = lambda _namespace: False,
     ) -> None:
         self._secrets = secrets
         self._writer = writer
         self._gate = gate = engine.gate
         self._max_stale = settings.cache.max_stale
         self._telemetry = telemetry
-        self._clock = clock
+        self._clocks = clocks
         self._woken = asyncio.Event()
         self._written: dict[int, Answers] = {}  # by the number of the Secret
         self._unwritten: set[int] = set()  # the Secrets whose write is in progress or has failed
         self._is_changed = True
         self._renewals_due = math.inf  # when the renewed times must be written, in event loop time
-        self._uploads = ContentUploads(engine.contents, settings.cache, clock, self._woken.set) if engine.contents else None
+        self._uploads: ContentUploads | None = None
+        if engine.contents:
+            self._uploads = ContentUploads(engine.contents, settings.cache, lambda: clocks().earlier, self._woken.set)
         self.answers = HeldAnswers(
             gate.seen,
             self._uploads,
             settings,
             telemetry,
-            clock,
+            clocks,
             changed=self._note_change,
             renewed=self._note_renewal,
-            clock_error=clock_error,
+            is_deleted=is_deleted,
         )
         self.coverage: OutageCoverage | None = None
         self.on_coverage: Callable[[OutageCoverage | None, OutageCoverage], None] = lambda _earlier, _new: None
@@ -143,7 +146,7 @@ class EvidenceWriter:
 
     def retire_images(self) -> None:
         """Free the space of the images that have stopped, and of what images needed under earlier policies."""
-        self.answers.images.retire(self._clock())
+        self.answers.images.retire(self._clocks().earlier)
         self._note_change()
 
     def write_renewals(self) -> None:
@@ -232,9 +235,9 @@ class EvidenceWriter:
         answers = self.answers
         if not answers.images.has_finished_round:
             return
-        earlier = self.coverage
+        earlier, now = self.coverage, self._clocks().later
         self.coverage = answers.images.coverage(
-            lambda key: answers.state_of(key, self._written.get(secret_of(key), {}).get(key))
+            lambda key: answers.state_of(key, self._written.get(secret_of(key), {}).get(key), now)
         )
         if self.coverage != earlier:
             for state in ("covered", "no_room", "incomplete", "refused", "unknown"):

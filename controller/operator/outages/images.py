@@ -66,7 +66,8 @@ class EvaluatedImages:
         is_in_round: Whether a round has begun since the last one ended.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, is_deleted: Callable[[str], bool]) -> None:
+        self._is_deleted = is_deleted
         self._settings = settings
         self._images: dict[Hashable, _Image] = {}
         self._pods: dict[Hashable, tuple[tuple[Hashable, Repository], ...]] = {}  # the images of each Pod
@@ -157,13 +158,24 @@ class EvaluatedImages:
                 groups.append(Group(image.namespace, needs.to_start, can_deny=True, is_running=is_running))
             if needs.further:
                 groups.append(Group(image.namespace, needs.to_start + needs.further, can_deny=False, is_running=is_running))
-        return [*groups, *_inherited_groups(held, {key for group in groups for key in group.keys})]
+        groups += _inherited_groups(held, {key for group in groups for key in group.keys})
+        deleted = self._deleted_among({group.namespace for group in groups})
+        return [each._replace(is_running=False, is_deleted=True) if each.namespace in deleted else each for each in groups]
+
+    def _deleted_among(self, namespaces: Iterable[str]) -> set[str]:
+        """Return the deleted namespaces. One with a Pod is new instead: the watch of namespaces may be behind."""
+        deleted = set(filter(self._is_deleted, namespaces))
+        if deleted:
+            running = (self._images.get(key) for images in self._pods.values() for key, _ in images)
+            deleted -= {image.namespace for image in running if image}
+        return deleted
 
     def coverage(self, state_of: Callable[[bytes], State]) -> OutageCoverage:
         """Count the images of workloads. `state_of` says whether a replica would find an answer."""
         states: dict[Hashable, State] = {}
+        deleted = self._deleted_among({image.namespace for image in self._images.values()})
         for image in self._images.values():
-            if image.counted_as is not None:
+            if image.counted_as is not None and image.namespace not in deleted:
                 state = image.state_if_stored or max(map(state_of, image.needs.to_start), default=State.COVERED)
                 states[image.counted_as] = max(state, states.get(image.counted_as, state))
         counts = Counter(states.values())

@@ -31,21 +31,27 @@ class Held(Struct, gc=False):
         packed_bytes: The size that `packed` has, or had.
         is_content: Whether it is content, and no record.
         is_inherited: Whether it comes from an earlier leader, which alone knew the images that need it.
+        clock_offset: Added to the answer's time, it gives the time by the clock of this process, which orders answers.
     """
 
     answer: SharedAnswer
     packed_bytes: int
     is_content: bool
     is_inherited: bool = False
+    clock_offset: float = 0.0
 
 
 class Group(NamedTuple):
-    """The keys of answers that are useful only together. Without the group, a Pod is denied if `can_deny`."""
+    """The keys of answers that are useful only together. Without the group, a Pod is denied if `can_deny`.
+
+    If its namespace `is_deleted`, it has no share, and gets only the space that all other groups leave.
+    """
 
     namespace: str
     keys: Collection[bytes]
     can_deny: bool
     is_running: bool
+    is_deleted: bool = False
 
 
 class Placement(Struct):
@@ -117,7 +123,10 @@ class _Room:
 def place(groups: Iterable[Group], held: Mapping[bytes, Held], bytes_per_secret: int, *, has_server: bool) -> Placement:
     """Fill the Secrets with groups, and the remaining space with ungrouped answers. Keys outside `held` are ignored."""
     groups = list(groups)
-    claims = _in_order(_claims(groups, held, has_server=has_server), held, bytes_per_secret, has_server=has_server)
+    claims: list[_Claim] = []
+    for is_deleted in (False, True):
+        unordered = _claims([group for group in groups if group.is_deleted is is_deleted], held, has_server=has_server)
+        claims += _in_order(unordered, held, bytes_per_secret, has_server=has_server)
     grouped = {key for group in groups for key in group.keys}
     rest = [Group("", (key,), can_deny=False, is_running=False) for key in held if key not in grouped]
     placement, room, room_after_downloads = Placement(), _Room(bytes_per_secret), _Room(bytes_per_secret)

@@ -43,6 +43,10 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
     needs: tuple[bytes, ...]
     namespace: str
 
+    def is_fresh(self, now: float, max_age: float) -> bool:
+        """Whether it is neither too old, nor from the future."""
+        return -CLOCK_DIFFERENCE <= now - self.time < max_age
+
 
 class AnswerContent(NamedTuple):
     """The bytes of an answer, `SharedAnswer.needs`, and whether it is a manifest or blob that was requested by digest."""

@@ -14,7 +14,7 @@ from controller.operator.reverification import failing_workloads
 from tests.support.drivers.cluster import NAMESPACE, QUICK, VALIDATING, operating, webhook_configuration
 from tests.support.drivers.gates import Clock
 from tests.support.drivers.webhook_in_cluster import until
-from tests.support.scenes.shared_evidence import ADMITTED, Installation, until_stored
+from tests.support.scenes.shared_evidence import ADMITTED, UNKNOWN, Installation, coverage, until_stored
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 
@@ -92,15 +92,49 @@ async def test_the_list_of_failing_workloads_has_the_right_time_of_evidence_afte
 
 
 @pytest.mark.parametrize("has_stored", [True, False])
-async def test_an_operator_that_is_behind_stores_evidence_with_the_right_time(
-    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, *, has_stored: bool
+@pytest.mark.parametrize("behind", ["operator", "API server"])
+async def test_a_clock_that_is_behind_shortens_only_the_cover_of_new_evidence(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, behind: str, *, has_stored: bool
 ) -> None:
     site = Installation(api, faulty_registry, tmp_path)
     if has_stored:
         await site.operate()
-    right_clock, site.clock = site.clock, Clock(site.clock() - 2 * DAY)
-    await site.operate()
-    site.clock = right_clock
+    right, wrong = site.clock, Clock(site.clock() - 62 * 3600)
+    site.clock, api.clock = (wrong, right) if behind == "operator" else (right, wrong)
+    async with site.operator() as operator:
+        assert coverage(operator) == {"covered" if has_stored else "incomplete": 1}
+    site.clock = right
     site.fail()
-    await site.operate()
+    assert await site.verdict() == (ADMITTED if has_stored else UNKNOWN)
+
+
+@pytest.mark.parametrize(("error", "warnings"), [(1200, 1), (5, 0)])
+async def test_evidence_is_usable_at_once_although_the_api_server_is_ahead(
+    api: ApiServer,
+    faulty_registry: FaultyRegistry,
+    tmp_path: Path,
+    caplog: pytest.LogCaptureFixture,
+    error: float,
+    warnings: int,
+) -> None:
+    site = Installation(api, faulty_registry, tmp_path)
+    api.clock = Clock(site.clock() + error)
+    async with site.operator() as operator:
+        assert coverage(operator) == {"covered": 1}
+    assert caplog.text.count("the clocks differ") == warnings
+    site.fail()
+    assert await site.verdict() == ADMITTED
+
+
+async def test_an_api_server_that_is_days_ahead_for_a_while_deletes_nothing(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("controller.operator.leader._CLOCK_CHECK", 0.1)
+    site = Installation(api, faulty_registry, tmp_path)
+    async with site.operator() as operator:
+        site.fail()
+        api.clock = Clock(site.clock() + 2 * DAY)
+        await until(lambda: coverage(operator) == {"incomplete": 1})
+        api.clock = site.clock
+        await until(lambda: coverage(operator) == {"covered": 1})
     assert await site.verdict() == ADMITTED

@@ -220,3 +220,20 @@ async def test_only_the_correction_of_a_wrong_clock_ends_the_backoff_from_a_full
     fleet.clock.pass_(step)
     assert await member.admits(fleet.signed("shop/next").pinned)
     assert ("stored" not in member.counted("writes")) is is_paused
+
+
+async def test_only_the_content_that_no_other_namespace_needs_leaves_with_a_namespace(
+    site: Installation, fleet: Fleet
+) -> None:
+    async with site.operator() as operator:
+        before = set(fleet.server.entries())
+        site.run("web", "bank")
+        site.attest(good=True, padding=80 * KIB, image=site.run("preview", "bank"))
+        await site.next_round(operator)
+        assert set(fleet.server.entries()) > before
+        for name in ("web", "preview"):
+            site.api.delete("pods", name, "bank")
+        site.api.delete("namespaces", "bank")
+        await site.next_round(operator)
+        await site.next_round(operator)
+        assert (set(fleet.server.entries()), coverage(operator)) == (before, {"covered": 1})

@@ -7,6 +7,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 
 from controller.base import settings as settings_file
+from controller.base.concurrency.clock_changes import TwoClocks
 from controller.base.model.reference import Repository
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.subject import Subject, Workload
@@ -55,7 +56,13 @@ class Engines:
     def begin(self) -> None:
         self._credentials, gate = _Stranger(), self.operator.gate
         gate.writer = self._stored = HeldAnswers(
-            gate.seen, None, self._settings, self._telemetry, self.clock, changed=lambda: None, renewed=lambda: None
+            gate.seen,
+            None,
+            self._settings,
+            self._telemetry,
+            lambda: TwoClocks(self.clock(), self.clock()),
+            changed=lambda: None,
+            renewed=lambda: None,
         )
         self._stored.inherit({})
 

@@ -1,0 +1,84 @@
+"""The images of deleted namespaces get only the space for outages that all others leave."""
+
+from pathlib import Path
+
+import pytest
+
+from controller.base.settings import CacheSettings
+from controller.base.units import KIB
+from controller.operator.process import OperatorProcess
+from controller.tools.demo.images import Image
+from tests.support.drivers.webhook_in_cluster import asked, named, put
+from tests.support.scenes.shared_evidence import ADMITTED, ATTESTED, Installation, coverage
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+async def site(
+    api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Installation:
+    """All answers compete for one Secret, which holds eight images. Otherwise, chance would decide which ones collide."""
+    monkeypatch.setattr("controller.operator.outages.placement.secret_of", lambda _: 0)
+    site = Installation(api, faulty_registry, tmp_path)
+    site.settings = site.settings.model_copy(update={"cache": CacheSettings(shared_bytes=32 * 500 * KIB)})
+    put(api, ATTESTED)
+    site.attest(good=True)
+    return site
+
+
+def run(site: Installation, name: str, namespace: str) -> Image:
+    put(site.api, named(namespace))
+    image = site.run(name, namespace)
+    site.attest(good=True, padding=40 * KIB, image=image)
+    return image
+
+
+def delete(site: Installation, name: str, namespace: str) -> None:
+    site.api.delete("pods", name, namespace)
+    site.api.delete("namespaces", namespace)
+
+
+async def previews(site: Installation, operator: OperatorProcess, numbers: range) -> None:
+    """Run one preview after the other. Each fits beside production."""
+    for name in (f"pr-{number}" for number in numbers):
+        run(site, name, name)
+        await site.next_round(operator)
+        assert set(coverage(operator)) == {"covered"}
+        delete(site, name, name)
+
+
+async def test_previews_displace_no_running_image_even_under_a_new_leader(site: Installation) -> None:
+    shared = run(site, "shared", "first")
+    async with site.operator() as operator:
+        production = [site.run("shared"), *(run(site, f"app-{number}", "shop") for number in range(5))]
+        await site.next_round(operator)
+        delete(site, "shared", "first")
+        await previews(site, operator, range(3))
+        assert operator.telemetry.registry.get_sample_value("sigward_shared_evidence_dropped_total")
+    assert production[0] == shared
+    assert "first" not in {
+        answer.namespace for _, answers in site.secrets() for answer in answers.values() if len(answer.packed) > KIB
+    }
+    async with site.operator() as operator:
+        await previews(site, operator, range(3, 4))
+    site.fail()
+    async with site.replica() as replica:
+        assert [await asked(replica, image) for image in production] == [ADMITTED] * 6
+
+
+async def test_the_image_of_a_deleted_namespace_stays_while_there_is_space(site: Installation) -> None:
+    image = run(site, "preview", "pr-1")
+    async with site.operator() as operator:
+        delete(site, "preview", "pr-1")
+        await site.next_round(operator)
+    site.fail()
+    assert await site.verdict(image) == ADMITTED
+
+
+async def test_a_namespace_with_a_pod_is_not_deleted_although_the_list_is_behind(site: Installation) -> None:
+    site.attest(good=True, image=site.run("early", "unlisted"))
+    async with site.operator() as operator:
+        assert coverage(operator) == {"covered": 2}
