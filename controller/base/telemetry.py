@@ -4,7 +4,8 @@ Nothing is global: a process creates a `Telemetry` and passes it on, and every t
 """
 
 import contextlib
-from collections.abc import Callable, Iterable, Mapping
+import time
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Info
@@ -21,6 +22,9 @@ _BUCKETS: Final = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0
 _FINGERPRINT_DIGITS: Final = 13
 """How many hex digits of the policies' fingerprint are exported: as many as a float holds exactly (52 bits)."""
 
+_ORPHAN_SECONDS: Final = 3600.0
+"""For how long the counter of a deleted object stays. The dashboard shows the last hour."""
+
 
 class Telemetry:
     """All metrics. Labels have few values: none contains an image, a user, or a host that a request names."""
@@ -31,6 +35,8 @@ class Telemetry:
         self._counter_series: dict[tuple[object, ...], Counter] = {}
         self._duration_series: dict[tuple[str, str], Histogram] = {}
         self._stage_series: dict[str, Histogram] = {}
+        self._existing: list[tuple[Counter, str, Container[str]]] = []  # a label, and the objects that it can name
+        self._orphaned_at: dict[tuple[Counter, tuple[str, ...]], float] = {}  # monotonic seconds, by series
         ProcessCollector(registry=registry)
         Info("sigward_build", "The running version.", registry=registry).info({"version": __version__})
         self._add_admission(registry)
@@ -491,6 +497,28 @@ class Telemetry:
         # A gauge holds only a float, so the fingerprint is exported as the number that its first hex digits spell.
         self.snapshot_hash.set(int(fingerprint[:_FINGERPRINT_DIGITS], 16))
 
+    def set_existing(self, policies: Iterable[str], exceptions: Iterable[str]) -> None:
+        """Name the objects that exist. The counters of all others are removed after a while."""
+        self._existing = [
+            (self.unenforced, "policy", {"unmatchedImages", *policies}),
+            (self.excepted, "exception", set(exceptions)),
+        ]
+        self._remove_orphaned_series()
+
+    def _remove_orphaned_series(self) -> None:
+        now = time.monotonic()
+        orphans = {
+            (counter, tuple(sample.labels.values()))
+            for counter, label, names in self._existing
+            for metric in counter.collect()
+            for sample in metric.samples
+            if sample.labels[label] not in names
+        }
+        self._orphaned_at = {series: self._orphaned_at.get(series, now) for series in orphans}
+        for (counter, labels), since in self._orphaned_at.items():
+            if now - since > _ORPHAN_SECONDS:
+                counter.remove(*labels)
+
     def count_reload(self, what: str, *, failed: bool) -> None:
         """Count a reload of `what` (`policies`, `certificate`)."""
         self.reload_failing.labels(what).set(int(failed))
@@ -547,6 +575,7 @@ class Telemetry:
 
     def render(self) -> bytes:
         """Return all metrics in the format of Prometheus."""
+        self._remove_orphaned_series()
         return generate_latest(self.registry)
 
     def _series(self, counter: Counter, *labels: str) -> Counter:

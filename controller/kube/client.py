@@ -236,6 +236,10 @@ class ClusterClient:
         async with self._respond(request) as response:
             received_at = time.monotonic()
             raw = await read_body(response, limit or self._limits.cluster_object_bytes, str(request))
+        # aiohttp gives all closed responses the same error. It is raised whenever kopf closes its watches to log in again,
+        # and would keep the frames of them all.
+        if closed := response.content.exception():
+            closed.__traceback__ = None
         result = ApiResponse(str(request), response.status, raw, response.headers.get("Date", ""))
         # An error may come from a load balancer, which has a clock of its own.
         if result.ok and (server_time := result.server_time):

@@ -11,7 +11,7 @@ from typing import Any
 
 import kopf
 import pytest
-from aiohttp import ClientSession, web
+from aiohttp import ClientConnectionError, ClientSession, web
 
 from controller.base.concurrency.background import cancel
 from controller.base.settings import Settings
@@ -237,3 +237,12 @@ async def test_kopf_leaves_no_connection_open_if_it_is_canceled(
         await until(lambda: sessions)
         await cancel(running)
     assert all(session.closed for session in sessions)
+
+
+async def test_the_frames_of_closed_watches_are_freed(api: ApiServer, tmp_path: Path) -> None:
+    async with operating(api, tmp_path), ClientSession(headers={"Authorization": "Bearer one"}) as session:
+        watch = await session.get(f"{api.url}/apis/sigward.dev/v1alpha1/{CTP}?watch=true")
+        watch.close()  # as kopf does before each login
+        with pytest.raises(ClientConnectionError) as closed:
+            await watch.content.read()
+        await until(lambda: closed.value.__traceback__ is None)

@@ -1,6 +1,9 @@
 """Exceptions (break-glass) in the webhook: they start and expire on time, and all uses are reported."""
 
+import re
 from pathlib import Path
+
+import pytest
 
 from controller.base.settings import Limits
 from controller.tools.demo.images import ImageBuilder
@@ -9,6 +12,8 @@ from tests.support.builders.policies import HOUR, NOON, exception, outage_except
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.gates import Clock, authority, local, policy
 from tests.support.drivers.webhook import Webhook
+from tests.support.drivers.webhook_in_cluster import QUICK, asked, named, put, until, webhook_in_cluster
+from tests.support.servers.apiserver import ApiServer
 from tests.support.signers.keys import signing_key
 
 CORP = policy(authorities=[authority("release", signing_key("release"))])
@@ -78,3 +83,28 @@ async def test_an_exception_that_was_stored_beyond_the_limit_can_be_updated(tmp_
         for name, old in stored.items():
             response = await webhook.apply(review(dict(exception(name, ends=2 * HOUR).value), operation="UPDATE", old=old))
             assert response.allowed, response.message
+
+
+@pytest.mark.slow
+async def test_counters_leave_some_time_after_their_objects(
+    api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    trials = [policy(name, kind="TrustPolicy", namespace="shop", mode="Warn", **CORP["spec"]) for name in ("gone", "kept")]
+    put(api, named("shop"), CORP, *trials, outage_exception())
+    async with webhook_in_cluster(api, tmp_path, local(registry.host, limits=QUICK), clock=Clock(NOON + HOUR)) as webhook:
+
+        async def counters(orphan_seconds: float) -> list[str]:
+            monkeypatch.setattr("controller.base.telemetry._ORPHAN_SECONDS", orphan_seconds)
+            return re.findall(
+                r"(?m)^sigward_(?:exceptions_used|unenforced_denials)_total(.*)", (await webhook.get("/metrics")).text
+            )
+
+        assert (await asked(webhook, images.image("shop/web", "1")))[0]
+        before = await counters(0)
+        assert (len(before), await counters(0)) == (3, before)
+        await counters(HOUR)
+        api.delete("trustpolicies", "gone", "shop")
+        api.delete("trustexceptions", "outage")
+        await until(lambda: (rules := webhook.app.policies.current) and len(rules.policies) == 2 and not rules.exceptions)
+        assert await counters(HOUR) == before
+        assert await counters(0) == ['{policy="shop/kept"} 1.0']
