@@ -284,8 +284,8 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 
-# CPU and memory of a webhook replica. It uses at most 140 MiB when idle and 256 MiB for 10,000 images. The rest is for requests
-# and evidence in memory.
+# CPU and memory of a webhook replica. It uses at most 140 MiB when idle. With keyless signatures, SBOMs, scans and provenance,
+# it levels off below 600 MiB, and remembers the results of about 4,500 images. The rest is for requests and downloads.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {memory: 1Gi}

@@ -3,9 +3,12 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
+from controller.base.concurrency.cache import LruCache
 from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.model.verified import Signer
+from controller.base.sizes import deep_size
+from controller.base.units import MIB
 from controller.gate.admission.mirror_pods import creates_mirror_pod
 from controller.gate.admission.review import Review, ReviewHeader, ReviewResponse
 from controller.gate.decision.report import PolicyResult, Report, Verdict
@@ -15,6 +18,7 @@ from controller.policy.compile.effect import Effect
 from controller.webhook.awaited_credentials import LEFT_TO_PODS
 
 _REMEMBERED_REPORTS: Final = 1024
+_REMEMBERED_BYTES: Final = 16 * MIB
 
 
 class PolicyDetails:
@@ -23,17 +27,17 @@ class PolicyDetails:
     def __init__(self) -> None:
         # By the identity of `Report.policies`, which all copies of a cached report share. The entry keeps this tuple alive,
         # so no other object can get its identity.
-        self._remembered: dict[int, tuple[object, list[dict[str, Any]]]] = {}
+        self._remembered: LruCache[int, tuple[object, list[dict[str, Any]]]] = LruCache(
+            _REMEMBERED_REPORTS, _REMEMBERED_BYTES
+        )
 
     def of(self, report: Report) -> list[dict[str, Any]]:
         """Return the field. The caller must not change it."""
         if known := self._remembered.get(id(report.policies)):
-            return known[1]
+            return known.value[1]
         details = [_policy(result) for result in report.policies]
         if report.cached_until and report.verdict is not Verdict.DENY:
-            if len(self._remembered) >= _REMEMBERED_REPORTS:
-                self._remembered.clear()
-            self._remembered[id(report.policies)] = (report.policies, details)
+            self._remembered.put(id(report.policies), (report.policies, details), 0.0, deep_size(report.policies))
         return details
 
 

@@ -28,6 +28,8 @@ V = TypeVar("V")
 
 _ENTRY_BYTES: Final = 512
 """The memory of an entry without its payload: keys, dataclasses and the slot in the dictionary."""
+_DROPS_AT_ONCE: Final = 32
+"""Freeing thousands of entries in one call would delay other requests."""
 
 
 class Entry(Struct, Generic[V], gc=False):
@@ -70,9 +72,9 @@ class LruCache(Generic[K, V]):
     def put(self, key: K, value: V, since: float, weight: int = 0) -> Entry[V]:
         """Cache `value` and return its entry. A value heavier than the whole cache is not cached."""
         entry = Entry(value, since, weight)
+        self.forget(key)  # even if the new value is too large to keep, the old value must not stay in use
         if self._charged_bytes(entry) > self._max_bytes:
             return entry
-        self.forget(key)
         self._entries[key] = entry
         self._weight += self._charged_bytes(entry)
         while self._weight > self._max_bytes:
@@ -85,6 +87,19 @@ class LruCache(Generic[K, V]):
         entry = self._entries.pop(key, None)
         if entry is not None:
             self._weight -= self._charged_bytes(entry)
+
+    def drop_oldest_while(self, is_useless: Callable[[V], bool]) -> None:
+        """Remove some of the least recently used entries, up to the first useful one. Call it with each `put`."""
+        for _ in range(min(len(self._entries), _DROPS_AT_ONCE)):
+            key, oldest = next(iter(self._entries.items()))
+            if not is_useless(oldest.value):
+                return
+            self.forget(key)
+
+    def clear(self) -> None:
+        """Remove all entries."""
+        self._entries.clear()
+        self._weight = 0
 
     def entries(self) -> dict[K, Entry[V]]:
         """Return all entries. That does not count as their use."""

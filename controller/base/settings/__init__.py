@@ -97,7 +97,10 @@ class CacheSettings(SettingsPart):
         default=24 * MIB, ge=0, le=31 * MIB, description="Maximum total size of these Secrets in bytes, at most 31 MiB."
     )
     entries: int = Field(default=20000, description="Maximum number of cached images.")
-    verdicts: int = Field(default=200000, description="Maximum number of cached verification results.")
+    verdicts: int = Field(
+        default=200000,
+        description="Maximum number of cached verification results. In a replica, a result counts once for each KiB.",
+    )
     bytes: int = Field(default=96 * MIB, description="Maximum total size of cached evidence in bytes.")
     status_bytes: int = Field(
         default=32 * MIB, description="Maximum total size in bytes of cached certificate statuses (OCSP, CRL)."

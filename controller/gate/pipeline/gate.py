@@ -16,22 +16,23 @@ registries with the credentials of the request. To *pin* a Pod is to add the dig
 
 import asyncio
 import copy
+import math
 import time
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Self, TypeVar
 
-from cachetools import LRUCache
 from msgspec import Struct
 
 from controller.base import on_demand
-from controller.base.concurrency.cache import gather
+from controller.base.concurrency.cache import LruCache, gather
 from controller.base.concurrency.clock_changes import ClockSetbacks, is_in_future
 from controller.base.concurrency.load import Load
 from controller.base.errors import Invalid, Refused, Undecided
 from controller.base.model.attachments import EvidenceKind
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Source
-from controller.base.settings import Settings
+from controller.base.settings import CacheSettings, Settings
+from controller.base.sizes import deep_size
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision import verdict
@@ -105,6 +106,7 @@ class Gate:
         uses_worker: bool = False,
         pings: RegistryPings | None = None,
         load: Load | None = None,
+        result_lifetime: float | None = math.inf,
     ) -> None:
         """Create a gate with empty caches.
 
@@ -123,6 +125,7 @@ class Gate:
             uses_worker: Whether to parse a burst of long statements in a second process (`gate/statement_worker/`).
             pings: Tells whether a registry is down while Sigward is busy. Without it, `Busy` alone is never an outage.
             load: The load of a replica. With it, evaluations start only as fast as the CPU finishes them.
+            result_lifetime: That of `ResultCache`. The default suits a command, which ends soon.
         """
         self._pins_pods = pins
         self._settings = settings
@@ -133,7 +136,9 @@ class Gate:
         self._pings = pings
         self._starts = StartQueue(load, settings.cache.entries) if load else None
         self._store = EvidenceStore(settings.cache, clock)
-        self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker, load=load)
+        self._verification = Verification(
+            settings, clock, statuses, uses_worker=uses_worker, load=load, result_lifetime=result_lifetime
+        )
         self._readers = self._create_readers(settings, shared, count)
         self._digests = self._readers.digests
         # Hints change which requests a lookup sends. They are off with a shared cache, because a replica could not reuse
@@ -143,7 +148,7 @@ class Gate:
         self._evaluator = Evaluator(
             settings, clock, self._store, self._verification, config_checks, hints, explains, forecasts=forecasts
         )
-        self._reports: LRUCache[Hashable, Evaluated] = LRUCache(settings.cache.entries)
+        self._reports = _report_cache(settings.cache)
         self._index = PolicyIndex()
         self._indexed_snapshot: tuple[int, str] = (0, "")  # the number and fingerprint of the snapshot in `_index`
 
@@ -230,13 +235,16 @@ class Gate:
         # With `unsafeKeepTag`, the node pulls whatever the tag names at that moment, so no cached report may be used.
         is_pulled_by_tag = key.is_tag_in_pod and bool(policies.tag_kept_by)
         cached = None if is_pulled_by_tag else self._reports.get(key)
-        if cached and self._clock() < cached.report.cached_until and cached.is_current:
-            report = cached.report
+        if cached and not self._is_outdated(cached.value):
+            report = cached.value.report
             if report.reference and report.digest and self._digests.still_names(source, report.reference, report.digest):
                 self._count("report", "hit")
                 return report if report.container_image == named_image else replace(report, container_image=named_image)
         self._count("report", "miss")
         return None
+
+    def _is_outdated(self, cached: Evaluated) -> bool:
+        return self._clock() >= cached.report.cached_until or not cached.is_current
 
     async def _evaluate_reference(
         self, images: Mapping[int, PendingImage], source: Source, deadline: float
@@ -266,7 +274,8 @@ class Gate:
             )
             # `cached_until` is 0 if the report must not be reused. It is too late if the clock was set back in between.
             if evaluated.report.cached_until and not is_in_future(began_at, self._clock()):
-                self._reports[image.cache_key] = evaluated
+                self._reports.drop_oldest_while(self._is_outdated)
+                self._reports.put(image.cache_key, evaluated, began_at, deep_size(evaluated.report))
             return image.cache_key, evaluated.report
 
         async def evaluate_all(resolved: Resolved) -> dict[int, Report]:
@@ -343,7 +352,7 @@ class Gate:
         self._index_of(snapshot)  # otherwise each copy would build its own
         self._follow_clock()  # otherwise each copy would discard the answers again
         gate = copy.copy(self)
-        gate._evaluator, gate._reports = evaluator, LRUCache(cache.entries)  # noqa: SLF001 - a copy of this object
+        gate._evaluator, gate._reports = evaluator, _report_cache(cache)  # noqa: SLF001 - a copy of this object
         gate._setbacks = copy.copy(self._setbacks)  # noqa: SLF001 - each gate must notice them, to clear its reports
         return gate
 
@@ -435,6 +444,11 @@ class Gate:
         await self._verification.close()
         if self._pings:
             await self._pings.close()
+
+
+def _report_cache(cache: CacheSettings) -> LruCache[Hashable, Evaluated]:
+    """Reports are charged, because they keep signers and findings in memory after their results have left."""
+    return LruCache(cache.entries, cache.bytes // 2)
 
 
 async def _nothing(_: Resolved) -> None:

@@ -20,6 +20,7 @@ from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, RemotePredicate, ScanRecord, Verified, map_facts
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import matches_type
+from controller.policy.predicates.memos import MEMOS
 from controller.policy.predicates.reading import ReadContext, ReadResult
 
 if TYPE_CHECKING:
@@ -255,6 +256,7 @@ def _read(reader: ContentReader | None, rules: Sequence[ContentRule], context: R
     # A failing predicate must be assigned to its platform of an index, too. So always find the digests by which it names
     # its image. `find_digests` leaves out those in `known`, which the reader has found already.
     further_digests = described_image.find_digests(context.predicate_type, predicate, known=result.subject_digests)
+    MEMOS.trim()
     return replace(result, platform_digests=result.platform_digests | further_digests)
 
 

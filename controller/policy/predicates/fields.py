@@ -6,13 +6,13 @@ Some signers store the document as a string. It is decoded with `controller.base
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from functools import lru_cache
 from types import MappingProxyType
 from typing import Any, Final
 
 from controller.base.errors import Code, Refused
 from controller.base.parsing.strict_json import check_unique_ignoring_case, json_type, read_json
 from controller.policy.predicates import wrappers
+from controller.policy.predicates.memos import MEMOS
 
 _EMPTY: Final[Mapping[str, Any]] = MappingProxyType({})
 _RFC3339: Final = re.compile(r"\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d(\.\d{1,9})?([Zz]|[+-]\d\d:\d\d)", re.ASCII)
@@ -64,7 +64,7 @@ def as_object(value: Any, label: str) -> Mapping[str, Any]:
     return value
 
 
-@lru_cache(maxsize=1024)  # most objects in a document have the same few sets of names
+@MEMOS.remember(1024)  # most objects in a document have the same few sets of names
 def _is_unique_ignoring_case(names: tuple[str, ...]) -> bool:
     return len({name.casefold() for name in names}) == len(names)
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from controller.base.settings import CacheSettings
 from controller.base.units import KIB
 from controller.gate.pipeline.loop.needs import Known
 from controller.policy.api.predicate_types import SPDX
@@ -128,3 +129,19 @@ async def test_stored_payloads_are_freed_without_a_garbage_collection(site: Inst
             assert not [each for each in gc.get_objects() if type(each) is Known and each.answers]
         finally:
             gc.enable()
+
+
+@pytest.mark.parametrize("first_round", [1, 10])
+async def test_an_image_starts_for_a_whole_outage_after_its_results_have_left(site: Installation, first_round: int) -> None:
+    limits = site.settings.limits.model_copy(update={"attestations_per_image": first_round})
+    site.settings = site.settings.model_copy(update={"cache": CacheSettings(verdicts=1), "limits": limits})
+    put(site.api, ATTESTED)
+    for padding in (40 * KIB, 41 * KIB):  # memory keeps neither payload
+        site.attest(good=True, padding=padding)
+    async with site.operator() as operator, site.replica() as replica:
+        assert await asked(replica, site.image) == ADMITTED
+        site.fail()
+        for hours in (0, 21):
+            site.clock.pass_(hours * 3600)
+            await site.next_round(operator)
+            assert (await asked(replica, site.image), coverage(operator)) == (ADMITTED, {"covered": 1})

@@ -31,6 +31,7 @@ from controller.tools.demo.media_types import (
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.tools.demo.signing_keys import KeyType, SigningKey
+from controller.tools.demo.store import StoredManifest
 from tests.support.builders import long_documents
 from tests.support.builders.pullsecrets import account, pull_secret
 from tests.support.builders.reviews import realistic_pod
@@ -105,7 +106,17 @@ class GeneratedCluster:
         self.images: list[Image] = []
         self.documented: list[Image] = []
         self.documents: set[Digest] = set()
-        now = int(time.time())
+        self._push_images(int(time.time()))
+
+        self.sidecar, *applications = self.images
+        self.deployments: list[tuple[str, Image]] = []
+        for number in range(size.pods // _REPLICAS):
+            position = number % len(applications)
+            login = self._logins[number % max(len(applications), size.namespaces) % size.namespaces]
+            self.deployments.append((login.name, applications[position]))
+
+    def _push_images(self, now: int) -> None:
+        size = self.size
         numbers, rare = range(size.images), max(size.images // 100, 1)
         documented = [number for number in numbers if (number + 1) * size.documented % size.images < size.documented]
         self.rare_key = SigningKey.generate()
@@ -117,13 +128,6 @@ class GeneratedCluster:
         self.with_rare_key = {self.images[number] for number in self._key_numbers}
         for night in range(_NIGHTS, 0, -1):
             self.scan_all(now - night * _DAY)
-
-        self.sidecar, *applications = self.images
-        self.deployments: list[tuple[str, Image]] = []
-        for number in range(size.pods // _REPLICAS):
-            position = number % len(applications)
-            login = self._logins[number % max(len(applications), size.namespaces) % size.namespaces]
-            self.deployments.append((login.name, applications[position]))
 
     def running(self) -> list[tuple[str, Image]]:
         """Return each image once for each namespace in which it runs."""
@@ -181,22 +185,34 @@ class GeneratedCluster:
     def _attest(
         self, image: Image, predicate_type: str, predicate: Document, at: int, key: SigningKey | None = None
     ) -> Digest:
-        """Attach a bundle as cosign 3 does in GitHub Actions, with its own certificate. Return the digest of its blob."""
-        sigstore, encode = self.sigstore, msgspec.json.encode
-        holder = sigstore.ca.certify(key or SigningKey.generate(), Identity(SUBJECT, claims=github_claims(SUBJECT)), time=at)
-        statement = {"_type": STATEMENT_V1, "subject": [payloads.subject(image.digest)], "predicateType": predicate_type}
-        envelope = payloads.envelope(encode({**statement, "predicate": predicate}), holder.key)
-        del sigstore.rekor1.leaves[_LOG_SIZE:]  # the log hashes all its leaves again for each entry
-        entry = sigstore.rekor1.entry(rekor.dsse(encode(envelope), envelope, holder.pem), at)
-        stamp = sigstore.tsa.stamp(raw_signature(envelope), at + 1)
-        material = sigstore.material(holder, [entry], [stamp])
-        bundle = encode(
-            {"mediaType": SIGSTORE_BUNDLE, "verificationMaterial": material, **payloads.bundle_envelope(envelope)}
-        )
-        hints = {BUNDLE_CONTENT: "dsse-envelope", BUNDLE_PREDICATE_TYPE: predicate_type}
-        signer = Signer(self._registry, clock=lambda: exact_moment(at))
-        [layer] = msgspec.json.decode(signer.refer(image, SIGSTORE_BUNDLE, bundle, hints).content)["layers"]
+        """Attach a bundle, and return the digest of its blob."""
+        manifest = attest_keyless(self._registry, self.sigstore, image, predicate_type, predicate, at, key)
+        [layer] = msgspec.json.decode(manifest.content)["layers"]
         return Digest.parse(layer["digest"])
+
+
+def attest_keyless(
+    registry: EmbeddedRegistry,
+    sigstore: PrivateSigstore,
+    image: Image,
+    predicate_type: str,
+    predicate: Document,
+    at: int,
+    key: SigningKey | None = None,
+) -> StoredManifest:
+    """Attach a bundle as cosign 3 does in GitHub Actions, with its own certificate."""
+    encode = msgspec.json.encode
+    holder = sigstore.ca.certify(key or SigningKey.generate(), Identity(SUBJECT, claims=github_claims(SUBJECT)), time=at)
+    statement = {"_type": STATEMENT_V1, "subject": [payloads.subject(image.digest)], "predicateType": predicate_type}
+    envelope = payloads.envelope(encode({**statement, "predicate": predicate}), holder.key)
+    del sigstore.rekor1.leaves[_LOG_SIZE:]  # the log hashes all its leaves again for each entry
+    entry = sigstore.rekor1.entry(rekor.dsse(encode(envelope), envelope, holder.pem), at)
+    stamp = sigstore.tsa.stamp(raw_signature(envelope), at + 1)
+    material = sigstore.material(holder, [entry], [stamp])
+    bundle = encode({"mediaType": SIGSTORE_BUNDLE, "verificationMaterial": material, **payloads.bundle_envelope(envelope)})
+    hints = {BUNDLE_CONTENT: "dsse-envelope", BUNDLE_PREDICATE_TYPE: predicate_type}
+    signer = Signer(registry, clock=lambda: exact_moment(at))
+    return signer.refer(image, SIGSTORE_BUNDLE, bundle, hints)
 
 
 def _spread(numbers: list[int], count: int) -> list[int]:

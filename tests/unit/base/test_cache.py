@@ -32,6 +32,7 @@ class TestLruCache:
     def test_an_entry_above_the_weight_limit_is_returned_but_not_stored(self) -> None:
         memory: LruCache[str, str] = LruCache(entries=10, weight=10_000)
         memory.put("small", "kept", since=0)
+        memory.put("huge", "outdated", since=0)
         entry = memory.put("huge", "answer", since=0, weight=20_000)
         assert entry.value == "answer"
         assert memory.get("huge") is None

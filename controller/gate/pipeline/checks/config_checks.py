@@ -20,6 +20,7 @@ from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits, Settings
+from controller.base.sizes import deep_size
 from controller.gate.pipeline.caller import Caller
 from controller.policy.predicates.image_config import ConfigResult, ConfigRules, ImageConfig
 
@@ -33,7 +34,7 @@ class ConfigChecks:
     def __init__(self, settings: Settings, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._limits = settings.limits
-        entries = settings.cache.verdicts
+        entries = settings.cache.entries  # a result is of no use without its configuration, which has this limit
         self._results: LruCache[Hashable, ConfigResult] = LruCache(entries, entries * 1024)
         self._cluster_thread = _RuleThread(settings.limits)
         self._namespaced_thread = _RuleThread(settings.limits)
@@ -73,7 +74,7 @@ class ConfigChecks:
         async def check() -> ConfigResult:
             now = self._clock()
             result = await thread.run(partial(rules.evaluate, config, image, now, self._limits))
-            self._results.put(key, result, now)
+            self._results.put(key, result, now, deep_size(result))
             return result
 
         # Running out of time is reported as `Busy`, here and in the `except` below, because no registry is involved. If we

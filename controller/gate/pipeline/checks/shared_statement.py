@@ -28,16 +28,14 @@ class SharedStatement:
     """Verifies a statement as its `leader` would, and keeps the facts that its `followers` would return.
 
     All checks run in the same call, so that the parsed statement is freed at once. It is many times as large as its bytes.
-    If `keeps_predicates` is false, the content of the statement is also removed from the returned and the saved facts.
 
     Attributes:
         follower_facts: The facts of the followers by fingerprint. Use them only if the leader's verification succeeded.
     """
 
-    def __init__(self, leader: EvidenceVerifier, followers: Sequence[EvidenceVerifier], *, keeps_predicates: bool) -> None:
+    def __init__(self, leader: EvidenceVerifier, followers: Sequence[EvidenceVerifier]) -> None:
         self._leader = leader
         self._followers = followers
-        self._keeps_predicates = keeps_predicates
         self.name = leader.name
         self.description = leader.description
         self.fingerprint = leader.fingerprint
@@ -64,7 +62,7 @@ class SharedStatement:
 
     def _facts_for(self, verifier: EvidenceVerifier, verified: Facts, now: float) -> Facts:
         facts = verifier.check(verified, now) if isinstance(verifier, ContentAuthority) else verified
-        return facts if self._keeps_predicates else without_predicates(facts)
+        return tuple([replace(fact, predicate=None, statement={}) for fact in facts])
 
 
 def followers_by_leader(verifiers: Iterable[EvidenceVerifier], evidence: Evidence) -> dict[str, list[EvidenceVerifier]]:
@@ -84,11 +82,6 @@ def followers_by_leader(verifiers: Iterable[EvidenceVerifier], evidence: Evidenc
             first_follower = position + 1
             followers[leader.fingerprint] = members[first_follower : first_follower + _MAX_FOLLOWERS]
     return followers
-
-
-def without_predicates(facts: Facts) -> Facts:
-    """Return the facts without the content of their statement."""
-    return tuple(replace(fact, predicate=None, statement={}) for fact in facts)
 
 
 def _signature_verifier(verifier: EvidenceVerifier, evidence: Evidence) -> EvidenceVerifier:

@@ -16,21 +16,20 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from controller.base import on_demand
-from controller.base.concurrency.cache import LruCache
-from controller.base.concurrency.clock_changes import is_in_future
 from controller.base.concurrency.load import Load, in_backlog
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
-from controller.base.model.verified import DistrustedSigner, EvidenceVerifier, Facts, NeedsStatus, StatusResponses
+from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusResponses
 from controller.base.settings import SecondOpinion, Settings
 from controller.gate.decision.findings import VerificationResult, expiry
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.checks.check_threads import Check, CheckKey, CheckThreads, run_check
+from controller.gate.pipeline.checks.result_cache import ResultCache
 from controller.gate.pipeline.checks.revocation import CertificateStatuses, server_names
-from controller.gate.pipeline.checks.shared_statement import SharedStatement, followers_by_leader, without_predicates
+from controller.gate.pipeline.checks.shared_statement import SharedStatement, followers_by_leader
 from controller.policy.predicates.validations import SignatureValidations, ValidationAuthority
 from controller.registry.certificate_status import StatusSource
 from controller.verify.keys.work import limit_work
@@ -61,10 +60,12 @@ class Verification:
         *,
         uses_worker: bool = False,
         load: Load | None = None,
+        result_lifetime: float | None = math.inf,
     ) -> None:
         """Verify at the time of `clock` (POSIX seconds), and fetch the status of certificates from `statuses`.
 
         With `uses_worker`, a burst of long statements is parsed in a second process, unless `load` shows a saturated node.
+        `result_lifetime` is that of `ResultCache`.
 
         Raises:
             Invalid: `NotInstalled`: a second opinion is required, and its library is missing.
@@ -75,8 +76,7 @@ class Verification:
         self._clock = clock
         self._limits = limits = settings.limits
         self._payload_kept_bytes = settings.cache.payload_kept_bytes
-        max_results = settings.cache.verdicts
-        self._results: LruCache[CheckKey, Facts | Refused] = LruCache(max_results, max_results * 1024)
+        self._results = ResultCache(settings.cache.verdicts, clock, result_lifetime)
         self._uses_worker = uses_worker
         self._load = load
         self._offloading: offloading.StatementOffloading | None = None  # created for the first long statement
@@ -124,7 +124,7 @@ class Verification:
         subject = piece.holder.subject if piece.holder else digest
         results: dict[str, VerificationResult] = {}
         for authority in authorities:
-            cached: VerificationResult | None = self._find_cached(CheckKey(piece.id, authority.fingerprint, subject))
+            cached: VerificationResult | None = self._results.find(CheckKey(piece.id, authority.fingerprint, subject))
             if isinstance(authority, SignatureValidations) and not _has_signature(results[authority.inner.fingerprint]):
                 cached = results[authority.inner.fingerprint]
             if not cached:
@@ -167,7 +167,7 @@ class Verification:
                     key, evidence, authority, verified, deadline, namespace
                 )
                 continue
-            if cached := self._find_cached(key):
+            if cached := self._results.find(key):
                 results[fingerprint] = cached
                 continue
             if not has_payload:
@@ -189,12 +189,6 @@ class Verification:
             await asyncio.sleep(0)  # let other requests run between two verifications
         return results
 
-    def _find_cached(self, key: CheckKey) -> Facts | Refused | None:
-        entry, now = self._results.get(key), self._clock()
-        if entry and now < expiry(entry.value) and not is_in_future(entry.since, now):
-            return entry.value
-        return None
-
     async def _validate_signature(
         self,
         key: CheckKey,
@@ -207,7 +201,7 @@ class Verification:
         """Apply `signature.validations` to the result of their inner authority, in the thread for rules."""
         if not isinstance(verified, tuple) or not _has_signature(verified):
             return verified
-        if cached := self._find_cached(key):
+        if cached := self._results.find(key):
             return cached
         pool = self._rule_pool(rules)
 
@@ -215,7 +209,7 @@ class Verification:
             result = await pool.run(partial(rules.check, verified, self._clock()), rules, key)
             if isinstance(result, NeedsStatus):
                 return Refused(Code.INTERNAL, "a validation asked for the status of a certificate")
-            return self._cache_result(key, evidence, result)
+            return self._results.keep(key, result)
 
         try:
             return await pool.checks.join(
@@ -232,11 +226,11 @@ class Verification:
     ) -> SharedStatement | None:
         """Return a verifier that also serves the followers without a cached result; None if there are none."""
         uncached = [
-            follower for follower in followers if not self._find_cached(CheckKey(evidence.id, follower.fingerprint, digest))
+            follower for follower in followers if not self._results.find(CheckKey(evidence.id, follower.fingerprint, digest))
         ]
         if not uncached:
             return None
-        return SharedStatement(leader, uncached, keeps_predicates=evidence.size <= self._payload_kept_bytes)
+        return SharedStatement(leader, uncached)
 
     async def _verify_uncached(
         self,
@@ -252,7 +246,7 @@ class Verification:
         With `precomputed_facts` from the authority's leader, only the second opinion may be left to do.
         """
         if precomputed_facts and not self._needs_second_opinion(precomputed_facts):
-            return self._cache_result(key, evidence, precomputed_facts)
+            return self._results.keep(key, precomputed_facts)
         if asyncio.get_running_loop().time() >= deadline:
             return Undecided(Code.BUSY, f"no time was left to verify {evidence.origin}")
 
@@ -278,7 +272,7 @@ class Verification:
             elif isinstance(result, tuple) and self._needs_second_opinion(result):
                 unfinished = result
             else:
-                return self._cache_result(key, evidence, result)
+                return self._results.keep(key, result)
         return await self._wait_for_thread(key, evidence, authority, pool, unfinished, deadline, namespace)
 
     async def _wait_for_thread(
@@ -349,13 +343,13 @@ class Verification:
             self._statuses.remember(statuses, expiry(result))
         if isinstance(result, tuple) and self._needs_second_opinion(result):
             return await self._add_second_opinion(key, evidence, authority, result, is_huge=is_huge)
-        return self._cache_result(key, evidence, result)
+        return self._results.keep(key, result)
 
     def _suits_worker_process(self, evidence: Evidence) -> bool:
         """Whether the worker process may parse a piece of evidence.
 
-        The worker does not send the predicate back, so the evidence must be so long that its predicate is not cached anyway.
-        It must not be huge, which bounds the worker's memory. An unsigned document is always parsed in this process.
+        It must be long enough to be worth the transfer, and not huge, which bounds the worker's memory. An unsigned document
+        is always parsed in this process.
         """
         if evidence.holder is not None:
             return False
@@ -375,19 +369,7 @@ class Verification:
         result = await self._signature_pool.run(add_opinion, authority, key, is_huge=is_huge)
         if isinstance(result, NeedsStatus):
             return Refused(Code.INTERNAL, "the second opinion asked for the status of a certificate")
-        return self._cache_result(key, evidence, result)
-
-    def _cache_result(self, key: CheckKey, evidence: Evidence, result: VerificationResult) -> VerificationResult:
-        """Cache a final result, without long predicates. Internal errors are not the evidence's fault: never cache them."""
-        facts: Facts = ()
-        if isinstance(result, DistrustedSigner):
-            facts = result.content = without_predicates(result.content)
-        elif isinstance(result, tuple):
-            facts = result = without_predicates(result) if evidence.size > self._payload_kept_bytes else result
-        is_internal = isinstance(result, Refused) and result.reason.code is Code.INTERNAL
-        if not isinstance(result, Undecided) and not is_internal:
-            self._results.put(key, result, self._clock(), sum([len(fact.listed) for fact in facts]))
-        return result
+        return self._results.keep(key, result)
 
     async def close(self) -> None:
         """Cancel all verifications."""

@@ -16,6 +16,7 @@ import math
 from collections.abc import Awaitable, Callable, Hashable
 from contextlib import suppress
 from functools import partial
+from typing import Final
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
 from controller.base.concurrency.clock_changes import corrected
@@ -25,7 +26,9 @@ from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Manifest, Source
 from controller.base.settings import Settings
+from controller.base.sizes import deep_size
 from controller.base.structs import replace
+from controller.base.units import KIB
 from controller.gate.pipeline.caller import AcceptedAnswers, Caller, CountCacheLookup, SharedCache, registry_lookups
 from controller.gate.pipeline.memory import runnable
 from controller.gate.pipeline.memory.blocked_images import BlockedImages
@@ -34,6 +37,9 @@ from controller.registry.blocks import is_block
 from controller.registry.manifests import unsupported_digest
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.replay.shared_answers import ObservedSource
+
+_MANIFEST_BYTES: Final = 4 * KIB
+"""An index with about ten entries has this size. A larger one counts as several of `cache.entries`."""
 
 
 class DigestResolver:
@@ -48,9 +54,9 @@ class DigestResolver:
         self._count = count
         entries = settings.cache.entries
         # The second argument limits the bytes of a cache: 1 KiB per entry.
-        self._tags: LruCache[Hashable, Resolved] = LruCache(entries, entries * 1024)
+        self._tags: LruCache[Hashable, Resolved] = LruCache(entries, entries * _MANIFEST_BYTES)
         self._tag_sightings: LruCache[Hashable, Sighting] = LruCache(entries, entries * 1024)
-        self._manifests: LruCache[Hashable, Resolved] = LruCache(entries, entries * 1024)
+        self._manifests: LruCache[Hashable, Resolved] = LruCache(entries, entries * _MANIFEST_BYTES)
         self._lookups: SharedLookups[Hashable, Resolved] = registry_lookups(settings.limits)
         self._blocked = BlockedImages(entries)
         self._expired_at = 0.0  # the time of the last `expire`; tags that were cached before it are resolved again
@@ -162,7 +168,9 @@ class DigestResolver:
     def keep_manifest(self, source: Source, repository: Repository, resolved: Resolved) -> None:
         """Keep a manifest that was read by its tag, for requests that name its digest during an outage."""
         if not self._is_blocked(source, repository, resolved.digest):
-            self._manifests.put((source.scope_of(repository), repository, resolved.digest), resolved, self._clock())
+            self._manifests.put(
+                (source.scope_of(repository), repository, resolved.digest), resolved, self._clock(), deep_size(resolved)
+            )
 
     def still_names(self, source: Source, reference: Reference, digest: Digest) -> bool:
         """Whether this process has seen neither that the tag has moved or is deleted, nor that the image is blocked."""
@@ -272,7 +280,7 @@ class DigestResolver:
             except Refused:  # an unreadable configuration must not exempt the manifest from verification
                 may_start = True
             classified = replace(manifest, artifact_config=None) if may_start else manifest
-            self._manifests.put(key, classified, self._clock())
+            self._manifests.put(key, classified, self._clock(), deep_size(classified))
             return classified
 
         if (entry := self._manifests.get(key)) and entry.since >= caller.not_before:
@@ -299,7 +307,7 @@ class DigestResolver:
             resolved, shared_at = await self._shared.run(caller, accepted, fetch)
             since = since if shared_at is None else shared_at
         if reference.digest:
-            self._manifests.put(key, resolved, since)
+            self._manifests.put(key, resolved, since, deep_size(resolved))
         else:
             self._note_tag(key, resolved, since)
         return resolved
@@ -325,7 +333,7 @@ class DigestResolver:
         sighting = next_sighting(self._last_sighting(key), resolved.digest if resolved else None, asked_at, now)
         self._tag_sightings.put(key, sighting, now)
         if resolved and sighting.is_certain:
-            self._tags.put(key, resolved, asked_at)
+            self._tags.put(key, resolved, asked_at, deep_size(resolved))
         else:
             self._tags.forget(key)
 

@@ -16,6 +16,7 @@ from packaging.licenses import InvalidLicenseExpression, canonicalize_license_ex
 
 from controller.policy.predicates.licenses import addresses as license_addresses
 from controller.policy.predicates.licenses.spdx_list import IDENTIFIERS, LICENSES
+from controller.policy.predicates.memos import MEMOS
 
 _WORD: Final = re.compile(r"[a-z0-9]+(?:\.[0-9]+)*\+?")
 _IGNORED_WORDS: Final = frozenset(
@@ -74,7 +75,7 @@ _CLASSIFIER: Final = re.compile(r"License ::(?: (?:OSI|DFSG) Approved ::)? (.+)"
 """The classifier of a Python package (pypi.org/classifiers), which ends in the license's name."""
 
 
-@lru_cache(maxsize=512)
+@MEMOS.remember(512)
 def identifier_of(text: str) -> str:
     """Return the SPDX identifier of the license that the whole text names.
 
@@ -91,7 +92,7 @@ def identifier_of(text: str) -> str:
     return _license_with_exception(text) or _by_name_with_remarks(text)
 
 
-@lru_cache(maxsize=512)
+@MEMOS.remember(512)
 def possible_identifiers(text: str) -> tuple[str, ...]:
     """Return the SPDX identifiers that a name without a version may mean: for `BSD License`, all BSD licenses."""
     text = _without_classifier(text)

@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import Final
 
 from controller.policy.predicates.licenses.spdx_list import LICENSES
+from controller.policy.predicates.memos import MEMOS
 
 _IGNORED: Final = re.compile(r"<[^<>]*>|https?://(?:www\.)?")
 """HTML tags and the beginnings of addresses, which differ between copies of a text."""
@@ -59,7 +60,7 @@ def words(text: str) -> list[str]:
     return letters.translate(_KEEP_ALPHANUMERIC).decode("ascii").split()
 
 
-@lru_cache(maxsize=256)
+@MEMOS.remember(256)
 def licenses_in_text(text: str) -> tuple[LicenseGroup, ...]:
     """Return the licenses whose text is in `text`, and the licenses that a notice in it names.
 

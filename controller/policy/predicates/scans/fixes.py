@@ -2,10 +2,11 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from functools import cmp_to_key, lru_cache
+from functools import cmp_to_key
 from typing import Final
 
 from controller.base.structs import replace
+from controller.policy.predicates.memos import MEMOS
 from controller.policy.predicates.sbom import versions
 from controller.policy.predicates.sbom.package_urls import parse_purl
 from controller.policy.predicates.scans.model import MAX_VALUE_LENGTH, ScanFinding
@@ -32,7 +33,7 @@ def with_later_fixes(findings: Sequence[ScanFinding]) -> list[ScanFinding]:
     return result
 
 
-@lru_cache(maxsize=32)  # every admission of a refused image asks again
+@MEMOS.remember(32)  # every admission of a refused image asks again
 def _later_fix(name_and_version: str, purl: str, own_fix: str, all_fixes: tuple[str, ...]) -> str:
     """Return the latest of `all_fixes` if it is later than `own_fix`; empty otherwise, or if there is no order."""
     package = parse_purl(purl)
