@@ -22,7 +22,7 @@ LOCAL_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 .DEFAULT_GOAL := help
 # A failed `python -m venv` leaves its bin/python, which the next run would take for a complete environment.
 .DELETE_ON_ERROR:
-.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-as-stranger test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e test-newest nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-slow test-long test-unit test-pythons test-image-python test-as-stranger test-package simulate fuzz mutate lint format spelling types contracts dockerfile image image-archive image-test bench growth scale soak memory memory-here compare conformance conformance-data tools interop e2e test-newest nodes cluster docs screenshot examples application-sboms check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -195,6 +195,11 @@ growth: dev ## Measure how costs grow with images, policies and namespaces (opti
 
 scale: dev $(if $(COMMIT),.build/compare/commits/$(COMMIT)) ## Measure rounds, outages and commands in a cluster of real size (options: COMMIT=0.5.0, ARGS=--help)
 	$(BIN)/python -m bench.scale $(if $(COMMIT),--source .build/compare/commits/$(COMMIT)) $(ARGS)
+
+memory: memory-here-on-image-python ## Measure the level at which memory stays (needs Linux and micromamba; options: ARGS=--help)
+
+memory-here: dev
+	$(BIN)/python -m bench.memory $(ARGS)
 
 soak: dev ## Run replicas under load and faults for 20 minutes (options: ARGS=--help)
 	$(BIN)/python -m bench.soak $(ARGS)

@@ -51,6 +51,7 @@ _AT_ONCE: Final = 96
 _DOCUMENTED_AT_ONCE: Final = 24
 """Pods that are created at the same time. In an outage, each waits seconds for the replica's retries at the registry."""
 _ATTEMPTS: Final = 10
+_INTERVAL: Final = Settings().reverification.interval
 _POLL: Final = 0.25
 
 
@@ -155,8 +156,8 @@ class Installation:
         self.cluster = bed.cluster
         self._registry, self._options = bed.registry, bed.options
         self._api, self._folder = api, folder
-        self._shift = 0.0
-        (folder / "clock").write_bytes(struct.pack("d", 0))
+        self._shift = self._skipped = 0.0
+        (folder / "clock").write_bytes(struct.pack("dd", 0, 0))
         (folder / TRUSTED_ROOT).write_text(json.dumps(bed.cluster.sigstore.document()), encoding="utf-8")
         (folder / "reader").mkdir()
         own_config(folder / "reader", bed.registry.host, READER)
@@ -166,9 +167,16 @@ class Installation:
         return self._api
 
     def let_pass(self, seconds: float) -> None:
+        """Set only the wall clock forward, so that no Lease or request times out."""
         self._shift += seconds
         with (self._folder / "clock").open("r+b") as file:
-            file.write(struct.pack("d", self._shift))
+            file.write(struct.pack("dd", self._shift, self._skipped))
+
+    def skip(self, seconds: float) -> None:
+        """Set both clocks forward, and that of a simulated API server."""
+        self._skipped += seconds
+        self._api.set_clock(lambda: time.time() + self._skipped)
+        self.let_pass(seconds)
 
     @asynccontextmanager
     async def operator(self) -> AsyncIterator[tuple[Server, Cost]]:
@@ -182,14 +190,14 @@ class Installation:
             await self._until_stored(operator)
             yield operator, cost()
 
-    async def next_round(self, operator: Server) -> Cost:
-        """Let `reverification.interval` pass, and run a round.
+    async def next_round(self, operator: Server, after: float = _INTERVAL) -> Cost:
+        """Let some seconds pass, and run a round.
 
         A recheck of an unused repository starts the round. So the evidence expires by its age alone, as in a regular round.
         """
         self._reset_counts()
         meter = self._meter(operator.pid)
-        self.let_pass(Settings().reverification.interval)
+        self.let_pass(after)
         name, value = request_annotation(self._registry.repository("unused"))
         lease = await self._api.send("PATCH", _LEASE, {"metadata": {"annotations": {name: value}}})
         async with asyncio.timeout(self._options.patience):

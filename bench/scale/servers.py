@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 import aiohttp
@@ -72,6 +73,7 @@ class Api:
     kubeconfig: Path
     session: aiohttp.ClientSession
     take_requests: Callable[[], list[tuple[str, bool]]]
+    set_clock: Callable[[Callable[[], float]], None] = lambda _: None
 
     async def send(self, method: str, path: str, document: Document | None = None) -> Document:
         headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}
@@ -93,7 +95,7 @@ async def simulated_api(folder: Path, objects: Iterable[Document]) -> AsyncItera
             server.requests.clear()
             return requests
 
-        yield Api(server.kubeconfig(folder, chart.NAMESPACE), session, take_requests)
+        yield Api(server.kubeconfig(folder, chart.NAMESPACE), session, take_requests, partial(setattr, server, "clock"))
 
 
 @asynccontextmanager
