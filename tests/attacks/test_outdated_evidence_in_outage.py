@@ -120,3 +120,17 @@ async def test_a_blob_that_is_absent_for_other_logins_stays_up_to_a_limit(
                 writer.answers.note_absence(blob, bytes([login]) * 32)
             await written(operator, rounds=1)
             assert await site.verdict() == verdict
+
+
+@pytest.mark.parametrize("error", [-1200, -62 * 3600])
+async def test_a_clock_that_is_behind_hides_no_newer_statement_from_a_replica(site: Installation, error: float) -> None:
+    put(site.api, ATTESTED)
+    site.attest(good=True)
+    async with site.replica() as replica:
+        assert await asked(replica, site.image) == ADMITTED
+        site.attest(good=False)
+        site.clock.pass_(900)
+        site.api.clock = lambda: site.clock() + error
+        await site.operate()
+        site.fail()
+        assert await asked(replica, site.image) == UNKNOWN

@@ -102,16 +102,21 @@ class HeldAnswers:
         if self._early_absences:
             self._early_absences.pop(key, None)  # the registry has the content, so queued "not found" answers are outdated
         earlier = self._held.get(key)
-        time = corrected(time, self._clocks().own)
+        clocks = self._clocks()
+        time = corrected(time, clocks.own)
         date = self._date(time, earlier)
         answer = SharedAnswer(
             date, packed, content_fingerprint, content.needs, earlier.answer.namespace if earlier else namespace
         )
+        if clocks.differ and not content.is_named_by_digest:
+            answer = replace(answer, later_time=time + clocks.later - clocks.own)
         if earlier is None and self._seen.contradict(key, replace(answer, time=time)):
             return  # a slow request must not bring back what a later one has removed
         is_repeated = earlier is not None and _has_content_of(earlier.answer, answer)
         if earlier and is_repeated:
-            answer = replace(answer, time=self._renewed_time(earlier.answer, date))
+            renewed = self._renewed_time(earlier.answer, date)
+            has_right_time = renewed == date and not clocks.differ
+            answer = replace(answer, time=renewed, later_time=None if has_right_time else earlier.answer.later_time)
             if key in self._placement.wanted and not self.images.is_in_round:  # the end of a round writes anyway
                 self._changed()
         elif earlier and self._is_later(earlier, time):
@@ -164,8 +169,8 @@ class HeldAnswers:
 
     def _own_time(self, held: Held) -> float:
         """Return the date of an answer by the clock of this process, which may have been corrected since."""
-        time = held.answer.time + held.clock_offset
-        return held.answer.time if is_in_future(time, self._clocks().own) else time
+        time, clocks = held.answer.time + held.clock_offset, self._clocks()
+        return held.answer.time + (clocks.own - clocks.later) if is_in_future(time, clocks.own) else time
 
     def _is_later(self, held: Held, time: float) -> bool:
         """Whether a stored answer came from a later request. If it is newer than clocks can differ, its time is wrong."""

@@ -35,6 +35,8 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
             - For a blob: the absence key of every later answer that reported the blob as missing. A reader then
               knows that the blob was deleted, even if that later answer could not be stored.
         namespace: The namespace that is charged for the storage of the answer.
+        later_time: If the operator's two clocks differed when this content first arrived, that moment by the later one.
+            Versions up to 0.10.0 ignore it.
     """
 
     time: float
@@ -42,6 +44,7 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
     fingerprint: bytes
     needs: tuple[bytes, ...]
     namespace: str
+    later_time: float | None = None
 
     def is_fresh(self, now: float, max_age: float) -> bool:
         """Whether it is neither too old, nor from the future."""

@@ -163,10 +163,10 @@ async def test_indexes_are_charged_for_their_entries(registry: EmbeddedRegistry)
         assert 1 <= sum(isinstance(each, Resolved) and each.is_index for each in reachable(process.engine)) <= 2
 
 
-async def test_no_more_results_of_config_rules_stay_than_images(registry: EmbeddedRegistry) -> None:
+async def test_the_results_of_config_rules_are_limited_with_the_images(registry: EmbeddedRegistry) -> None:
     builds = Builds(SIGSTORE, Evidence(checks_config=True))
     async with CachingProcess(
-        local(registry.host, cache=CacheSettings(entries=2)), builds.policies(registry.host)
+        local(registry.host, cache=CacheSettings(entries=1)), builds.policies(registry.host)
     ) as process:
         for _ in range(4):
             assert (await process.admit(builds.push(registry))).passed

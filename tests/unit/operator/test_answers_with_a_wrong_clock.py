@@ -81,3 +81,15 @@ class TestOneWrongClock:
         await answers.put(KEY, CONTENT, own, "shop")
         answers.inherit(stored(await inheriting(SeenAnswers(10), NOW, NOW)))
         assert NOW - 10 <= stored(answers)[KEY].time <= NOW
+
+
+@pytest.mark.parametrize("step", [45, 7200])
+async def test_answers_keep_their_order_when_the_own_clock_is_set_back(step: float) -> None:
+    seen = SeenAnswers(10)
+    answers = held(seen)
+    await answers.put(KEY, CONTENT, NOW, "shop")
+    own = NOW + 5 - step
+    answers._clocks = lambda: TwoClocks(own, NOW + 5)
+    seen.note(KEY, b"another", own, own)
+    answers.forget_if_outdated(KEY)
+    assert not stored(answers)

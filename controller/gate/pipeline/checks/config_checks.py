@@ -34,7 +34,7 @@ class ConfigChecks:
     def __init__(self, settings: Settings, clock: Callable[[], float]) -> None:
         self._clock = clock
         self._limits = settings.limits
-        entries = settings.cache.entries  # a result is of no use without its configuration, which has this limit
+        entries = 2 * settings.cache.entries  # a result is of no use without its configuration, and `entries` limits these
         self._results: LruCache[Hashable, ConfigResult] = LruCache(entries, entries * 1024)
         self._cluster_thread = _RuleThread(settings.limits)
         self._namespaced_thread = _RuleThread(settings.limits)

@@ -21,6 +21,8 @@ from controller.gate.pipeline.checks.check_threads import CheckKey
 
 _RECENT_PIECES: Final = 256
 """The results for a piece arrive one after the other, with those of other requests in between."""
+_SHORTEST_LIFETIME: Final = 6 * 3600.0
+"""Seconds. A round may take longer than a short interval."""
 _BARE: Final = Verified.__struct_defaults__
 """The empty values that all facts share."""
 
@@ -28,7 +30,7 @@ _BARE: Final = Verified.__struct_defaults__
 def lifetime_between_rounds(settings: Settings) -> float | None:
     """Return the seconds after which an unused result belongs to no running image; None without regular rounds."""
     cache, interval = settings.cache, settings.reverification.interval
-    return max(cache.max_stale, cache.evidence_ttl) + 2 * interval if interval else None
+    return max(cache.max_stale, cache.evidence_ttl, _SHORTEST_LIFETIME) + 2 * interval if interval else None
 
 
 class _Kept(Struct, gc=False):

@@ -366,6 +366,8 @@ class Fetcher:
                 with not_awaiting(None):
                     source = secrets.replay(self._caller.source)
                     answers = await secrets.readers.evidence.stored_first_round(self._caller, source, locations)
+                if source.is_order_unknown:
+                    self._known.unordered += locations
             except Undecided:
                 self._known.is_earlier_late = True
         for need in needs:

@@ -125,6 +125,7 @@ class Known(Struct):
         overdue: The needs that are slow. They have a provisional failure, so that the evaluation can look ahead.
         queued: The overdue needs that wait in Sigward's own queues.
         is_half_time: Whether half of the time has passed.
+        unordered: The sources of which memory and the operator have different answers, and either may be the newer one.
         is_earlier_late: Whether the time ran out before the earlier evidence was read and verified.
         earlier_lacks_feed: Whether the earlier evidence of a policy is undecided without an advisory feed.
         is_down: Whether a registry is down, by a ping or by the lookup of the tag.
@@ -152,6 +153,7 @@ class Known(Struct):
     overdue: set[Need] = field(default_factory=set)
     queued: set[Need] = field(default_factory=set)
     is_half_time: bool = False
+    unordered: tuple[Location, ...] = ()
     is_earlier_late: bool = False
     earlier_lacks_feed: bool = False
     is_down: dict[str, bool] = field(default_factory=dict)

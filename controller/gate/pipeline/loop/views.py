@@ -297,6 +297,8 @@ class View:
     def _earlier_answers(self, location: Location) -> list[Answer]:
         """Return the answers in memory and in the operator's Secrets that are at most `cache.maxStale` old."""
         known = self._known
+        if location in known.unordered:
+            return []
         remembered, max_stale = known.remembered[location], known.settings.cache.max_stale
         kept = (remembered.answer, *remembered.partials)
         answers = [each for each in kept if each and each.is_younger_than(max_stale, known.now)]
