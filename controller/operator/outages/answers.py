@@ -105,11 +105,9 @@ class HeldAnswers:
         clocks = self._clocks()
         time = corrected(time, clocks.own)
         date = self._date(time, earlier)
-        answer = SharedAnswer(
-            date, packed, content_fingerprint, content.needs, earlier.answer.namespace if earlier else namespace
-        )
-        if clocks.differ and not content.is_named_by_digest:
-            answer = replace(answer, later_time=time + clocks.later - clocks.own)
+        later_time = time + clocks.later - clocks.own if clocks.differ and not content.is_named_by_digest else None
+        namespace = earlier.answer.namespace if earlier else namespace
+        answer = SharedAnswer(date, packed, content_fingerprint, content.needs, namespace, later_time)
         if earlier is None and self._seen.contradict(key, replace(answer, time=time)):
             return  # a slow request must not bring back what a later one has removed
         is_repeated = earlier is not None and _has_content_of(earlier.answer, answer)
