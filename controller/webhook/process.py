@@ -33,6 +33,7 @@ from controller.webhook.evaluator import Evaluator
 from controller.webhook.file_watcher import Files, Watched
 from controller.webhook.handler import AdmissionHandler
 from controller.webhook.refusal_rise import RefusalRise
+from controller.webhook.repeated_refusals import RepeatedRefusals
 from controller.webhook.response import build_response
 from controller.webhook.service import AdmissionServer, HealthServer
 from controller.webhook.tls import CertificateFiles, ExchangeableContext, ServingCertificate, server_context
@@ -115,6 +116,7 @@ class Replica:
         self._stopping = self._has_logged_ready = False
         self._tasks: list[asyncio.Task[None]] = []
         self._notifier: Notifier | None = None
+        self._repeated_refusals = RepeatedRefusals()
         self._refusal_rise = RefusalRise(settings.limits.namespaces_told_apart)
         self.port = self.metrics_port = 0
         self.telemetry = Telemetry()
@@ -274,7 +276,7 @@ class Replica:
         """Send notifications and write Events for a completed review. `line` holds the fields of its audit log line."""
         try:
             if self._notifier is not None and not line["allowed"]:
-                self._notifier.notify("Refused", line)
+                self._repeated_refusals.notify_once(review, line, self._notifier.notify)
             if self._cluster is not None:
                 self._cluster.write_events(review, reports, str(line.get("message", "")))
             if not line["allowed"] and review.namespace:

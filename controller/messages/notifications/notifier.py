@@ -91,8 +91,8 @@ class Notifier:
         if self._proxy:
             proxies.add_proxy_ca(self._context)
 
-    def notify(self, kind: str, document: Mapping[str, Any]) -> None:
-        """Queue a notification if the settings include its `kind`. Never waits or fails.
+    def notify(self, kind: str, document: Mapping[str, Any]) -> bool:
+        """Queue a notification if the settings include its `kind`, and return whether it was queued. Never waits or fails.
 
         `document` has the fields of the JSON body. Besides the total rate limit, its `namespace` has a limit of its own.
         """
@@ -104,19 +104,21 @@ class Notifier:
         }
         # A kind without a switch in the settings is always sent.
         if not enabled.get(kind, True):
-            return
+            return False
         rate_limit = self._change_rate if kind == "Change" else self._common_rate
         namespace, waits = str(document.get("namespace") or ""), kind in {"WorkloadFailing", "RefusalAhead"}
         if not waits and (not rate_limit.take(namespace) or self._queue.full()):
             self._telemetry.count_notification("dropped")
-            return
+            return False
         encoded = msgspec.json.encode({"version": 1, "kind": kind, "time": format_time(self._clock()), **document})
         body = escape_controls(encoded.decode()).encode()
         if not waits:
             self._queue.put_nowait(body)
         elif not self._backlog.add(namespace, body):
             self._telemetry.count_notification("dropped")
+            return False
         self._added.set()
+        return True
 
     async def _next(self) -> bytes:
         """Wait for a notification that may be sent."""

@@ -70,6 +70,20 @@ async def test_a_denial_is_sent_with_a_signature_and_a_dry_run_is_not_sent(
     assert 'policy corp, requirement "signed"' in document["message"]
 
 
+async def test_the_retries_of_a_controller_are_sent_once_and_all_logged(
+    receiver: Receiver, tmp_path: Path, images: ImageBuilder, registry: EmbeddedRegistry
+) -> None:
+    document = pod(str(images.image("shop/bad", "1").reference))
+    async with Webhook(tmp_path / "app", {"corp": CORP}, settings(receiver, registry.host)) as webhook:
+        for number, name in enumerate(("web", "web", "web", "cart")):
+            owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name, "controller": True}
+            document["metadata"] |= {"name": f"{name}-{number}", "ownerReferences": [owner]}
+            assert not (await webhook.validate(review(document, name=f"{name}-{number}"))).allowed
+        await until(lambda: counted(webhook, "sent") >= 2)
+    assert [each["object"] for each in receiver.documents] == ["Pod/web-0", "Pod/cart-3"]
+    assert len(webhook.audit_lines) == 4
+
+
 async def test_a_silent_receiver_does_not_delay_admission_and_excess_notifications_are_dropped(
     receiver: Receiver, tmp_path: Path, registry: EmbeddedRegistry
 ) -> None:
