@@ -25,18 +25,23 @@ _REPLACE_OR_WAIVE: Final = (
 )
 
 
-class Told(Struct, frozen=True, gc=False):
+class Told(Struct, frozen=True, gc=False, omit_defaults=True):
     """What the owner of a workload has been told about its deadline. It is stored with the `Announcement`.
 
     Attributes:
         at: The date in the last Event, or the latest date to which it was postponed since (POSIX seconds).
         is_urgent: Whether the deadline was announced as urgent, and has stayed so.
         notified_at: The date in the notification that covers it. That may have named another workload.
+        named: The findings that notifications have named with this workload, or "" for a deadline without findings.
+            Empty if none has named the workload. None if that was not stored, as in version 0.10.0: all counts as named.
+        followed_up: When the owner last got a follow-up for this cause (POSIX seconds).
     """
 
     at: float
     is_urgent: bool
     notified_at: float
+    named: tuple[str, ...] | None = None
+    followed_up: float | None = None
 
 
 class Announcement(Struct, frozen=True, gc=False):
@@ -57,6 +62,7 @@ class Announcement(Struct, frozen=True, gc=False):
         is_conditional: Whether the policy has a match condition on the request, which may exempt new Pods.
         is_idle: Whether the workload is scaled to zero. Only the operator sets it.
         told: None until the operator has announced it, and in the entries of version 0.9.0.
+        findings: All that will refuse the image, the worst first. They are stored empty, because there can be hundreds.
     """
 
     namespace: str
@@ -73,6 +79,7 @@ class Announcement(Struct, frozen=True, gc=False):
     is_conditional: bool = False
     is_idle: bool = False
     told: Told | None = None
+    findings: tuple[str, ...] = ()
 
     def is_urgent(self, now: float) -> bool:
         """Whether the date is near. Whoever grants a brief exception knows that."""
@@ -117,6 +124,7 @@ def announcements(namespace: str, workload: str, owner: str, reports: Sequence[R
                 step(deadline),
                 is_brief=deadline.granted < URGENT,
                 is_conditional=_is_conditional(report, deadline),
+                findings=tuple(findings(deadline)),
             ),
         )
         for report in reports

@@ -23,6 +23,7 @@ from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.base.settings.operator import CertificateSource
 from controller.base.telemetry import Telemetry
+from controller.base.wording import first_few
 from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.json_models.status_models import FailingImage, OutageCoverage
@@ -36,6 +37,7 @@ from controller.kube.writer import Writer
 from controller.messages import denial, outage_coverage
 from controller.messages.deadlines import Announcement, outlook
 from controller.messages.notifications import Notifier
+from controller.messages.notifications.refusal_ahead import RefusalAhead
 from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
@@ -70,6 +72,8 @@ from controller.verify.roots import TrustedRoot
 
 _ROOT_CHECK: Final = 1.0
 """Seconds between two checks of the trusted roots."""
+_FOLLOW_UP_CHECK: Final = 1.0
+"""Seconds between two checks for follow-ups of deadlines that are due."""
 _POLICY_CHECK: Final = 0.1
 """Seconds between two checks for the first policies."""
 _CLOCK_CHECK: Final = 30.0
@@ -191,7 +195,7 @@ class Leader:
             client, self._writer, self._policies, settings, self._warn_of_change, lambda: self._clocks().server
         )
         announcers = Announcers(self._warn_of_deadline, self._notify_of_deadline)
-        deadlines = Deadlines(announcers, self._wake_workload_publisher, self._telemetry, self._clock)
+        self._deadlines = deadlines = Deadlines(announcers, self._wake_workload_publisher, self._telemetry, self._clock)
         self._reverification = Reverification(
             client,
             self._policies,
@@ -281,6 +285,7 @@ class Leader:
                 if self._settings.reverification.enabled:
                     group.create_task(run_with_restarts("reverification", self._reverify), name="reverification")
                     group.create_task(run_with_restarts("workloads", self._workloads.run), name="workloads")
+                    group.create_task(run_with_restarts("notifications", self._follow_up), name="follow-ups")
                     if self._settings.reverification.history:
                         group.create_task(run_with_restarts("signer history", self._history.run), name="history")
         finally:
@@ -300,6 +305,11 @@ class Leader:
         await self._apply_new_roots()
         with not_awaiting(self._engine.gate.unawaited):
             await self._reverification.run(await self._workloads.last_failures())
+
+    async def _follow_up(self) -> None:
+        while True:
+            await asyncio.sleep(_FOLLOW_UP_CHECK)
+            self._deadlines.follow_up()
 
     async def _compare_clocks(self) -> None:
         """Warn while the clocks differ, and count the covered images again when that begins or ends."""
@@ -456,32 +466,16 @@ class Leader:
     def _warn_of_deadline(self, workload: Regarding, deadline: Announcement) -> None:
         """Report a workload that is admitted today, and will be refused unless somebody acts."""
         text = f"{deadline.image} {outlook(deadline)}. New Pods cannot start then. Next: {deadline.next}"
+        if others := deadline.findings[1:]:
+            text += f". Also resolve {first_few(others)}"
         _LOG.warning("%s %s/%s: %s", workload.kind, workload.namespace, workload.name, text)
         if self._settings.events:
             event = NewEvent(workload, "RefusalAhead", text, "Reverification", origin=workload.namespace)
             self._deadline_recorder.record(event)
 
-    def _notify_of_deadline(self, deadline: Announcement) -> None:
-        """Tell an owner of a cause and its date. More of the owner's workloads may have them."""
-        if self._deadline_notifier is None:
-            return
-        owner = f" (owner {deadline.owner})" if deadline.owner else ""
-        fields = {
-            "namespace": deadline.namespace,
-            "owner": deadline.owner,
-            "at": format_time(deadline.at),
-            "urgent": deadline.is_urgent(self._clock()),
-            "idle": deadline.is_idle,
-            "cause": deadline.cause,
-            "object": deadline.workload,
-            "image": deadline.image,
-            "message": (
-                f"{deadline.workload}{owner} {outlook(deadline)}. Next: {deadline.next}. "
-                "Other images and workloads may have a deadline, too: "
-                f"`sigward verify --running -n {deadline.namespace}` lists them"
-            ),
-        }
-        self._deadline_notifier.notify("RefusalAhead", fields)
+    def _notify_of_deadline(self, notification: RefusalAhead) -> None:
+        if self._deadline_notifier is not None:
+            self._deadline_notifier.notify("RefusalAhead", notification.fields(self._clock()))
 
     def _warn_of_change(self, workload: Regarding, change: Change) -> None:
         """Report a finding of the signer history, such as a new signer of a repository."""

@@ -1,7 +1,8 @@
 """Decides which deadlines are announced. No I/O."""
 
+import math
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from cachetools import LRUCache
@@ -12,12 +13,18 @@ from controller.base.structs import replace
 from controller.gate.decision.report import DeadlineCause
 from controller.kube.events import Regarding
 from controller.messages.deadlines import Announcement, Told
+from controller.messages.notifications.refusal_ahead import MAX_NAMED, RefusalAhead
 from controller.operator.reverification.results import Tally
 
 _SAME_DATE: Final = 86400.0
 """Dates that are at most this many seconds apart need no announcements of their own."""
+_FOLLOW_UP_PAUSE: Final = 86400.0
+"""Seconds between two follow-ups for a namespace, owner and cause."""
+_STORED_FINDINGS: Final = 2 * MAX_NAMED
+"""How many named findings are remembered for a deadline."""
 _REMEMBERED: Final = 10_000
-"""How many announcements about workloads that have ended are remembered."""
+"""How many announcements about workloads that have ended are remembered, and how many follow-ups."""
+_LASTING_KINDS: Final = frozenset({"CronJob", "DaemonSet", "Deployment", "StatefulSet"})
 _Key = tuple[str, ...]
 
 
@@ -26,23 +33,28 @@ class Announcers(Struct, frozen=True):
 
     Attributes:
         workload: For a deadline that is new, has become urgent, or has moved closer.
-        namespace: For such a deadline, unless its owner already has a notification about this cause and date.
+        namespace: For such a deadline, unless its owner already has a notification about this cause and date; and
+            for a follow-up.
     """
 
     workload: Callable[[Regarding, Announcement], None]
-    namespace: Callable[[Announcement], None]
+    namespace: Callable[[RefusalAhead], None]
 
 
 class DeadlineNews:
     """Announces a deadline when it is new, when it becomes urgent, and when it moves closer by more than a day.
 
     One that is averted and returns is new. A workload that ends, such as a Job, averts nothing: its deadline is remembered.
+
+    A notification also covers what it does not name: what exceeds its limit, and what is found later. A *follow-up* names
+    that rest, once the named part is resolved.
     """
 
     def __init__(self, announcers: Announcers) -> None:
         self._announcers = announcers
         self._aliases: dict[str, dict[_Key, Told | None]] = {}  # by the identities under the names of ReplicaSets and Jobs
-        self._of_ended: LRUCache[tuple[str, _Key], Told] = LRUCache(_REMEMBERED)  # by identities and audiences
+        self._of_ended: LRUCache[tuple[str, _Key], Told] = LRUCache(_REMEMBERED)  # by identity, audience and series
+        self._followed_up: LRUCache[_Key, float] = LRUCache(_REMEMBERED)  # by namespace, owner and cause
 
     def announce(
         self,
@@ -57,12 +69,11 @@ class DeadlineNews:
         `was_omitted` says whether an earlier leader may have announced a deadline without storing it.
         """
         known = self._aliases.get(namespace, {}) | {each.identity: each.told for each in earlier}
-        notified: dict[_Key, set[Told]] = defaultdict(set)
-        for each in earlier:
-            if each.told:
-                notified[_audience(each)].add(each.told)
+        notified = self._recall(earlier)
         told: dict[_Key, Told] = {}
-        for workload, each in sorted(found, key=lambda pair: pair[1].at):
+        uncovered = []
+        by_date = sorted(found, key=lambda pair: pair[1].at)
+        for workload, each in by_date:
             identity = each.identity
             if identity in told:  # another digest of the repository has an earlier date
                 continue
@@ -71,15 +82,70 @@ class DeadlineNews:
                 told[identity] = as_told(each, now)
             elif last is None or _has_moved_closer(each, last) or (each.is_urgent(now) and not last.is_urgent):
                 self._announcers.workload(workload, each)
-                told[identity] = self._notify(each, notified[_audience(each)], now, is_new=last is None)
+                covered = self._covered(each, notified[_audience(each)], now, is_new=last is None)
+                if not covered:
+                    uncovered.append(each)
+                last = last or _unexpired(self._of_ended.get((namespace, _series(each))), now)
+                told[identity] = replace(covered or as_told(each, now), named=last.named if last else ())
             else:
                 is_urgent = last.is_urgent and each.is_urgent(now + ORDINARY_DIFFERENCE)  # the last leader may be ahead
-                told[identity] = Told(max(last.at, each.at), is_urgent, last.notified_at)
+                told[identity] = replace(last, at=max(last.at, each.at), is_urgent=is_urgent)
             notified[_audience(each)].add(told[identity])
-        return [(workload, replace(each, told=told[each.identity])) for workload, each in found]
+        for each in [each for _, each in found if told[each.identity].named is None]:
+            _note_named(told, each, each.findings[:MAX_NAMED])
+        audiences = _grouped((each for _, each in by_date), _audience)
+        for first in uncovered:
+            others = (each for each in audiences[_audience(first)] if each is not first and each.at >= first.at - _SAME_DATE)
+            self._notify([first, *others], told)
+        return [(workload, self._with_told(each, told)) for workload, each in found]
 
-    def _notify(self, deadline: Announcement, notified: Collection[Told], now: float, *, is_new: bool) -> Told:
-        """Send a notification, unless one for the same owner and cause covers the deadline."""
+    def _recall(self, earlier: Iterable[Announcement]) -> dict[_Key, set[Told]]:
+        """Return what each audience has been told, and take over the times of an earlier leader's follow-ups."""
+        notified: dict[_Key, set[Told]] = defaultdict(set)
+        for each in earlier:
+            if each.told:
+                notified[_audience(each)].add(each.told)
+                if each.told.followed_up is not None:
+                    self._followed_up.setdefault(_topic(each), each.told.followed_up)
+        return notified
+
+    def follow_up(
+        self, found: Sequence[Announcement], in_doubt: Sequence[Announcement], now: float
+    ) -> tuple[Sequence[Announcement], float | None]:
+        """Send the follow-ups of a namespace that are due. A deadline `in_doubt` is neither resolved nor named.
+
+        Return the `found` deadlines with what their owners have been told, and when the next follow-up is due.
+        """
+        unresolved = _grouped(filter(_is_named, (*found, *in_doubt)), _audience)
+        dates = {audience: min(each.at for each in named) for audience, named in unresolved.items()}
+        # A named deadline does not stand for one that is more than a day earlier.
+        rest = [each for each in found if now < each.at < dates.get(_audience(each), math.inf) - _SAME_DATE]
+        if not rest:
+            return found, None
+        rest.sort(key=lambda each: (each.is_idle, each.at))  # a team may ignore a notification about an idle workload
+        told, due = {each.identity: each.told for each in found if each.told}, []
+        for topic, deadlines in _grouped(rest, _topic).items():
+            last = self._followed_up.get(topic, -math.inf)
+            if last - ORDINARY_DIFFERENCE <= now < last + _FOLLOW_UP_PAUSE:
+                due.append(last + _FOLLOW_UP_PAUSE)
+            else:
+                self._followed_up[topic] = now
+                self._notify(deadlines, told)
+                due.append(now + _FOLLOW_UP_PAUSE)  # for what has exceeded the limit
+        return [self._with_told(each, told) for each in found], min(due)
+
+    def _notify(self, deadlines: Sequence[Announcement], told: dict[_Key, Told]) -> None:
+        """Send a notification, and note in `told` what it names."""
+        notification = RefusalAhead(deadlines)
+        self._announcers.namespace(notification)
+        for each in notification.named:
+            _note_named(told, each, [name for name in notification.findings if name in each.findings])
+
+    def _with_told(self, deadline: Announcement, told: Mapping[_Key, Told]) -> Announcement:
+        return replace(deadline, told=replace(told[deadline.identity], followed_up=self._followed_up.get(_topic(deadline))))
+
+    def _covered(self, deadline: Announcement, notified: Collection[Told], now: float, *, is_new: bool) -> Told | None:
+        """Return what the owner knows from a notification that covers the deadline; None if there is none."""
         told = as_told(deadline, now)
         of_ended = _unexpired(self._of_ended.get((deadline.namespace, _audience(deadline))), now)
         for other in filter(None, (of_ended, *notified)):
@@ -90,8 +156,7 @@ class DeadlineNews:
                 is_covered = is_same_date or (is_new and not deadline.is_brief and other.notified_at < told.at)
             if is_covered:
                 return replace(told, notified_at=other.notified_at)
-        self._announcers.namespace(deadline)
-        return told
+        return None
 
     def remember_owners(self, namespace: str, found: Sequence[tuple[Regarding, Announcement]], tally: Tally) -> None:
         """Remember the deadlines under other names: Pods outlive their deleted ReplicaSet, and then count for it."""
@@ -109,7 +174,8 @@ class DeadlineNews:
             if each.workload in workloads:
                 self._of_ended.pop((each.namespace, _audience(each)), None)
             elif each.told:
-                self._of_ended[each.namespace, each.identity] = self._of_ended[each.namespace, _audience(each)] = each.told
+                for key in (each.identity, _audience(each), _series(each)):
+                    self._of_ended[each.namespace, key] = each.told
 
 
 def as_told(deadline: Announcement, now: float) -> Told:
@@ -132,6 +198,36 @@ def _audience(deadline: Announcement) -> _Key:
         why,
         deadline.next,
     )
+
+
+def _topic(deadline: Announcement) -> _Key:
+    """Return what is equal for the deadlines that share a follow-up."""
+    return deadline.namespace, deadline.owner, deadline.cause
+
+
+def _series(deadline: Announcement) -> _Key:
+    """Return what is equal for workloads that follow each other under new names, such as Jobs."""
+    kind = deadline.workload.partition("/")[0]
+    return deadline.identity if kind in _LASTING_KINDS else (deadline.owner, *replace(deadline, workload=kind).identity)
+
+
+def _grouped(deadlines: Iterable[Announcement], key: Callable[[Announcement], _Key]) -> dict[_Key, list[Announcement]]:
+    groups: dict[_Key, list[Announcement]] = defaultdict(list)
+    for each in deadlines:
+        groups[key(each)].append(each)
+    return groups
+
+
+def _note_named(told: dict[_Key, Told], deadline: Announcement, findings: Sequence[str]) -> None:
+    last = told[deadline.identity]
+    named = dict.fromkeys([*(findings if deadline.findings else [""]), *(last.named or ())])
+    told[deadline.identity] = replace(last, named=tuple(named)[:_STORED_FINDINGS])
+
+
+def _is_named(deadline: Announcement) -> bool:
+    """Whether a notification has named the workload, and one of its remaining findings if it has any."""
+    named = deadline.told.named if deadline.told else None
+    return named is None or any(not deadline.findings or name in deadline.findings for name in named)
 
 
 def _has_moved_closer(deadline: Announcement, last: Told) -> bool:

@@ -43,6 +43,7 @@ class Deadlines:
         self._by_namespace: dict[str, tuple[Announcement, ...]] = {}
         self._omitted: dict[str, int] = {}  # by an earlier leader, until the namespace has been evaluated
         self._omitted_idle: dict[str, int] = {}
+        self._follow_ups: dict[str, tuple[float, Callable[[], None]]] = {}  # by namespace: when one is due, and its sender
         self._has_begun = False
         self._list: DeadlineList | None = None  # None after a change
         self._most_urgent: Sequence[Announcement] = ()  # one for each workload
@@ -66,7 +67,7 @@ class Deadlines:
 
     def update(self, namespace: str, tally: Tally, idle: IdleResults, *, is_pending: bool) -> None:
         """Replace the deadlines of a namespace. `is_pending` says whether any result in `tally` is outdated or missing."""
-        earlier, now = self._by_namespace.pop(namespace, ()), self._clock()
+        earlier, now = self._by_namespace.get(namespace, ()), self._clock()
         running = tally.evaluated_workloads()
         found = tally.deadlines()
         found += [
@@ -87,7 +88,26 @@ class Deadlines:
             self._note_change()
 
         kept = missing if is_pending else _in_doubt(missing, tally, idle)
-        current = (*(each for _, each in found), *(each for each in kept if each.at > now))
+        self._store(namespace, [each for _, each in found], kept, is_pending=is_pending)
+
+    def follow_up(self) -> None:
+        """Send the follow-ups that have waited for a day since the last one."""
+        now = self._clock()
+        for send in [send for due, send in self._follow_ups.values() if due <= now]:
+            send()
+
+    def _store(
+        self, namespace: str, found: Sequence[Announcement], kept: Sequence[Announcement], *, is_pending: bool = False
+    ) -> None:
+        """Send the follow-ups of a namespace, unless pending results may resolve more, and replace its deadlines."""
+        earlier, now = self._by_namespace.pop(namespace, ()), self._clock()
+        kept = [each for each in kept if each.at > now]
+        self._follow_ups.pop(namespace, None)
+        if not is_pending:
+            found, due = self._news.follow_up(found, kept, now)
+            if due is not None:
+                self._follow_ups[namespace] = due, partial(self._store, namespace, found, kept)
+        current = (*found, *kept)
         if current:
             self._by_namespace[namespace] = current
         if current != earlier:

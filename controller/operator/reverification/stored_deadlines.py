@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from controller.base.errors import Code, Undecided
+from controller.base.structs import replace
 from controller.messages.deadlines import Announcement
 
 _KEY: Final = "deadlines.json.gz"
@@ -43,7 +44,7 @@ def encode(deadlines: DeadlineList, limit: int) -> dict[str, str]:
     Idle workloads get only the space that the others leave.
     """
     queues = group_by_namespace(sorted(deadlines.entries, key=lambda each: (each.is_idle, each.at, each.workload))).values()
-    interleaved = [each for turn in zip_longest(*queues) for each in turn if each is not None]
+    interleaved = [replace(each, findings=()) for turn in zip_longest(*queues) for each in turn if each is not None]
     interleaved.sort(key=lambda each: each.is_idle)
     count, running = min(len(interleaved), limit), sum(not each.is_idle for each in interleaved)
     while True:

@@ -13,6 +13,7 @@ from controller.base.telemetry import Telemetry
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.report import DeadlineCause, Verdict
 from controller.messages.deadlines import Announcement
+from controller.messages.notifications.refusal_ahead import RefusalAhead
 from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.deadline_news import Announcers
 from controller.operator.reverification.deadlines import Deadlines, IdleResults
@@ -36,6 +37,7 @@ from tests.support.signers.pki import root
 IGNORED: Final = "CVE-2026-1"
 OF_SHARED_POLICY: Final = (DeadlineCause.FAILING_SCAN, DeadlineCause.MAX_AGE, DeadlineCause.IGNORE)
 SCANNERS: Final = [authority("scanner", SCANNER, trustRoot="private", transparencyLog="Optional")]
+Sent = tuple[float, RefusalAhead]
 
 
 @dataclass
@@ -129,14 +131,14 @@ class Operator:
     def __init__(self, world: World) -> None:
         self.world, self.now = world, START
         self.events: list[tuple[float, Announcement]] = []
-        self.notifications: list[tuple[float, Announcement]] = []
+        self.notifications: list[Sent] = []
         self.deadlines = self._new_deadlines()
 
     def _new_deadlines(self) -> Deadlines:
         telemetry = Telemetry()
         telemetry.add_operator_metrics()
         announcers = Announcers(
-            lambda _, each: self.events.append((self.now, each)), lambda each: self.notifications.append((self.now, each))
+            lambda _, each: self.events.append((self.now, each)), lambda sent: self.notifications.append((self.now, sent))
         )
         return Deadlines(announcers, lambda: None, telemetry, lambda: self.now)
 
@@ -163,13 +165,12 @@ class Operator:
         assert (len(self.events), len(self.notifications)) == sent
 
     def was_reminded(self, event: Announcement) -> bool:
-        """Whether the owner has an urgent notification with this cause, and about this date."""
+        """Whether an urgent notification has named this workload, image and cause, with about this date."""
         return any(
-            (each.owner, each.cause, each.policy) == (event.owner, event.cause, event.policy)
-            and (each.why == event.why or event.cause == DeadlineCause.EXCEPTION)
-            and each.is_urgent(time)
-            and abs(each.at - event.at) <= DAY
-            for time, each in self.notifications
+            (each.identity, each.image) == (event.identity, event.image) and abs(each.at - event.at) <= DAY
+            for time, sent in self.notifications
+            if sent.fields(time)["urgent"]
+            for each in sent.named
         )
 
 

@@ -19,6 +19,7 @@ from controller.gate.decision.report import Report
 from controller.operator.outages import images
 from controller.operator.outages.images import EvaluatedImages
 from controller.operator.process import OperatorProcess
+from controller.operator.reverification import deadline_news
 from controller.policy.api.predicate_types import VULN
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
@@ -155,7 +156,31 @@ async def test_a_failing_rescan_is_announced_everywhere_and_fails_nothing(shop: 
             assert all(part in text for part in (soon, "has found CVE-2026-1", "deploy a build without")), text
     (urgent,) = (each for each in shop.notifications() if each["urgent"])
     assert (urgent["object"], urgent["at"], urgent["owner"]) == ("ReplicaSet/web", soon, "")
-    assert "`sigward verify --running -n shop`" in urgent["message"]
+    assert str(web.digest) in urgent["message"]
+
+
+async def test_an_owner_who_resolves_what_was_named_hears_of_the_rest(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(deadline_news, "_FOLLOW_UP_PAUSE", 2.0)
+    shop.require_scans()
+    findings = ["CVE-2026-3001", "CVE-2026-3002"]
+    for name in ("api", "cart", "web"):
+        shop.scan(image := ImageBuilder(shop.registry).image(f"shop/{name}", "1"), 2)
+        shop.scan(image, 1, *findings)
+
+    async def replace_workload(old: str, new: str) -> None:
+        shop.run(new)
+        await until(lambda: new in shop.events())
+        shop.api.delete("pods", old, "shop")
+        await until(lambda: shop.notifications()[-1]["objects"] == [f"ReplicaSet/{new}"])
+
+    shop.run("api")
+    async with shop.operator():
+        await until(shop.notifications)
+        await replace_workload("api", "cart")
+        await replace_workload("cart", "web")  # nothing changes when this follow-up becomes due
+    assert [sorted(each["findings"]) for each in shop.notifications()] == [findings] * 3
+    notes = [each["note"] for each in shop.api.all("events") if each["reason"] == "RefusalAhead"]
+    assert all(name in note for note in notes for name in findings)
 
 
 async def test_neither_a_postponed_date_nor_an_outage_nor_a_new_leader_repeats_an_announcement(shop: Shop) -> None:

@@ -31,12 +31,13 @@ class Shop:
     """The deadlines of a namespace, and the workloads that their Events and notifications have named."""
 
     def __init__(self) -> None:
-        self.now = 0.0
+        self.now, self.kind = 0.0, "ReplicaSet"
         self.owners: dict[str, str] = {}
         self.events: list[str] = []
         self.notifications: list[str] = []
         announcers = Announcers(
-            lambda workload, _: self.events.append(workload.name), lambda found: self.notifications.append(found.workload)
+            lambda workload, _: self.events.append(workload.name),
+            lambda found: self.notifications.append(found.named[0].workload),
         )
         telemetry = Telemetry()
         telemetry.add_operator_metrics()
@@ -47,7 +48,7 @@ class Shop:
         tally = Tally()
         for name, found in workloads.items():
             pod = observed_pod(("shop", name))
-            tally.add(pod, found, pod.owner, self.owners.get(name, ""))
+            tally.add(pod, found, replace(pod.owner, kind=self.kind), self.owners.get(name, ""))
         self.deadlines.update("shop", tally, IdleResults(Tally()), is_pending=False)
         return [each.workload.partition("/")[2] for each in self.deadlines.current().entries]
 
@@ -84,6 +85,14 @@ def test_workloads_that_come_and_go_repeat_no_announcement() -> None:
     shop.now = DATE + 1
     shop.run(scaled=[replace(HEALTHY, forecast=Forecast(Deadline(2 * DATE, DeadlineCause.MAX_AGE, reports.CORP, "scan")))])
     assert (len(shop.events), len(shop.notifications)) == (4, 2)
+
+
+def test_a_new_deployment_is_named_although_a_deleted_one_had_its_deadline() -> None:
+    shop = Shop()
+    shop.kind = "Deployment"
+    shop.run(web=[ENDING])
+    shop.run(cart=[ENDING])
+    assert shop.notifications == ["Deployment/web", "Deployment/cart"]
 
 
 def test_a_deadline_that_was_averted_and_returns_is_announced_again() -> None:
