@@ -246,9 +246,9 @@ def _remarking(reason: Reason, remark: str) -> Reason:
 
 def _for_image(statement: "VexStatement", rule: CompiledVulnerabilities, findings: Findings) -> "VexStatement":
     """Return a statement as it applies to the name and the platform of the image."""
-    if statement.platforms and statement.images <= _hashes_of_index(findings):
-        names = [findings.platform] if findings.platform else [platform.name for platform in findings.platforms]
-        return statement.for_platforms(names)
+    if (statement.platforms or statement.withdrawn_on) and statement.images <= _hashes_of_index(findings):
+        listed = {*findings.siblings.values(), *(platform.name for platform in findings.platforms)}
+        return statement.for_platform(findings.platform, listed)
     repository = findings.reference.repository if findings.reference else None
     return statement.for_repository(repository, match_by_name=rule.vex_match_by_name)
 

@@ -10,7 +10,7 @@ vulnerability, it makes its document unreadable.
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
@@ -64,6 +64,8 @@ class VexStatement(Struct, frozen=True):
         repository_names: The names of a product that is a whole repository, if the missing digest is the only flaw. Each is
             a canonical repository or its last segment. `for_repository` compares them with the image.
         platforms: The qualifiers that limit a statement that suppresses to some platforms, if `images` names an index.
+        withdrawn_on: The same for a statement that does not suppress, if all identifiers of its product agree on them.
+        is_for_other_platform: Whether `withdrawn_on` certainly selects another platform. Only the decision sets it.
         signer: The ID of the document's signer. Only the decision sets it.
         needs: For messages, how a newer statement must differ, unless it only needs an exact product.
         mentions: For messages, the identifiers at the end of the vulnerability's `@id` and `name`, which may be URLs.
@@ -83,6 +85,8 @@ class VexStatement(Struct, frozen=True):
     flaw: str = ""
     repository_names: frozenset[str] = frozenset()
     platforms: frozenset[str] = frozenset()
+    withdrawn_on: frozenset[str] = frozenset()
+    is_for_other_platform: bool = False
     signer: str = ""
     needs: str = ""
     mentions: frozenset[str] = frozenset()
@@ -110,9 +114,15 @@ class VexStatement(Struct, frozen=True):
             return self.disabled(f"{_WITHOUT_DIGEST}, and the name is not that of {repository}")
         return replace(self, flaw="" if match_by_name else f"{_WITHOUT_DIGEST}, and the policy does not set vex.matchByName")
 
-    def for_platforms(self, names: Sequence[str]) -> "VexStatement":
-        """Return a statement about an index as it applies to all these platforms together. No names means unknown."""
-        if self.flaw or (names and all(vex_platforms.select(self.platforms, name) for name in names)):
+    def for_platform(self, platform: str, listed: Collection[str]) -> "VexStatement":
+        """Return a statement about an index as it applies to a platform, or without one, to all platforms together.
+
+        `listed` names the platforms of the index, and is empty if they are unknown.
+        """
+        if not self.suppresses:
+            return replace(self, is_for_other_platform=vex_platforms.select_another(self.withdrawn_on, platform, listed))
+        names = [platform] if platform else listed
+        if self.flaw or (names and all(vex_platforms.select(self.platforms, name, listed) for name in names)):
             return self
         return self.disabled(
             f"it is only for {', '.join(sorted(self.platforms))[:_MAX_VALUE_LENGTH]}", "for the other platforms"
@@ -284,9 +294,12 @@ def _split_by_product(entry: Mapping[str, Any], statement: VexStatement) -> Iter
         else:
             images = frozenset(_digests(component))
             for_product = _limit_to_subcomponents(replace(for_product, images=images), subcomponents)
+            identifiers = {text(component.get("@id")), text(member(component, "identifiers").get("purl"))} - {""}
+            qualifiers = vex_platforms.qualifiers_in(identifiers)
             if images and statement.suppresses:
-                identifiers = (text(component.get("@id")), text(member(component, "identifiers").get("purl")))
-                for_product = replace(for_product, platforms=vex_platforms.qualifiers_in(identifiers))
+                for_product = replace(for_product, platforms=qualifiers)
+            elif images and all(vex_platforms.qualifiers_in([each]) == qualifiers for each in identifiers):
+                for_product = replace(for_product, withdrawn_on=qualifiers)
             if not images and not for_product.flaw:
                 names = _repository_names(component)
                 detail = (

@@ -154,6 +154,8 @@ class TrustedVex:
         """
         if statement.suppresses:
             return ProductMatch.YES if self._matches_exactly(statement, occurrence) else ProductMatch.NO
+        if statement.is_for_other_platform:
+            return ProductMatch.NO
         package_match = _match_packages_loosely(statement, occurrence)
         may_name_this_image = not statement.images or not statement.images.isdisjoint(self._image_digests)
         if may_name_this_image:
@@ -300,6 +302,7 @@ def deciding_statements(statements: Sequence[VexStatement]) -> Iterable[VexState
             statement.names,
             repr((statement.packages, statement.program)),
             statement.images,
+            statement.is_for_other_platform,
             statement.suppresses,
         )
         if key not in newest or statement.since > newest[key].since:

@@ -4,7 +4,8 @@ Trivy names a platform by the digest of its index and `arch`: `pkg:oci/web@sha25
 writes `platform=linux%2Famd64`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator
+from itertools import zip_longest
 from typing import Final
 from urllib.parse import unquote
 
@@ -23,17 +24,29 @@ def qualifiers_in(identifiers: Iterable[str]) -> frozenset[str]:
     return frozenset(f"{key}={value}" for key, _, value in pairs if key in _FIRST_FIELD and value)
 
 
-def select(qualifiers: Iterable[str], platform: str) -> bool:
-    """Whether all qualifiers fit the name of a platform. A digest in the name, or in its place, fits none."""
-    parts = _parts(platform.partition(" ")[0].lower())
+def select(qualifiers: Iterable[str], platform: str, listed: Collection[str] = ()) -> bool:
+    """Whether all qualifiers fit the name of a platform. `listed` names the platforms of its index."""
+    return all(stated == actual for stated, actual in _compared(qualifiers, platform, listed))
+
+
+def select_another(qualifiers: Collection[str], platform: str, listed: Collection[str]) -> bool:
+    """Whether the qualifiers fit a `listed` platform, and contradict a known part of this platform's name."""
+    differs = any(actual not in {stated, None, "", "unknown"} for stated, actual in _compared(qualifiers, platform, listed))
+    return differs and "/" in platform and any(select(qualifiers, other, listed) for other in listed)
+
+
+def _compared(qualifiers: Iterable[str], platform: str, listed: Collection[str]) -> Iterator[tuple[str, str | None]]:
+    """Yield each part that the qualifiers state, with that of the platform. A digest after its name is ignored."""
+    name = platform.partition(" ")[0].lower()
+    parts = _parts(name)
     if len(parts) == len(_FIELDS) - 1:
-        parts.append(_DEFAULT_VARIANTS.get(parts[-1], ""))
+        # containerd reads `arm` as v7. But beside an explicit v7, it is probably an older variant.
+        is_v7 = parts[-1] == "arm" and not any(other.startswith(f"{name}/v7") for other in listed)
+        parts.append("v7" if is_v7 else _DEFAULT_VARIANTS.get(parts[-1], ""))
     for qualifier in qualifiers:
         key, _, value = qualifier.partition("=")
         first, stated = _FIRST_FIELD[key], _parts(value)
-        if parts[first : first + len(stated)] != stated:
-            return False
-    return True
+        yield from zip_longest(stated, parts[first : first + len(stated)])
 
 
 def _parts(name: str) -> list[str]:
