@@ -5,6 +5,7 @@ certificates have no end: nobody knows their next result.
 """
 
 import math
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
@@ -67,8 +68,7 @@ def list_ends(policy: CompiledPolicy, findings: Findings | None, exceptions: Ite
             # Of simultaneous ends that explain a refusal, the first one names its cause.
             yield from (end for end in waivers if end.name)
             yield from _ends_of_feeds(requirement.name, rule)
-            for image in images:
-                yield from _ends_of_documents(requirement.name, rule, image)
+            yield from _ends_of_documents(requirement.name, rule, findings)
             yield from (end for end in waivers if not end.name)
 
 
@@ -91,16 +91,21 @@ def _ends_of_feeds(requirement: str, rule: CompiledAttestation) -> Iterator[End]
             yield End(feed.stale_from, DeadlineCause.FEED_MAX_AGE, requirement, feed.name, overdue_from, is_newest=True)
 
 
-def _ends_of_documents(requirement: str, rule: CompiledAttestation, image: Findings) -> Iterator[End]:
-    periods = {
-        (fingerprint, fact.evidence): fact.fresh
-        for fingerprint, fact in aging.checked_facts(rule, image)
-        if fact.fresh and is_document(rule, fact)
-    }
-    newest = max(periods.values(), default=None)
-    for document, (created, too_old_at) in periods.items():
-        overdue_from, is_newest = _overdue_from(created, too_old_at), (created, too_old_at) == newest
-        yield End(too_old_at, DeadlineCause.MAX_AGE, requirement, "", overdue_from, document, is_newest)
+def _ends_of_documents(requirement: str, rule: CompiledAttestation, findings: Findings) -> Iterator[End]:
+    """A document replaces the earlier ones about its platform, whether they are attached to it or to the index."""
+    by_subject: dict[frozenset[str], dict[tuple[str, str], tuple[float, float]]] = defaultdict(dict)
+    for image in aging.images_of(findings):
+        platforms = [platform.image_hashes for platform in image.platforms]
+        for fingerprint, fact in aging.checked_facts(rule, image):
+            if fact.fresh and is_document(rule, fact):
+                named = [hashes for hashes in platforms if hashes & (fact.subject_hashes | fact.platform_hashes)]
+                for subject in named or [image.image_hashes]:
+                    by_subject[subject][fingerprint, fact.evidence] = fact.fresh
+    for periods in by_subject.values():
+        newest = max(periods.values())
+        for document, (created, too_old_at) in periods.items():
+            overdue_from, is_newest = _overdue_from(created, too_old_at), (created, too_old_at) == newest
+            yield End(too_old_at, DeadlineCause.MAX_AGE, requirement, "", overdue_from, document, is_newest)
 
 
 def _overdue_from(created: float, too_old_at: float) -> float:

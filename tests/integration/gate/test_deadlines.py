@@ -5,6 +5,7 @@ import os
 import random
 from collections.abc import Sequence
 from functools import partial
+from itertools import product
 from typing import Final
 
 import pytest
@@ -16,7 +17,7 @@ from controller.messages import deadlines
 from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.compile.effect import Effect
-from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.images import AMD64, ARM64, Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.advisories import osv_record
@@ -284,3 +285,37 @@ async def test_the_deadline_of_an_exception_names_the_vulnerability_that_it_waiv
     text = deadlines.of_image(await world.report())
     assert "the exception until-5 for CVE-2026-1 expires" in text
     assert "deploy a build without this finding" in text
+
+
+_HISTORIES: Final = [  # the ages of the passing scans and of the failing scans in days, and the deadline
+    ((2,), (0,), (DeadlineCause.FAILING_SCAN, 12)),
+    ((9, 2), (0,), (DeadlineCause.FAILING_SCAN, 12)),
+    ((10,), (0,), (DeadlineCause.FAILING_SCAN, 4)),
+    ((12, 10), (), (DeadlineCause.MAX_AGE, 4)),
+    ((12, 0), (), None),
+    ((20, 0), (), None),
+    ((3, 1), (2,), None),
+]
+
+
+@pytest.mark.parametrize(
+    "sibling", ["none", *(pytest.param(each, marks=pytest.mark.slow) for each in ("index", "platform"))]
+)
+@pytest.mark.parametrize(
+    ("passing", "failing", "expected", "places"),
+    [(*row, places) for row in _HISTORIES for places in product(("index", "platform"), repeat=len(row[0] + row[1]))],
+    ids=str,
+)
+async def test_the_deadline_does_not_depend_on_where_the_scans_of_a_platform_are_attested(
+    world: World, *, passing: Sequence[int], failing: Sequence[int], expected: object, places: Sequence[str], sibling: str
+) -> None:
+    platforms = (AMD64,) if sibling == "none" else (AMD64, ARM64)
+    world.image = ImageBuilder(world.registry).index("shop/web", "2", platforms=platforms)
+    world.require("vulnerabilities", WINDOW)
+    first, *others = world.image.platforms
+    for age, place in zip((*passing, *failing), places, strict=True):
+        found = ["CVE-2026-1"] if age in failing else []
+        world.scan(age, *found, image=first if place == "platform" else None, about=first)
+    for other in others:
+        world.scan(2, image=other if sibling == "platform" else None, about=other)
+    assert await world.deadline() == expected

@@ -47,11 +47,12 @@ class World:
         attach(Signer(self.registry), image, parties, statement(kind, predicate, image.digest))
         self.ends.update(time + days * DAY for days in (2, 6, 14))  # the values of maxAge
 
-    def scan(self, days_ago: float, *findings: str, image: Image | None = None) -> None:
+    def scan(self, days_ago: float, *findings: str, image: Image | None = None, about: Image | None = None) -> None:
         """Attest a scan. Its findings were published a day before the start."""
         time = written(START - days_ago * DAY)
         found = [scans.trivy_vulnerability(name, PublishedDate=written(START - DAY)) for name in findings]
-        report = scans.predicate(scans.trivy(*found, CreatedAt=time), scanStartedOn=time, scanFinishedOn=time)
+        named = {"Metadata": {"RepoDigests": [str(about.pinned)]}} if about else {}
+        report = scans.predicate(scans.trivy(*found, CreatedAt=time, **named), scanStartedOn=time, scanFinishedOn=time)
         self.attest(VULN, report, days_ago, image)
 
     def empty_scan(self, days_ago: float, image: Image | None = None) -> None:
