@@ -9,6 +9,7 @@ class Remedy(Enum):
     # Workloads
     SPLIT_WORKLOAD = auto()
     PIN_STATIC_POD = auto()
+    PIN_FOR_EXCEPTION = auto()
     PIN_AND_RESTART = auto()
     # Policies and settings
     MATCH_ORIGINAL_NAMES = auto()

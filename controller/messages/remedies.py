@@ -88,6 +88,7 @@ _REPLACE_PACKAGES: Final = "replace the affected packages, and run your pipeline
 _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
     Remedy.SPLIT_WORKLOAD: "split the workload, or ask the platform team whether this limit can be raised",
     Remedy.PIN_STATIC_POD: "name the image by its digest in the manifest on the node",
+    Remedy.PIN_FOR_EXCEPTION: "write the image as NAME@DIGEST in the workload, with the digest that the exception lists",
     Remedy.PIN_AND_RESTART: "name the image by its digest, or let Sigward pin new Pods, and restart the workload",
     Remedy.MATCH_ORIGINAL_NAMES: "a policy names the original {0}: ask the platform team for `matchOriginalNames: true`",
     Remedy.ADD_MIRROR: "ask the platform team to mirror {0}",

@@ -70,6 +70,7 @@ _WITHOUT_PERMISSION: Final = (
     "get the missing credentials or permission ('Access' in the manual), or see 'Write an exception by hand' "
     "('Exceptions' in the manual)"
 )
+_APPLY_AND_REPEAT: Final = "to postpone it, apply this exception and repeat the command"
 _MIN_RENEWAL: Final = 3600.0
 """Seconds. A renewal that adds less is a second run. A longer time could make a scheduled job miss an expiry."""
 _MAX_FINDINGS: Final = 10
@@ -174,6 +175,8 @@ def _print_exceptions(
             postponed += averted
             notes += _deadline_notes(before, after, averted, period, request)
             notes += [f"{image}: {text}" for text in _unread_postponed(averted, request.policies, unread_mirrors)]
+        elif before in admitted and (remaining := after.forecast.deadline) and period.covers(remaining):
+            notes.append(f"{image} is admitted with the exception. {_remaining(remaining, [_APPLY_AND_REPEAT])}")
     if not denied and not notes:
         notes.append("no image is refused, so no exception is needed")
     if needed := [_document(spec, arguments, now) for spec in _narrowest_specs(admitted, postponed, request.policies)]:
@@ -271,9 +274,13 @@ def _deadline_notes(
         causes = list(_obstacles(before, remaining, inventory)) or [
             "see 'Write an exception by hand' ('Exceptions' in the manual)"
         ]
-    yield (
-        f"{image} is admitted today. It will be refused from {format_time(remaining.at)}, because "
-        f"{deadlines.with_place(deadlines.as_json(remaining))}. No exception is printed for this date: {'; '.join(causes)}"
+    yield f"{image} is admitted today. {_remaining(remaining, causes)}"
+
+
+def _remaining(deadline: Deadline, causes: Iterable[str]) -> str:
+    return (
+        f"It will be refused from {format_time(deadline.at)}, because "
+        f"{deadlines.with_place(deadlines.as_json(deadline))}. No exception is printed for this date: {'; '.join(causes)}"
     )
 
 
@@ -354,8 +361,8 @@ def _risks(report: Report, settings: Settings, policies: Snapshot) -> Iterator[s
     yield from _unchecked_rules(report)
     if _may_be_from_attacker(report, policies):
         yield _LEAKED_KEY_CAUTION
-    if _is_named_by_tag(report) and (report.tag_kept_by or not settings.mutate):
-        yield f"its Pods must be pinned, or they are denied despite the exception: add @{report.digest} to the image's name"
+    if report.tag_kept_by or not settings.mutate:  # also for a name with a digest, which the workload may not have
+        yield f"its Pods must be pinned, or they are denied despite the exception: write @{report.digest} into the workload"
 
 
 def _unread(report: Report, snapshot: Snapshot, unread_mirrors: Mapping[str, str]) -> Iterator[str]:

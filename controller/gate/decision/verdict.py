@@ -14,6 +14,7 @@ from typing import Final
 
 from controller.base.errors import AnyClue, Clue, Code, DecidingClue, Reason, Refused, Undecided
 from controller.base.model.reference import Digest, Reference
+from controller.base.remedy import Remedy
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
 from controller.gate.decision.exceptions import apply_exceptions, exceptions_for_digest
@@ -286,6 +287,7 @@ def deny_excepted_tag(report: Report) -> Report:
             if exception.digests is not None:
                 message = f"not pinned: exception {exception.name} is for a digest, and the tag may name another image"
                 reason = Reason(Code.NOT_PINNED, message, expected="the digest in the name of the image")
+                reason = reason.noting(Remedy.PIN_FOR_EXCEPTION)
                 return replace(report, verdict=Verdict.DENY, reason=reason, cached_until=_NEVER_CACHED)
     return report
 

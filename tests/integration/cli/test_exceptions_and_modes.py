@@ -260,3 +260,33 @@ async def test_the_notes_say_what_an_exception_lifts(
     assert printed.code == 0, printed.err
     lifted = "\n".join(line for line in printed.err.splitlines() if "the exception waives policy corp, " in line)
     assert [text for text in named if text not in lifted] == [], printed.err
+
+
+@pytest.mark.parametrize(("days", "is_noted"), [(2, True), (5, False)])
+async def test_a_deadline_that_remains_for_a_refused_image_is_noted(
+    tmp_path: Path, registry: EmbeddedRegistry, *, days: int, is_noted: bool
+) -> None:
+    image, end = ImageBuilder(registry).image("shop/web", "1"), format_time(time.time() + days * 86400)
+    Signer(registry).sign(image, signing_key("ci"))
+    ending = policy("ending", authorities=[{"name": "ci", "keys": [{"pem": signing_key("ci").public_pem, "notAfter": end}]}])
+    folder = write(tmp_path / "policies/corp.yaml", corp(registry.host), ending).parent
+    command = ("verify", image.reference, "-n", "shop", "--insecure-registry", registry.host, *PRINT, "--policy", folder)
+    first = await sigward(*command)
+    assert (first.code, re.findall(r"It will be refused from (\S+),", first.err)) == (0, [end] * is_noted)
+
+    write(folder / "exception.yaml", yaml.safe_load(first.out))
+    second = await sigward(*command)
+    assert [each["spec"]["policies"] for each in yaml.safe_load_all(second.out)] == [["ending"]] * is_noted
+
+
+@pytest.mark.parametrize("kept_by", ["policy", "settings", "nothing"])
+async def test_kept_tags_are_noted_for_an_image_with_tag_and_digest(
+    tmp_path: Path, registry: EmbeddedRegistry, kept_by: str
+) -> None:
+    image = ImageBuilder(registry).image("shop/web", "1")
+    spec = {"unsafeKeepTag": {"reason": "a tool compares tags"}} if kept_by == "policy" else {}
+    file = write(tmp_path / "corp.yaml", corp(registry.host, **spec))
+    config = write(tmp_path / "settings.yaml", {"mutate": kept_by != "settings"})
+    flags = ("-n", "shop", "--policy", file, "--config", config, "--insecure-registry", registry.host)
+    printed = await sigward("verify", f"{image.reference}@{image.digest}", *flags, *PRINT)
+    assert (printed.code, f"write @{image.digest} into the workload" in printed.err) == (0, kept_by != "nothing")

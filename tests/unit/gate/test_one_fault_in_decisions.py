@@ -17,6 +17,7 @@ from controller.gate.decision.findings import AuthorityResult, Findings, Platfor
 from controller.gate.decision.matching import PolicySelector, needs_namespace
 from controller.gate.decision.report import ContainerImage, Outcome, Report, Verdict
 from controller.gate.decision.verdict import deny_excepted_tag, deny_unpinned, unresolved
+from controller.messages import denial
 from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import CYCLONEDX, VULN
 from controller.policy.compile.effect import Effect
@@ -162,6 +163,8 @@ def test_an_exception_for_a_digest_does_not_admit_a_tag() -> None:
     for more, is_denied in (({}, False), ({"digests": [str(IMAGE)]}, True)):
         report = deny_excepted_tag(decided([PLAIN, exception(match=match | more)]))
         assert (Code.NOT_PINNED in reason_codes(report)) is is_denied
+        if is_denied:  # another attempt cannot help if tags are kept
+            assert "Next: write the image as NAME@DIGEST in the workload" in denial.message([report])
 
 
 @pytest.mark.parametrize(("mode", "is_denied"), [("Warn", False), ("Enforce", True)])
