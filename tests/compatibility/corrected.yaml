@@ -456,3 +456,9 @@
   test: tests/integration/gate/test_deadlines.py::test_the_newest_scan_with_findings_is_the_cause_from_the_first_day
 - reason: With maxAge, a failing rescan without a usable time was silent. The verdict is Warn instead of Allow.
   test: tests/attacks/test_earlier_scan_hides_later_finding.py::test_a_failing_rescan_without_a_usable_time_warns
+- reason: An OpenVEX withdrawal for one architecture of an index applied to all platforms. The verdict is Allow instead of Deny.
+  test: tests/attacks/test_statement_for_one_architecture.py::test_a_withdrawal_applies_only_to_its_architecture
+- reason: An OpenVEX statement for linux/arm/v7 did not apply to linux/arm without a variant. The verdict is Allow instead of Deny.
+  test: tests/attacks/test_statement_for_one_architecture.py::test_arm_without_a_variant_is_v7
+- reason: verify --running listed no deadline if all workloads were idle. The exit status is theirs (0, 1 or 3) instead of 2.
+  test: tests/integration/cli/test_running.py::test_a_deadline_is_listed_if_nothing_runs

@@ -72,11 +72,8 @@ def _evaluate(sources: Sources, time_limit: float, parallel: int) -> impact.Clus
         note(text)
     results = asyncio.run(evaluate_workloads((*workloads.items, *workloads.idle), inventory, time_limit, parallel))
     evaluated, idle = results[: len(workloads.items)], results[len(workloads.items) :]
-    if workloads.nothing_runs:
-        for each in idle:
-            for image, why in each.reasons:
-                note(f"the idle {each.title} would not pass: {image}: {why}")
-        raise workloads.nothing_runs
+    if workloads.nothing_runs:  # an empty check must not look like a pass, so the idle workloads decide
+        evaluated, idle = idle, evaluated
     omissions = [*inventory.left_out, *left_out_of(evaluated, inventory.policies)]
     omissions += [replace(each, incomplete=False) for each in left_out_of(idle, inventory.policies) if each not in omissions]
     # Settings that could not be read may deny the images that no policy matches.

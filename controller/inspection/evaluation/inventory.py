@@ -21,13 +21,14 @@ from controller.inspection.evaluation import session
 from controller.inspection.evaluation.pinning_risks import pinning_risks
 from controller.inspection.evaluation.subfolder_policies import SubfolderPolicies
 from controller.inspection.evaluation.undated_exceptions import with_creation_time
-from controller.inspection.evaluation.workloads import Workloads, read_files, with_images
+from controller.inspection.evaluation.workloads import Workloads, labels_of, read_files, with_images
 from controller.inspection.inputs import left_out
 from controller.inspection.inputs.files import STANDARD_INPUT, read_policies
 from controller.inspection.inputs.flag_policy import FlagPolicy
 from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.json_models import output_models
 from controller.json_models.output_models import LeftOut
+from controller.output.notes import note
 from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
@@ -278,6 +279,8 @@ def _inventory(
     )
     if predicts_cluster and not is_decided:
         settings = settings.model_copy(update={"unmatched_images": Unmatched.ALLOW})
+    if sources.files:
+        _note_unused_labels(workloads.namespaces, policies)
     subfolders = SubfolderPolicies(sources.policy_files, policies, settings)
     omissions = [*workloads.left_out, *subfolders.left_out(workloads.subjects)]
     if predicts_cluster:
@@ -286,6 +289,17 @@ def _inventory(
         omissions += pinning_risks(workloads.items, policies, settings)
     has_settings = has_installed or environment.has_settings_file
     return Inventory(workloads, policies, settings, left_out.in_order(omissions), subfolders, has_settings=has_settings)
+
+
+def _note_unused_labels(namespaces: Sequence[Document], policies: Snapshot) -> None:
+    """Name the labels that manifests add to a known Namespace, or change. The policies see its known labels."""
+    for name, labels in labels_of(namespaces).items():
+        known = policies.namespaces.get(name)
+        if known and (unused := [f"{key}={value}" for key, value in labels.items() if known.labels.get(key) != value]):
+            note(
+                f"warning: Namespace {name} was checked with its labels in the cluster or the policy files. The manifests "
+                f"set {left_out.listed(unused)}, so other policies may apply to it afterward"
+            )
 
 
 async def _compile_for_cluster(

@@ -1,5 +1,6 @@
 """`--running`: the workloads of a cluster under policies that are not applied yet."""
 
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -190,9 +191,38 @@ async def test_idle_workloads_are_named_if_nothing_runs(world: World) -> None:
     document = workload("Deployment", pod_spec(str(world.bad.reference)), namespace="night")
     world.api.put("deployments", document | {"spec": document["spec"] | {"replicas": 0}})
     ran = await world.run(*world.policy(), "-n", "night")
-    assert ran.code == 2
-    assert "the idle Deployment night/" in ran.err
-    assert "no workload runs in namespace night" in ran.err
+    assert (ran.code, ran.lines[-1]) == (1, "If you enforce this, 1 of 1 workloads is refused")
+    assert "Deployment night/" in ran.out
+
+
+async def test_a_deadline_is_listed_if_nothing_runs(world: World) -> None:
+    document = workload("Deployment", pod_spec(str(world.good.reference)), namespace="night")
+    world.api.put("deployments", document | {"spec": document["spec"] | {"replicas": 0}})
+    world.api.put("namespaces", {"metadata": {"name": "night"}})
+    end = policies.at(2 * 86400)
+    expiring = {"name": "release", "keys": [{"pem": RELEASE.public_pem, "notAfter": end}]}
+    ran = await world.run(*world.policy(mode="Enforce", authorities=[expiring]), "-n", "night")
+    assert (ran.code, end[:10] in ran.out) == (0, True), ran.out
+
+
+@pytest.mark.parametrize(
+    ("name", "labels", "noted"),
+    [
+        ("shop", {"team": "sales", "tier": "prod"}, ["tier=prod"]),
+        ("shop", {"team": "pay"}, ["team=pay"]),
+        ("shop", {"team": "sales"}, []),
+        ("new", {"tier": "prod"}, []),
+    ],
+)
+async def test_a_label_that_manifests_give_to_an_existing_namespace_is_noted(
+    world: World, name: str, labels: dict[str, str], noted: list[str]
+) -> None:
+    world.api.put("clustertrustpolicies", policy(**AUDIT))
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
+    pod = workload("Pod", pod_spec(str(world.good.reference)), namespace=name)
+    flags = ("--kubeconfig", world.api.kubeconfig(world.folder), "--insecure-registry", world.registry.host)
+    ran = await sigward("verify", "-f", world.write("namespace.yaml", namespace), "-f", world.write("pod.yaml", pod), *flags)
+    assert (ran.code, re.findall(r"The manifests set (.*), so other policies", ran.err)) == (0, noted)
 
 
 @pytest.mark.slow
