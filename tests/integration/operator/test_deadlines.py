@@ -374,11 +374,15 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
             affected.add((namespace, str(image.digest), "scan"))
         elif number == 20:
             shop.scan(image, 1, "CVE-2026-12345")
+    for name, found in {"down": "CVE-2026-1234", "similar": "CVE-2026-12345"}.items():  # their date has passed
+        shop.scan(image := shop.run(name), 1, found)
+        if name == "down":
+            affected.add(("shop", str(image.digest), "scan"))
     (pipeline,) = re.findall(r"(?s)```sh\n(kubectl sigward status --failing.*?)```", GUIDE.read_text(encoding="utf-8"))
     status, jq, verify = map(shlex.split, re.split(r" \|\n  (?=\w)", pipeline))
 
     async with shop.operator():
-        await announced(*[soon] * 22)
+        await announced(*[soon] * 22, cannotRestart=2)
         listing = (await sigward(*status[2:])).out
         for plural in ("pods", "deployments", "replicasets", "secrets"):  # the on-call role may not read them
             shop.api.faults[plural] = 403
@@ -395,8 +399,8 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         } == affected
         for each in exceptions:
             put(shop.api, {**each, "metadata": {**each["metadata"], "creationTimestamp": at(0)}})
-        await announced(soon, soon, *(each["expiresAt"] for each in specs))
-        await until(lambda: sum(each["cause"] == "Exception" for each in shop.notifications()) >= 4)
+        await announced(soon, soon, *(each["expiresAt"] for each in specs), cannotRestart=1)
+        await until(lambda: sum(each["cause"] == "Exception" for each in shop.notifications()) >= 5)
         await asyncio.sleep(0.5)  # more would follow at once
     postponed = [each["namespace"] for each in shop.notifications() if each["cause"] == "Exception"]
-    assert sorted(postponed) == [f"team-{number}" for number in range(4)]
+    assert sorted(postponed) == ["shop", *(f"team-{number}" for number in range(4))]
