@@ -205,7 +205,8 @@ certManager:
     group: cert-manager.io
   # Lifetime of the certificate.
   duration: 2160h
-  # Renew the certificate this long before it expires.
+  # Renew the certificate this long before it expires. Keep it above 14 days or a quarter of duration, whichever is less.
+  # Otherwise status and an alert report an overdue renewal.
   renewBefore: 720h
 
 tls:
