@@ -460,5 +460,5 @@
   test: tests/attacks/test_statement_for_one_architecture.py::test_a_withdrawal_applies_only_to_its_architecture
 - reason: An OpenVEX statement for linux/arm/v7 did not apply to linux/arm without a variant. The verdict is Allow instead of Deny.
   test: tests/attacks/test_statement_for_one_architecture.py::test_arm_without_a_variant_is_v7
-- reason: verify --running listed no deadline if all workloads were idle. The exit status is theirs (0, 1 or 3) instead of 2.
+- reason: verify --running listed no deadline if all workloads were idle. The exit status is 0 instead of 2.
   test: tests/integration/cli/test_running.py::test_a_deadline_is_listed_if_nothing_runs

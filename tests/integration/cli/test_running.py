@@ -191,7 +191,7 @@ async def test_idle_workloads_are_named_if_nothing_runs(world: World) -> None:
     document = workload("Deployment", pod_spec(str(world.bad.reference)), namespace="night")
     world.api.put("deployments", document | {"spec": document["spec"] | {"replicas": 0}})
     ran = await world.run(*world.policy(), "-n", "night")
-    assert (ran.code, ran.lines[-1]) == (1, "If you enforce this, 1 of 1 workloads is refused")
+    assert (ran.code, ran.lines[-1].partition("; ")[2]) == (0, "1 of 1 idle workloads would not pass")
     assert "Deployment night/" in ran.out
 
 
