@@ -4,7 +4,7 @@ from typing import Literal, TypedDict
 
 from msgspec import Struct
 
-from controller.json_models.output_models import DeadlineGroup, LeftOut
+from controller.json_models.output_models import DeadlineGroup, LeftOut, PossibleRefusal
 
 ReportState = Literal["Verified", "Warned", "Exempt", "NotCovered", "Undecided", "Refused"]
 
@@ -221,3 +221,5 @@ class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterRep
     feeds: list[ReportedFeed]
     # The workloads that are admitted today and will be refused, by cause. They change no state.
     deadlines: list[DeadlineGroup] = []
+    # The workloads whose next Pod may get an image that is refused. They change no other field.
+    may_be_refused: list[PossibleRefusal] = []

@@ -261,6 +261,16 @@ class Verification(Shape, frozen=True, tag_field="kind", tag="Verification"):
     left_out: list[LeftOut]
 
 
+class PossibleRefusal(Shape, frozen=True):
+    """An image that the next Pod of a workload (`Kind/name`) may get, and that is or will be refused."""
+
+    namespace: str
+    workload: str
+    owner: str
+    image: str
+    why: str
+
+
 class RunningWorkload(Shape, frozen=True):
     """A workload with its team. `result` is the result if every mode were Enforce."""
 
@@ -285,6 +295,8 @@ class Impact(Shape, frozen=True, tag_field="kind", tag="Impact"):
     gaps: list[str]
     cluster: Cluster
     left_out: list[LeftOut]
+    # The workloads whose next Pod may get an image that is refused. They change no other field.
+    may_be_refused: list[PossibleRefusal] = []
 
 
 class Artifact(Shape, frozen=True):

@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Literal
 
 from controller.json_models.cluster_report_models import WorkloadsByState
-from controller.json_models.output_models import DeadlineGroup, ExitCode, Gap, LeftOut, Shape, Version
+from controller.json_models.output_models import DeadlineGroup, ExitCode, Gap, LeftOut, PossibleRefusal, Shape, Version
 
 WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undecided"]
 """The states of a failing workload, worst first. `WorkloadCounts` explains them."""
@@ -141,8 +141,8 @@ class FailingImage(Shape, frozen=True):
     - `owner`: the value of the label that names the workload's owner; empty without such a label.
     - `code`, `reason`: the reason code of the refusal, and its text.
 
-    `image` and `code` are empty if the refusal is known only from the workload's status. This happens if the refused
-    container is not in the Pod template, but is injected into the Pod.
+    `image` and `code` are empty if the refusal is known only from the workload's status. This happens if no image
+    of the next Pod explains it.
     """
 
     namespace: str
@@ -259,6 +259,8 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     evidence_as_of: str | None = None
     deadlines: list[DeadlineGroup] | None = None
     omitted_deadlines: int = 0
+    # The workloads whose next Pod may get an image that is refused. They change no other field.
+    may_be_refused: list[PossibleRefusal] = []  # noqa: RUF012 - msgspec copies an empty list
 
 
 class InstallationCheck(Shape, frozen=True):

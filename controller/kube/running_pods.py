@@ -12,6 +12,7 @@ from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.gate.admission import mirror_pods
+from controller.gate.admission.next_pod import usual_request
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.subject import Subject
 from controller.kube import resources
@@ -34,6 +35,15 @@ PodKey = tuple[str, str]
 """Namespace and name."""
 
 
+class Container(Struct, frozen=True, gc=False):
+    """A `Subject` without its workload."""
+
+    image: str
+    pointer: str
+    name: str
+    volume: str | None = None
+
+
 class Pod(Struct, frozen=True):
     """A Pod that has not finished, or the Pod template of a workload such as a Deployment.
 
@@ -52,6 +62,9 @@ class Pod(Struct, frozen=True):
         is_mirror: Whether it has the annotation of a mirror Pod. Users can forge that, so it must never relax a check.
         revision: The revision of the template of a StatefulSet or DaemonSet, or that from which its Pod was made. It is
             empty for other kinds: a Deployment has a ReplicaSet for each revision.
+        injected: For a template, the containers that its Pods get from other webhooks.
+        has_controller: Whether a controller of any kind owns the Pod, and so may replace it.
+        created: The Pod's `creationTimestamp`.
     """
 
     namespace: str
@@ -64,11 +77,33 @@ class Pod(Struct, frozen=True):
     images: tuple[RunningImage | None, ...] = ()
     is_mirror: bool = False
     revision: str = ""
+    injected: tuple[Container, ...] = ()
+    has_controller: bool = False
+    created: str = ""
 
     @property
     def key(self) -> PodKey:
         """Namespace and name."""
         return self.namespace, self.name
+
+    @property
+    def owner_key(self) -> PodKey:
+        """The key of its owner's template."""
+        return self.namespace, f"{self.owner.kind.lower()}s/{self.owner.name}"
+
+    @property
+    def written_containers(self) -> list[Container]:
+        """The images in the spec of a real Pod, without the ephemeral containers, which no new Pod gets."""
+        return [
+            Container(image.written if image else each.image, each.pointer, each.container, each.volume)
+            for each, image in zip(self.subjects, self.images, strict=False)
+            if not is_ephemeral(each.pointer)
+        ]
+
+
+def is_ephemeral(pointer: str) -> bool:
+    """Whether the image at this JSON pointer of a Pod is that of an ephemeral container, such as one by `kubectl debug`."""
+    return pointer.startswith("/spec/ephemeralContainers/")
 
 
 async def list_objects(
@@ -132,7 +167,14 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
     is_mirror = mirror_pods.ANNOTATION in (metadata.get("annotations") or ())
     images: list[RunningImage | None] = []
     running_subjects: list[Subject] = []
-    for subject in subjects:
+    pod_itself = Regarding("v1", "Pod", name, namespace, _text(metadata, "uid"))
+    owner = controller_of(metadata, otherwise=pod_itself, table=table)
+    workload = replace(subjects[0].workload, usual_request=usual_request("Pod", owner.kind))
+    debugging = _objects(value.get("status"), "ephemeralContainerStatuses")
+    finished = {_text(each, "name") for each in debugging if "terminated" in (each.get("state") or ())}
+    for subject in (replace(each, workload=workload) for each in subjects):
+        if is_ephemeral(subject.pointer) and subject.container in finished:  # it is never started again
+            continue
         image_id = image_ids.get(subject.container, "") if subject.volume is None else volume_image_ids.get(subject.volume)
         if image_id is not None:
             image = read_image_id(subject.image, image_id)
@@ -142,8 +184,6 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
         else:  # most clusters report no digest for an image volume
             images.append(None)
             running_subjects.append(subject)
-    pod_itself = Regarding("v1", "Pod", name, namespace, _text(metadata, "uid"))
-    owner = controller_of(metadata, otherwise=pod_itself, table=table)
     revision = _text(metadata.get("labels") or {}, _REVISION_LABELS.get(owner.kind, ""))
     return Pod(
         namespace,
@@ -153,6 +193,8 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
         images=tuple(images),
         is_mirror=is_mirror,
         revision=revision,
+        has_controller=any(each.get("controller") for each in _objects(metadata, "ownerReferences")),
+        created=_text(metadata, "creationTimestamp"),
     )
 
 

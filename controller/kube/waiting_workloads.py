@@ -11,8 +11,10 @@ from typing import Any, Final
 
 from controller.base.errors import SigwardError
 from controller.base.structs import replace
+from controller.gate.admission.next_pod import next_pod
 from controller.gate.admission.pods import ImageTable
 from controller.kube.events import Regarding
+from controller.kube.injected_containers import denied_containers
 from controller.kube.owners import controller_of
 from controller.kube.resources import ApiResource
 from controller.kube.running_pods import Pod, PodKey
@@ -103,7 +105,7 @@ def has_template(value: Mapping[str, Any]) -> bool:
 
 
 def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTable) -> Pod | None:
-    """Return the template of a workload as a Pod; None if its images cannot be read."""
+    """Return the next Pod of a workload; None if its images cannot be read."""
     namespace, name = _key(resource, value)
     metadata = value["metadata"]
     try:
@@ -113,15 +115,14 @@ def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTab
     owner = Regarding(resource.api_version, resource.kind, metadata["name"], namespace, metadata.get("uid", ""))
     if resource.kind in {"ReplicaSet", "Job"}:  # users know the Deployment or the CronJob that owns it
         owner = controller_of(metadata, owner, table)
-    revision = _revision(resource.kind, value)
-    template = Pod(namespace, name, owner, subjects, is_template=True, revision=revision)
     lacks_pods = is_waiting(resource.kind, value)
-    if lacks_pods or not subjects or is_idle(resource.kind, value):
-        return replace(template, waiting=lacks_pods, refusal=_refusal_in_status(value))
-    # The workload has all its Pods, so the question is whether a replacement for a lost Pod would be admitted. At that
-    # admission, the CEL variable `object` would be the Pod, and not the workload.
-    pod_workload = replace(subjects[0].workload, object=_next_pod(resource, value))
-    return replace(template, subjects=tuple(replace(subject, workload=pod_workload) for subject in subjects))
+    refusal = _refusal_in_status(value) if lacks_pods or not subjects else ""
+    subjects = next_pod(subjects, is_applied=True)
+    if resource.kind == "Deployment" and is_idle(resource.kind, value):  # its ReplicaSet exists
+        subjects = tuple(replace(each, workload=replace(each.workload, created_through=())) for each in subjects)
+    revision = _revision(resource.kind, value)
+    template = Pod(namespace, name, owner, subjects, lacks_pods, refusal, is_template=True, revision=revision)
+    return replace(template, injected=denied_containers(template))
 
 
 def _revision(kind: str, value: Mapping[str, Any]) -> str:
@@ -145,22 +146,3 @@ def _refusal_in_status(value: Mapping[str, Any]) -> str:
         if _WEBHOOK in message:
             return message[message.index(_WEBHOOK) :]
     return ""
-
-
-def _next_pod(resource: ApiResource, value: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the Pod that the controller would create from the template. Its name is made up: `WORKLOAD-0`."""
-    workload_metadata, template = value["metadata"], value["spec"]["template"]
-    controller = {
-        "apiVersion": resource.api_version,
-        "kind": resource.kind,
-        "name": workload_metadata["name"],
-        "uid": workload_metadata.get("uid", ""),
-    }
-    metadata = {
-        **(template.get("metadata") or {}),
-        "namespace": workload_metadata.get("namespace", ""),
-        "generateName": f"{workload_metadata['name']}-",
-        "name": f"{workload_metadata['name']}-0",
-        "ownerReferences": [{**controller, "controller": True}],
-    }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}

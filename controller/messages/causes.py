@@ -165,6 +165,8 @@ def refuses_new_pods(report: Report) -> bool:
     if report.verdict is not Verdict.DENY or not has_definite_refusal(report):
         return False
     denying = [policy for policy in report.policies if policy.effect is Effect.DENY]
+    if not denying and report.reason and report.reason.has(Clue.MATCH_UNKNOWN):
+        return not any(policy.matches_by_request for policy in report.policies)
     return not denying or not all(policy.matches_by_request for policy in denying)
 
 

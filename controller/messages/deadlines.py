@@ -8,10 +8,9 @@ from msgspec import Struct
 
 from controller.base.errors import Code
 from controller.base.model.validity import format_time
-from controller.gate.decision.report import Deadline, DeadlineCause, Report, Verdict
+from controller.gate.decision.report import Deadline, DeadlineCause, Report
 from controller.json_models import output_models
 from controller.json_models.output_models import DeadlineGroup, WorkloadDeadline
-from controller.messages.causes import has_definite_refusal
 from controller.messages.sanitize import clean
 
 URGENT: Final = 3 * 86400.0
@@ -98,16 +97,7 @@ class Announcement(Struct, frozen=True, gc=False):
 
 
 def announcements(namespace: str, workload: str, owner: str, reports: Sequence[Report]) -> list[Announcement]:
-    """Return the deadline of each image of a workload, the earliest first; none if it is certain to be denied today.
-
-    `reports` are about the images of its Pods and its template. New Pods get the template's image. So a running image is
-    left out if the template's tag has moved to another digest.
-    """
-    if not any(report.forecast.deadline for report in reports):
-        return []
-    if any(each.verdict is Verdict.DENY and has_definite_refusal(each) for each in reports):
-        return []
-    upcoming = {_name(each): each.digest for each in reports if not each.container_image.in_pod and each.digest}
+    """Return the deadline of each image of a workload's next Pod, the earliest first."""
     found = [
         (
             report.digest,
@@ -129,7 +119,6 @@ def announcements(namespace: str, workload: str, owner: str, reports: Sequence[R
         )
         for report in reports
         if (deadline := report.forecast.deadline)
-        and (not report.container_image.in_pod or upcoming.get(_name(report), report.digest) == report.digest)
     ]
     earliest: dict[object, Announcement] = {}
     for digest, each in sorted(found, key=lambda pair: (pair[1].at, pair[1].image)):

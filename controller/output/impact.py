@@ -23,6 +23,7 @@ from controller.messages.remedies import FOR_REPORT
 from controller.messages.sanitize import short_digests
 from controller.messages.step import Step
 from controller.messages.steps import steps_for
+from controller.operator.reverification.outlook import Outlook
 from controller.operator.reverification.renamed_images import RenamedImage
 from controller.output import html, json, left_out
 from controller.output.deadline_tables import deadline_tables
@@ -68,7 +69,8 @@ class EvaluatedWorkload(Struct, frozen=True):
     """A workload with its team and the distinct reports of its Pods and templates.
 
     `upcoming` are the `reports` about images that only new Pods would get, while the running Pods have others. `renamed`
-    are the images that have lost the policies of their template.
+    are the images that have lost the policies of their template. `outlook` describes its next Pod; None if that has the
+    images of all `reports`.
     """
 
     object: output_models.Object
@@ -77,6 +79,7 @@ class EvaluatedWorkload(Struct, frozen=True):
     upcoming: tuple[Report, ...] = ()
     renamed: tuple[RenamedImage, ...] = ()
     is_idle: bool = False
+    outlook: Outlook | None = None
 
     @property
     def title(self) -> str:
@@ -133,7 +136,13 @@ class EvaluatedWorkload(Struct, frozen=True):
     def announcements(self) -> list[deadlines.Announcement]:
         """Return the deadlines of its images."""
         name = f"{self.object.kind}/{self.object.name}"
-        return deadlines.announcements(self.object.namespace, name, self.owner, self.reports)
+        return (self.outlook or Outlook(list(self.reports))).announcements(self.object.namespace, name, self.owner)
+
+    @property
+    def possible_refusals(self) -> list[output_models.PossibleRefusal]:
+        """The images for which its next Pod may be refused."""
+        name = f"{self.object.kind}/{self.object.name}"
+        return self.outlook.possible_refusals(self.object.namespace, name, self.owner) if self.outlook else []
 
     def document(self) -> output_models.RunningWorkload:
         """Return the workload for `--output json`."""
@@ -161,6 +170,8 @@ class ClusterImpact(Struct, frozen=True):
         # If a part of the cluster could not be read, the overall result is at best Undecided.
         gaps = left_out.gaps(self.left_out)
         overall = json.worst([*results, "Undecided"] if gaps else results)
+        if self.idle and not (results or gaps):
+            overall = "Pass"
         return output_models.Impact(
             version=json.FORMAT_VERSION,
             result=overall,
@@ -172,6 +183,7 @@ class ClusterImpact(Struct, frozen=True):
             gaps=gaps,
             cluster=self.cluster,
             left_out=list(self.left_out),
+            may_be_refused=[each for workload in (*self.workloads, *self.idle) for each in workload.possible_refusals],
         )
 
     def text(self, style: TerminalStyle, *, brief: bool) -> str:

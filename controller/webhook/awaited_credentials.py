@@ -12,10 +12,12 @@ from controller.base.errors import Code, DecidingClue, Invalid, Reason
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
+from controller.gate.admission.next_pod import LABELS_OF_CONTROLLERS
 from controller.gate.admission.pods import BUILT_IN
 from controller.gate.admission.review import Operation, Review, ReviewResponse
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.matching import MatchedPolicies, PolicySelector
+from controller.gate.decision.pinning import reads_pinned_name
 from controller.gate.decision.report import PolicyResult, Report, Verdict
 from controller.messages.unchecked_template import unchecked_warning
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot
@@ -27,22 +29,6 @@ LEFT_TO_PODS: Final = "left-to-pods"
 """The annotation of such an admission in the API server's audit log."""
 
 _JOB: Final = ("batch", "Job")
-_CHANGED_BY_PINNING: Final = frozenset({"image", "image.name", "image.digest"})
-_LABELS_OF_CONTROLLERS: Final = frozenset(
-    {
-        "pod-template-hash",
-        "pod-template-generation",
-        "controller-revision-hash",
-        "controller-uid",
-        "job-name",
-        "apps.kubernetes.io/pod-index",
-        "batch.kubernetes.io/controller-uid",
-        "batch.kubernetes.io/job-completion-index",
-        "batch.kubernetes.io/job-name",
-        "statefulset.kubernetes.io/pod-name",
-    }
-)
-"""The labels that Kubernetes adds to those of a template."""
 
 
 def applies_to(review: Review) -> bool:
@@ -150,9 +136,9 @@ def _will_match_pods(
 def _tells_pods_from_template(policy: CompiledPolicy, reference: Reference) -> bool:
     """Whether a policy selects by something that a Pod has but not its template: the digest, or a controller's label."""
     scope = policy.scope
-    if scope.conditions and not reference.digest and not _CHANGED_BY_PINNING.isdisjoint(policy.cel_variables):
+    if scope.conditions and not reference.digest and reads_pinned_name(policy):
         return True
-    return scope.object_selector is not None and not _LABELS_OF_CONTROLLERS.isdisjoint(scope.object_selector.keys)
+    return scope.object_selector is not None and not LABELS_OF_CONTROLLERS.isdisjoint(scope.object_selector.keys)
 
 
 def _copies(reference: Reference, remap: Mapping[str, str]) -> Iterator[str]:

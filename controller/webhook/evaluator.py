@@ -22,11 +22,11 @@ from controller.gate.admission.review import ReviewResponse, pin_images
 from controller.gate.admission.subject import Subject, Workload, by_workload
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import Candidates
+from controller.gate.decision.pinning import Pinning
 from controller.gate.decision.report import Report, Verdict
 from controller.gate.pipeline.secret_notes import with_secret_notes
 from controller.policy.compile.compiled import Snapshot
 from controller.webhook.interfaces import ClusterFacts, ImageGate
-from controller.webhook.pinning import Pinning
 
 POD: Final = ("", "Pod")  # the API group and the kind
 _NO_ACCESS: Final = frozenset({Code.UNAUTHORIZED, Code.NOT_FOUND})
@@ -150,15 +150,7 @@ class Evaluator(Struct, frozen=True):
         if self.cluster is not None:
             snapshot = await self.cluster.with_namespace(snapshot, workload, deadline)
         pinning = Pinning(workload, snapshot, self.limits, self.clock())
-        to_pin = []
-        denies_unmatched = self.unmatched is Unmatched.DENY
-        for subject, candidates in unpinned_images:
-            # Pin an image if a policy needs its digest. Also pin it if its tag would be denied because no policy matches it,
-            # while a policy may match the name with the digest.
-            if pinning.is_needed(subject.image, candidates):  # noqa: SIM114 - two separate cases
-                to_pin.append(subject)
-            elif denies_unmatched and pinning.may_match_only_when_pinned(subject.image, candidates):
-                to_pin.append(subject)
+        to_pin = [each for each, candidates in unpinned_images if pinning.selects(each.image, candidates, self.unmatched)]
         if not to_pin:
             return ()
         started = time.monotonic()

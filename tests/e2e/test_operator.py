@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
+from controller.gate.admission.next_pod import LABELS_OF_CONTROLLERS
 from controller.kube import waiting_workloads
 from controller.kube.resources import PODS
 from controller.policy.api.predicate_types import CYCLONEDX
@@ -20,6 +21,7 @@ from tests.e2e.operators import Operated, Operator
 from tests.e2e.processes import until
 from tests.e2e.replicas import MUTATING, VALIDATING, Replica
 from tests.e2e.report_definitions import OPEN, REPORTS, definition
+from tests.e2e.scenes.injector import injector
 from tests.e2e.scenes.operator import QUICK, policy_of, status
 from tests.e2e.scenes.permissions import granted
 from tests.e2e.shop import OTHER, RELEASE, Shop, namespace_shop
@@ -265,6 +267,64 @@ def test_a_failing_running_workload_has_an_event_on_its_owner(release: Operated,
     told = {each["involvedObject"]["kind"] for each in events(cluster, shop.namespace, "ImageFailsPolicy")}
     assert told == {"Deployment", "Job"}
     assert "would be refused today" in cluster.kubectl(*place, "describe", "deployment", "web").stdout
+
+
+def failing(shop: Shop) -> tuple[dict[str, str], set[str]]:
+    """Return the states of the namespace's workloads in `status --failing`, and the workloads that may be refused."""
+    flags = ("-n", NAME, "--kubeconfig", shop.cluster.kubeconfig)
+    document = run("status", "--failing", shop.namespace, "-o", "json", *flags).document
+    states = {each["workload"]: each["state"] for each in document.get("images", ())}
+    return states, {each["workload"] for each in document.get("mayBeRefused", ())}
+
+
+def with_own_label(kind: str, shop: Shop, image: str) -> dict[str, Any]:
+    document = workload_object(kind, shop.namespace, pod_spec(image), "web")
+    if "selector" in document["spec"]:
+        document["spec"]["selector"]["matchLabels"] = document["spec"]["template"]["metadata"]["labels"] = {"app": kind}
+    return document
+
+
+def test_workloads_that_get_no_pod_because_of_their_sidecar_stay_listed(shop: Shop, tmp_path: Path) -> None:
+    cluster, kinds = shop.cluster, ("Deployment", "StatefulSet", "Job")
+    image, sidecar, document = shop.signed("shop/meshed"), shop.signed("shop/mesh"), policy_of(shop)
+    shop.enforce(document)
+    with injector(cluster, tmp_path, str(sidecar.reference), lambda: None):
+        cluster.apply(*(with_own_label(kind, shop, str(image.reference)) for kind in kinds))
+        until(lambda: len(cluster.get("-n", shop.namespace, "pods")["items"]) == len(kinds), "their Pods")
+        labels = {key for each in cluster.get("-n", shop.namespace, "pods")["items"] for key in each["metadata"]["labels"]}
+        assert labels - LABELS_OF_CONTROLLERS == {"app"}
+
+        document["spec"]["revoked"] = {"digests": [str(sidecar.digest)]}
+        cluster.apply(document)
+        until(lambda: failing(shop) == ({f"{kind}/web": "CannotRestart" for kind in kinds}, set()), "the running sidecars")
+        shop.settles(image, admitted=False)
+        shop.kubectl("delete", "pods", "--all")
+        until(lambda: failing(shop) == ({f"{kind}/web": "CannotStart" for kind in kinds}, set()), "the missing Pods")
+        assert not cluster.get("-n", shop.namespace, "pods")["items"]
+
+        shop.kubectl("delete", "deployment/web", "job/web")
+        shop.kubectl("scale", "statefulset/web", "--replicas=0")
+        until(lambda: "StatefulSet/web" in failing(shop)[1] - failing(shop)[0].keys(), "a note on the idle workload")
+    shop.kubectl("scale", "statefulset/web", "--replicas=1")
+    until(lambda: shop.kubectl("get", "pod/web-0").returncode == 0, "a Pod without the sidecar")
+    until(lambda: failing(shop) == ({}, set()), "an empty list")
+    shop.kubectl("delete", "statefulset/web")
+
+
+def test_a_policy_for_the_labels_of_controllers_is_predicted(shop: Shop) -> None:
+    cluster, kinds, document = shop.cluster, ("Deployment", "StatefulSet"), policy_of(shop)
+    labeled = "['pod-template-hash', 'apps.kubernetes.io/pod-index'].exists(key, key in object.metadata.labels)"
+    expression = f"object.kind == 'Pod' && (!has(object.metadata.ownerReferences) || {labeled})"
+    document["spec"]["match"]["conditions"] = [{"name": "pods", "expression": expression}]
+    shop.enforce(document)
+    cluster.apply(*(with_own_label(kind, shop, str(shop.unsigned().reference)) for kind in (*kinds, "Job")))
+    until(
+        lambda: len({each["involvedObject"]["kind"] for each in events(cluster, shop.namespace, "FailedCreate")}) == 2,
+        "denials",
+    )
+    until(lambda: len(cluster.get("-n", shop.namespace, "pods")["items"]) == 1, "the Pod of the Job")
+    until(lambda: failing(shop) == ({f"{kind}/web": "CannotStart" for kind in kinds}, set()), "the refused workloads")
+    shop.kubectl("delete", "statefulset/web")
 
 
 def test_reports_follow_the_installed_kind_and_old_reports_are_deleted(release: Operated, shop: Shop) -> None:

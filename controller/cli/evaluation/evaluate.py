@@ -295,7 +295,8 @@ async def _evaluate_request(request: Inventory, arguments: argparse.Namespace) -
     # These registries may have a private IP address: those of the IMAGE arguments, and those that a policy names.
     named_registries = session.registries_of(arguments.image) | request.policies.named_registries
     async with session.open_session(request.settings, arguments.timeout, named_registries) as gate_session:
-        evaluated = await gate_session.evaluate(images, request.policies)
+        prints_exception = getattr(arguments, "print_exception", False)
+        evaluated = await gate_session.predict(images, request.policies, assumes_pinned=prints_exception)
         evaluated = await mention_attached_sboms(evaluated, gate_session, request.settings)
     reports = map(request.subfolders.added_to, evaluated, images)
     groups = []

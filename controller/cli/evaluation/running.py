@@ -12,7 +12,7 @@ from controller.cli.messages import print_result, style
 from controller.inspection.evaluation.inventory import Purpose, Sources, read_inventory
 from controller.inspection.evaluation.workload_reports import evaluate_workloads, left_out_of
 from controller.inspection.inputs import left_out
-from controller.output import impact, json, junit
+from controller.output import impact, junit
 from controller.output.notes import note
 from controller.output.tree import write
 from controller.policy.compile.warnings import disabled_key_notes
@@ -39,8 +39,6 @@ def run(arguments: argparse.Namespace, *, brief: bool) -> int:
     _reject_conflicting_flags(arguments)
     result = _evaluate(read_trust_sources(arguments), arguments.timeout, arguments.parallel)
     document = result.document()
-    if document.idle and not (document.workloads or document.gaps):  # idle workloads fail no check, also if none runs
-        document = replace(document, result="Pass", exit_code=json.exit_code("Pass"))
     if getattr(arguments, "junit", None):
         junit.write(arguments.junit, "running workloads", result.junit_cases())
     if arguments.output == "html":

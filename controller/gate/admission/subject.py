@@ -37,6 +37,9 @@ class Workload:
         service_account: The service account of the Pod, which may add pull secrets. Empty if the object has no Pod template.
         object: The whole object, for CEL expressions.
         request: The admission request, for CEL expressions.
+        usual_request: Only in a prediction: the request with which such an object is usually created.
+        created_through: Only for a next Pod: the objects that must be admitted before it, such as the Job of a CronJob.
+        is_pod_unknown: Only for a next Pod: whether `object` is not that Pod, but a custom resource.
     """
 
     namespace: str = ""
@@ -47,6 +50,9 @@ class Workload:
     service_account: str = ""
     object: Mapping[str, Any] | None = field(default=None, compare=False, repr=False)
     request: AdmissionRequest | None = field(default=None, compare=False)
+    usual_request: AdmissionRequest | None = field(default=None, compare=False)
+    created_through: "tuple[Workload, ...]" = field(default=(), compare=False)
+    is_pod_unknown: bool = False
 
 
 class Subject(Struct, frozen=True):
@@ -60,6 +66,7 @@ class Subject(Struct, frozen=True):
         volume: The name of the image volume; None for a container.
         path: The configured path of its Pod template or image field, such as `/spec/template` or `/spec/steps/*/image`.
             It tells the templates of one kind apart.
+        keeps_tag: Only in a prediction: whether `/mutate` will leave this tag without a digest.
     """
 
     image: str
@@ -68,6 +75,7 @@ class Subject(Struct, frozen=True):
     container: str = ""
     volume: str | None = None
     path: str = ""
+    keeps_tag: bool = False
 
     @property
     def identity(self) -> tuple[str, str, str | None, str]:

@@ -19,6 +19,7 @@ from msgspec import Struct
 from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits, SecondName
+from controller.base.structs import replace
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.match_conditions import NAME_LABEL, MatchConditions
 from controller.policy.api.field_types import Mode
@@ -99,7 +100,7 @@ class MatchedPolicies(Struct, frozen=True):
         failed = tuple((policy.id, policy.mode, reason) for policy, reason in self.failed)
         uncertain = tuple((policy.id, reason) for policy, reason in self.uncertain)
         exceptions = tuple(exception.name for exception in self.exceptions + self.expired_exceptions)
-        return evaluated, failed, uncertain, exceptions, len(self.exceptions), self.labels
+        return evaluated, failed, uncertain, exceptions, len(self.exceptions), self.labels, self.is_covered
 
 
 class _LabelIndex:
@@ -336,6 +337,7 @@ class PolicySelector:
         uncertain_ids = {policy.id for policy, _ in uncertain}
         matched = (*evaluated, *(policy for policy, _ in failed))
         is_covered = any(policy.counts_as_match and policy.id not in uncertain_ids for policy in matched)
+        is_covered = is_covered or (bool(uncertain) and self._is_usually_covered(candidates, image, reference))
         # A key is revoked for `*/**`. That alone must not cause a lookup of every image in every registry.
         has_effect = is_covered or uncertain or any(each.would_pin or not each.only_revokes_signers for each in matched)
         exceptions, expired_exceptions = self._exceptions(reference, candidates.second_name)
@@ -349,6 +351,14 @@ class PolicySelector:
             labels=tuple(sorted(set(labels))),
             now=self._now or 0.0,
         )
+
+    def _is_usually_covered(self, candidates: Candidates, image: str, reference: Reference) -> bool:
+        """Whether a cluster policy matches with the usual request. Only a prediction is missing the real one."""
+        workload = self.workload
+        if workload.request or workload.usual_request is None:
+            return False
+        usual = replace(workload, request=replace(workload.usual_request, namespace=workload.namespace, name=workload.name))
+        return PolicySelector(usual, self._snapshot, self._limits, self._now).select(candidates, image, reference).is_covered
 
     def _evaluate_conditions(
         self, policy: CompiledPolicy, names: Sequence[ImageName]

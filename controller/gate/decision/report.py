@@ -350,6 +350,7 @@ class ContainerImage(Struct, frozen=True, gc=False):
             of a Pod first, and is pinned there.
         namespace: The namespace of the object; empty if it has none.
         pull_secrets: The names of the pull secrets in the object.
+        keeps_tag: As in `Subject`.
     """
 
     image: str
@@ -358,6 +359,7 @@ class ContainerImage(Struct, frozen=True, gc=False):
     in_pod: bool = False
     namespace: str = ""
     pull_secrets: tuple[str, ...] = ()
+    keeps_tag: bool = False
 
 
 class EvidencePlaces(Struct, frozen=True, gc=False):
@@ -551,7 +553,7 @@ class Report(Struct, frozen=True, gc=False):
         The tag may move, so the node may pull an image that was not verified.
         """
         by_tag = self.container_image.in_pod and self.reference is not None and self.reference.digest is None
-        return by_tag and any(policy.can_deny for policy in self.policies)
+        return (by_tag or self.container_image.keeps_tag) and any(policy.can_deny for policy in self.policies)
 
     @property
     def passed(self) -> bool:

@@ -77,11 +77,14 @@ class Decision:
 
     def at(self, time: float, renewed_feeds: Container[str]) -> "Decision":
         """Return the decision of a later time (POSIX seconds), for a forecast. The named feeds do not become stale."""
+        usable = [
+            each for each in self.exceptions if each.digests is None or not self._image.keeps_tag
+        ]  # `deny_excepted_tag`
         policies = replace(
             self._policies,
             now=time,
-            exceptions=tuple(each for each in self.exceptions if time < each.until),
-            expired_exceptions=tuple(each for each in self.exceptions if each.until <= time),
+            exceptions=tuple(each for each in usable if time < each.until),
+            expired_exceptions=tuple(each for each in usable if each.until <= time),
         )
         later = Decision(self._image, self._reference, policies, self._unmatched)
         later._renewed_feeds = renewed_feeds

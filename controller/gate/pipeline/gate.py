@@ -71,6 +71,7 @@ class _ReportKey(Struct, frozen=True, gc=False):
         image: The image's name.
         is_tag_in_pod: Whether a Pod names the image without a digest. Such a Pod must not get the report of a pod template,
             which may be based on an outdated digest. That is safe only for a template, because its Pods are verified later.
+        keeps_tag: As in `Subject`. The forecast depends on it.
         is_volume: Whether the image is mounted, and not started.
         credentials: Identifies the registry credentials.
         snapshot_number: The number of the snapshot of policies.
@@ -80,6 +81,7 @@ class _ReportKey(Struct, frozen=True, gc=False):
 
     image: str
     is_tag_in_pod: bool
+    keeps_tag: bool
     is_volume: bool
     credentials: Hashable
     snapshot_number: int
@@ -178,7 +180,13 @@ class Gate:
             workload = subject.workload
             in_pod = workload.kind == "Pod"
             named_image = ContainerImage(
-                subject.image, subject.pointer, subject.container, in_pod, workload.namespace, workload.pull_secrets
+                subject.image,
+                subject.pointer,
+                subject.container,
+                in_pod,
+                workload.namespace,
+                workload.pull_secrets,
+                subject.keeps_tag,
             )
 
             # 1. Images.
@@ -470,6 +478,7 @@ def _report_key(
     return _ReportKey(
         image=subject.image,
         is_tag_in_pod=in_pod and not reference.digest,
+        keeps_tag=subject.keeps_tag,
         is_volume=subject.volume is not None,
         credentials=source.scope,
         snapshot_number=snapshot.number,

@@ -78,6 +78,7 @@ class PodPacker:
             pull_secrets=self._shared(workload.pull_secrets),
             service_account=self._shared(workload.service_account),
             object=content,
+            created_through=tuple(map(self._packed_workload, workload.created_through)),
         )
 
     def _shared(self, value: _Value) -> _Value:

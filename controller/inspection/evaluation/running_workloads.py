@@ -21,6 +21,7 @@ from controller.inspection.inputs.named_images import in_containers
 from controller.json_models.output_models import LeftOut
 from controller.kube import resources, running_pods, waiting_workloads
 from controller.kube.events import Regarding
+from controller.kube.injected_containers import Injection
 from controller.kube.owners import Owners, controller_of
 from controller.kube.running_pods import Pod
 from controller.output import progress
@@ -118,12 +119,9 @@ async def read_running(
         ((f"{owner.kind} {owner.namespace}/{owner.name}", "", images) for owner, images in naming),
         examined={name for pod in pods for each in pod.subjects for name in (each.image, each.image.partition("@")[0])},
     )
-    nothing_runs = None
-    if not pods_by_owner and not any(omission.incomplete for omission in omissions):
+    if not pods_by_owner and not listing.idle and not any(omission.incomplete for omission in omissions):
         scope = f"namespace {', '.join(namespaces)}" if namespaces else f"the cluster at {cluster.client.server}"
-        nothing_runs = Invalid(Code.INVALID_USAGE, f"no workload runs in {scope}", expected="at least one")
-        if not listing.idle:
-            raise nothing_runs
+        raise Invalid(Code.INVALID_USAGE, f"no workload runs in {scope}", expected="at least one")
 
     found, unreadable = await read_namespaces(
         cluster.client, {pod.namespace for pod in (*pods, *listing.idle)}, settings.limits
@@ -136,7 +134,7 @@ async def read_running(
     partly_read = {(owner.namespace, owner.kind, owner.name) for owner in unread_owners}
     items = []
     for namespace, kind, name in sorted(pods_by_owner):
-        workload_pods = tuple(pods_by_owner[namespace, kind, name])
+        workload_pods = _with_injected(pods_by_owner[namespace, kind, name])
         subjects = tuple(subject for pod in workload_pods for subject in pod.subjects)
         team = owner_of(subjects[0], labels, settings)  # the responsible team, from a label of the Pod or the namespace
         kinds = {kind, *(pod.owner.kind for pod in workload_pods)}
@@ -152,7 +150,16 @@ async def read_running(
         for pod in listing.idle
         if pod.subjects
     ]
-    return Workloads(items, namespace_objects, omissions, idle, nothing_runs)
+    return Workloads(items, namespace_objects, omissions, idle)
+
+
+def _with_injected(pods: Sequence[Pod]) -> tuple[Pod, ...]:
+    """Add to the templates of a workload what other webhooks have added to its newest Pod."""
+    templates = {pod.key: pod for pod in pods if pod.is_template}
+    made = (pod for pod in pods if not pod.is_template and pod.owner_key in templates)
+    newest = max(made, key=lambda pod: pod.created, default=None)
+    injection = newest and Injection.of(newest, templates[newest.owner_key])
+    return tuple(injection.applied_to(pod) if injection and pod.is_template else pod for pod in pods)
 
 
 def _check_names(namespaces: Sequence[str]) -> None:
@@ -186,7 +193,9 @@ async def _read_pods(
         count = 0
         try:
             async for api_object in _list_objects(cluster, resource, namespaces):
-                document = Document(api_object)
+                document = Document(
+                    {**api_object, "apiVersion": resource.api_version, "kind": resource.kind}
+                )  # not in lists
                 owners.add_listed(resource, api_object["metadata"])
                 is_idle = not is_pod and _is_idle(resource, api_object)
                 if not (

@@ -5,10 +5,12 @@ a `Snapshot` (`compile_flags` or `compile_files`). Then it calls `open_session`,
 """
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,9 +20,12 @@ from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.settings import Limits, Settings
+from controller.base.structs import replace
+from controller.gate.admission.next_pod import next_pod
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report
 from controller.gate.pipeline.gate import Gate
+from controller.gate.prediction import Predictor
 from controller.inspection.evaluation.undated_exceptions import with_creation_time
 from controller.inspection.evaluation.unmatched_images import explain_unmatched
 from controller.inspection.inputs.compilation import compile_fetching
@@ -47,6 +52,7 @@ class Session(Struct, frozen=True):
     gate: Gate
     source: Source
     time_limit: float
+    settings: Settings
 
     async def evaluate(self, subjects: Sequence[Subject], snapshot: Snapshot) -> tuple[Report, ...]:
         """Return the reports in the order of the subjects."""
@@ -54,6 +60,19 @@ class Session(Struct, frozen=True):
         reports = await self.gate.evaluate(subjects, snapshot, self.source, deadline)
         pairs = zip(reports, subjects, strict=True)
         return tuple(explain_unmatched(report, subject.workload, snapshot) for report, subject in pairs)
+
+    def predictor(self, snapshot: Snapshot) -> Predictor:
+        """Return the judge of new Pods."""
+        deadline = asyncio.get_running_loop().time() + self.time_limit
+        pin = partial(self.gate.pin, snapshot=snapshot, source=self.source, deadline=deadline)
+        return Predictor(self.gate, snapshot, self.settings, time.time(), partial(self.evaluate, snapshot=snapshot), pin)
+
+    async def predict(
+        self, subjects: Sequence[Subject], snapshot: Snapshot, *, assumes_pinned: bool = False
+    ) -> Sequence[Report]:
+        """Return the reports on the images of manifests or names. The manifests and their Pods must both be admitted."""
+        predictor = replace(self.predictor(snapshot), assumes_pinned=assumes_pinned)
+        return await predictor.judge(next_pod(subjects, is_applied=False))
 
 
 @asynccontextmanager
@@ -66,10 +85,10 @@ async def open_session(settings: Settings, time_limit: float, named_registries: 
         named_registries: Registries that the user or a cluster policy names literally. Only they may have private
             addresses, so that an image name cannot make Sigward call an internal host (docs/explanation/rules.md, rule 11).
     """
-    gate = Gate(settings, explains=True, forecasts=True)
+    gate = Gate(settings, time.time, explains=True, forecasts=True)
     async with RegistryTransport(settings, private_allowed=named_registries.__contains__) as transport:
         try:
-            yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit)
+            yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit, settings)
         finally:
             await gate.close()
 

@@ -7,6 +7,7 @@ from functools import partial
 from itertools import compress, islice
 from typing import TYPE_CHECKING, Final
 
+from controller.base.concurrency.cache import gather
 from controller.base.errors import Code, Reason
 from controller.base.structs import replace
 from controller.gate.pipeline.caller import Caller
@@ -17,6 +18,8 @@ from controller.inspection.evaluation.inventory import Inventory
 from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.inputs import left_out
 from controller.json_models import output_models
+from controller.messages.possible_refusals import as_notes
+from controller.operator.reverification.outlook import Outlook, evaluate_pod, outlook_of
 from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
 from controller.output import impact
 from controller.output.progress import map_parallel
@@ -41,17 +44,19 @@ async def evaluate_workloads(
     async with session.open_session(session.for_one_pass(settings), time_limit, policies.named_registries) as gate_session:
 
         async def evaluate(workload: OwnedWorkload) -> impact.EvaluatedWorkload:
-            reports = await _evaluate_pods(workload, policies, gate_session, digests)
+            reports, outlook = await _evaluate_pods(workload, policies, gate_session, digests)
             reports = list(await mention_attached_sboms(reports, gate_session, settings))
             reports = [subfolders.added_to(*pair) for pair in zip(reports, workload.subjects, strict=True)]
             workload_object = output_models.Object(
                 file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
             )
-            present, upcoming = _present_and_upcoming(workload, reports)
+            present, upcoming = _present_and_upcoming(workload, reports, outlook.failing)
             renamed = _renamed_images(workload, reports)
             different = tuple(report for report in upcoming if _is_another_image(report, present))
+            if not any(each.forecast.deadline for each in outlook.certain + outlook.possible):
+                outlook = Outlook(doubts=outlook.doubts)  # saves memory
             return impact.EvaluatedWorkload(
-                workload_object, workload.owner, (*present, *upcoming), different, renamed, workload.is_idle
+                workload_object, workload.owner, (*present, *upcoming), different, renamed, workload.is_idle, outlook
             )
 
         # Workloads with the same images follow each other, so that their evidence is still cached.
@@ -81,7 +86,7 @@ async def evaluate_under_each(
     async with session.open_session(settings, time_limit, inventory.policies.named_registries) as gate_session:
 
         async def evaluate(workload: OwnedWorkload) -> None:
-            on_reports(workload, [await _evaluate_pods(workload, each, gate_session, digests) for each in snapshots])
+            on_reports(workload, [(await _evaluate_pods(workload, each, gate_session, digests))[0] for each in snapshots])
 
         try:
             await map_parallel(evaluate, workloads, parallel, "workloads")
@@ -91,27 +96,35 @@ async def evaluate_under_each(
 
 async def _evaluate_pods(
     workload: OwnedWorkload, policies: Snapshot, gate_session: session.Session, digests: DigestResolver
-) -> list["Report"]:
-    """Return the reports about the digests that the Pods run, as the operator evaluates them.
+) -> tuple[list["Report"], Outlook]:
+    """Return the reports about the digests that the Pods run, and the next Pod, as the operator evaluates them.
 
     Every Pod is evaluated, because policies may tell the Pods of a workload apart by labels and expressions.
     A tag may have moved since a Pod started. `RunningDigests.corrected` then evaluates the digest that really runs.
     """
     if not workload.pods:  # it is from a file
-        return list(await gate_session.evaluate(workload.subjects, policies))
+        reports = list(await gate_session.predict(workload.subjects, policies))
+        return reports, Outlook(certain=reports)
 
     from controller.operator.reverification.running_digests import RunningDigests, unconfirmed  # noqa: PLC0415 - an extra
 
-    reports = iter(await gate_session.evaluate(workload.subjects, policies))
+    predictor, has_template = (
+        gate_session.predictor(policies),
+        any(pod.is_template and pod.subjects for pod in workload.pods),
+    )
+    results = await gather(
+        evaluate_pod(pod, predictor, observes=pod.is_template or not has_template) for pod in workload.pods
+    )
     deadline = asyncio.get_running_loop().time() + gate_session.time_limit
     caller = Caller(gate_session.source, workload.namespace, deadline)
     evaluate_subjects = partial(gate_session.evaluate, snapshot=policies)
     running = RunningDigests(digests, caller, evaluate_subjects)
     corrected: list[Report] = []
-    for pod in workload.pods:  # the subjects of a workload are those of its Pods, in this order
-        pod_reports = list(islice(reports, len(pod.subjects)))
+    outlook = Outlook()
+    for pod, (pod_reports, observed) in zip(workload.pods, results, strict=True):
         corrected += await running.corrected(pod, pod_reports)
-    return [unconfirmed(report, _PARTLY_READ) for report in corrected] if workload.is_partial else corrected
+        outlook.add(outlook_of(pod, pod_reports, observed, is_idle=workload.is_idle))
+    return [unconfirmed(report, _PARTLY_READ) for report in corrected] if workload.is_partial else corrected, outlook
 
 
 def _renamed_images(workload: OwnedWorkload, reports: Sequence["Report"]) -> tuple[RenamedImage, ...]:
@@ -123,17 +136,18 @@ def _renamed_images(workload: OwnedWorkload, reports: Sequence["Report"]) -> tup
 
 
 def left_out_of(evaluated: Sequence[impact.EvaluatedWorkload], policies: Snapshot) -> list[output_models.LeftOut]:
-    """Return entries for missing feeds, and for Pods that no policy matches although one matches their template."""
+    """Return entries for missing feeds, possible refusals, and Pods that have lost the policies of their template."""
     renamed = [image for workload in evaluated for image in workload.renamed]
     matching = {result.policy for workload in evaluated for report in workload.reports for result in report.policies}
     feeds = [
         omission for policy in policies.policies if policy.id in matching for omission in left_out.missing_feeds(policy)
     ]
-    return [*(left_out.entry("Enforcement", notice) for notice in notices(renamed)), *feeds]
+    possible = as_notes([each for workload in evaluated for each in workload.possible_refusals])
+    return [*possible, *(left_out.entry("Enforcement", notice) for notice in notices(renamed)), *feeds]
 
 
 def _present_and_upcoming(
-    workload: OwnedWorkload, reports: Sequence["Report"]
+    workload: OwnedWorkload, reports: Sequence["Report"], failing_observed: Sequence["Report"]
 ) -> tuple[tuple["Report", ...], tuple["Report", ...]]:
     """Return the distinct reports of the Pods, and those of the templates that do not repeat them.
 
@@ -141,10 +155,12 @@ def _present_and_upcoming(
     """
     is_template = [pod.is_template for pod in workload.pods for _ in pod.subjects]
     if all(is_template):
-        return _distinct_reports(reports), ()
+        return _distinct_reports([*reports, *failing_observed]), ()
     of_pods = _distinct_reports([report for report, flag in zip(reports, is_template, strict=True) if not flag])
     known_results = {_result_key(report) for report in of_pods}
-    of_templates = [report for report in compress(reports, is_template) if _result_key(report) not in known_results]
+    of_templates = [
+        report for report in (*compress(reports, is_template), *failing_observed) if _result_key(report) not in known_results
+    ]
     return of_pods, _distinct_reports(of_templates)
 
 

@@ -52,7 +52,7 @@ class Workloads(Struct, frozen=True):
     """Workloads and their Namespaces.
 
     `left_out` describes the objects whose images are unknown. `idle` are the templates of suspended workloads and of those
-    without replicas, if they are kept apart. If there are only these, the caller names them and raises `nothing_runs`.
+    without replicas, if they are kept apart.
     `parsed` has the objects of manifests with their files and lines.
     """
 
@@ -60,7 +60,6 @@ class Workloads(Struct, frozen=True):
     namespaces: Sequence[Document] = ()
     left_out: Sequence[LeftOut] = ()
     idle: Sequence[OwnedWorkload] = ()
-    nothing_runs: Invalid | None = None
     parsed: manifests.Manifests | None = None
 
     @property

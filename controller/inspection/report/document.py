@@ -96,6 +96,7 @@ def cluster_report(
         gaps=gaps,
         notes=[omission.message for omission in omissions if not omission.incomplete],
         left_out=list(omissions),
+        may_be_refused=[entry for each in evaluated for entry in each.possible_refusals],
         deadlines=deadlines.grouped(announcement for each in evaluated for announcement in each.announcements()),
     )
 

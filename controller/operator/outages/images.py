@@ -119,9 +119,8 @@ class EvaluatedImages:
             return State.UNKNOWN if report.digest is None and report.container_image.in_pod else State.INCOMPLETE
         if report.undecided_reason and report.undecided_reason.code is Code.BUSY and report.verdict is Verdict.DENY:
             return State.INCOMPLETE
-        by_tag = report.digest is not None and report.reference is not None and report.reference.digest is None
-        keeps_tag = by_tag and (bool(report.tag_kept_by) or not self._settings.mutate)
-        return State.REFUSED if report.verdict is Verdict.DENY or (denying and keeps_tag) else State.COVERED
+        is_refused = report.verdict is Verdict.DENY or (denying and report.container_image.keeps_tag)
+        return State.REFUSED if is_refused else State.COVERED
 
     def end_round(self) -> None:
         """Allow another refill of each image."""

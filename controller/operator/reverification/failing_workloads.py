@@ -17,6 +17,7 @@ import msgspec
 
 from controller.base.errors import Code, Undecided
 from controller.base.structs import replace
+from controller.json_models.output_models import PossibleRefusal
 from controller.json_models.status_models import (
     FailingImage,
     LeftOutObjects,
@@ -37,6 +38,8 @@ _STORED_BYTES: Final = 700 * 1024
 """The most that the list may have compressed. A ConfigMap holds 1 MiB."""
 _DECODED_BYTES: Final = 32 * 1024 * 1024
 """The most that the list may have uncompressed, so that a small ConfigMap cannot exhaust the memory of its reader."""
+_POSSIBLE_REFUSALS: Final = 100
+"""So few are stored, because they must not take the space of failures."""
 _WORST_FIRST: Final = get_args(WorkloadState)
 """CannotStart, CannotRestart, WouldBeRefused, Undecided."""
 
@@ -60,8 +63,8 @@ class Basis(msgspec.Struct, frozen=True):
 class WorkloadList(msgspec.Struct, frozen=True):
     """The stored list. Versions up to 0.3.0 neither write nor read the attributes after `outages`.
 
-    Version 0.4.0 neither writes nor reads those after `is_cut_off`, versions up to 0.7.0 not `warned_unmatched`, and
-    versions up to 0.8.0 not `evidence_as_of`.
+    Version 0.4.0 neither writes nor reads those after `is_cut_off`, versions up to 0.7.0 not `warned_unmatched`,
+    versions up to 0.8.0 not `evidence_as_of`, and versions up to 0.10.0 not the last two.
 
     Attributes:
         complete: Whether all workloads were evaluated with the policies in force.
@@ -81,6 +84,8 @@ class WorkloadList(msgspec.Struct, frozen=True):
         excluded_namespaces: The setting `reverification.excludeNamespaces`.
         warned_unmatched: The number of workloads that `unmatchedImages: Warn` admits and `Deny` would refuse, by namespace.
         evidence_as_of: A later change in a registry may be missing (POSIX seconds); None if the time is unknown.
+        possible_refusals: The first workloads that may be refused.
+        omitted_possible_refusals: The number of the others, by namespace.
     """
 
     complete: bool
@@ -100,6 +105,8 @@ class WorkloadList(msgspec.Struct, frozen=True):
     excluded_namespaces: tuple[str, ...] = ()
     warned_unmatched: dict[str, int] = {}
     evidence_as_of: float | None = None
+    possible_refusals: tuple[PossibleRefusal, ...] = ()
+    omitted_possible_refusals: dict[str, int] = {}
 
     @property
     def has_all_failures(self) -> bool:
@@ -168,7 +175,9 @@ def encode(workloads: WorkloadList, limit: int) -> dict[str, str]:
     interleaved: list[FailingImage] = []  # the first image of every namespace, then the second of every namespace, and so on
     for turn in zip_longest(*_by_namespace(workloads.images).values()):
         interleaved += [image for image in turn if image is not None]
-    listed_images = interleaved[:limit]
+    listed_images, possible = interleaved[:limit], workloads.possible_refusals
+    omitted = Counter(each.namespace for each in possible[_POSSIBLE_REFUSALS:])
+    workloads = replace(workloads, possible_refusals=possible[:_POSSIBLE_REFUSALS], omitted_possible_refusals=dict(omitted))
     while True:  # halve the list until it fits
         raw = msgspec.json.encode(replace(workloads, images=listed_images, is_cut_off=len(listed_images) < len(interleaved)))
         stored = gzip.compress(raw, compresslevel=6, mtime=0)

@@ -12,12 +12,10 @@ from typing import Final
 
 from controller.base.settings import Settings
 from controller.kube.running_pods import Pod
-from controller.messages.states import image_state, worst
 from controller.operator.outages.images import as_past_images
-from controller.operator.reverification.image_results import condensed
 from controller.operator.reverification.pod_evaluator import Evaluation
 from controller.operator.reverification.rounds import Expiries, retry_pause
-from controller.operator.reverification.table import Group, Result, Table
+from controller.operator.reverification.table import Group, Table
 from controller.operator.reverification.work_queue import Priority, Work, WorkQueue
 
 _AT_ONCE: Final = 2
@@ -107,8 +105,6 @@ class IdleWorkloads:
             evaluation = await self._evaluate(group.shape.pod(with_object=True), timeout_at)
         reports, now = evaluation.reports, self._clock()
         if group.names:
-            self.table.set_result(
-                group, Result(group.shape, tuple(map(condensed, reports)), worst(map(image_state, reports)))
-            )
+            self.table.set_result(group, evaluation.result(group.shape, reports))
             self._expiries.set(group, evaluation.expires(now), now)
-        return not any(report.undecided for report in reports)
+        return not any(report.undecided for report in evaluation.with_observed)

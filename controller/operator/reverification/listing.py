@@ -7,6 +7,7 @@ an event meanwhile: the watch will report their last state in any case.
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterator, Mapping
+from itertools import chain
 from typing import Any, Final
 
 from controller.base.errors import Code, Reason, SigwardError
@@ -23,6 +24,7 @@ from controller.kube.resources import ApiResource
 from controller.kube.running_pods import PodKey
 from controller.kube.watch import WatchEvent
 from controller.operator.reverification.idle_workloads import IdleWorkloads
+from controller.operator.reverification.injections import Injections
 from controller.operator.reverification.table import Group, Omission, Table
 
 ALL: Final = ""
@@ -68,6 +70,7 @@ class Listing:
         self._client = client
         self._table = table
         self._idle = idle
+        self._injections = Injections(table)
         self._settings = settings
         self._telemetry = telemetry
         self._watched = watched
@@ -163,7 +166,7 @@ class Listing:
             ):
                 key = _key(resource, value)
                 unseen.discard(key)
-                if key not in touched and (group := self._put(resource, key, value)):
+                if key not in touched and (group := self._put(resource, key, value, note)):
                     note(group)
         except SigwardError as error:
             self._unlisted[resource.kind] = error.reason
@@ -186,14 +189,15 @@ class Listing:
 
     def _known(self, resource: ApiResource, scope: str) -> set[PodKey]:
         prefix = "" if resource is resources.PODS else resource.plural
-        return {
+        keys = (
             (namespace, name)
             for table in (self._table, self._idle.table)
             for namespace, part in table.namespaces.items()
             if scope in {ALL, namespace}
             for name in (*part.rows, *part.owners, *part.left_out)
-            if name.rpartition("/")[0] == prefix
-        }
+        )
+        remembered = (key for key in self._injections.workloads() if scope in {ALL, key[0]})
+        return {key for key in chain(keys, remembered) if key[1].rpartition("/")[0] == prefix}
 
     def _apply_event(self, resource: ApiResource, event: WatchEvent) -> None:
         key = _key(resource, event.value)
@@ -201,7 +205,7 @@ class Listing:
             self._touched.add(key)
         if event.type == "DELETED":  # also sent for a finished Pod, which stops matching the selector
             self._remove(key)
-        elif group := self._put(resource, key, event.value) or self._waiting_group(*key):
+        elif group := self._put(resource, key, event.value, self._watched) or self._waiting_group(*key):
             self._watched(group)
 
     def _waiting_group(self, namespace: str, name: str) -> Group | None:
@@ -210,8 +214,10 @@ class Listing:
         row = part.rows.get(name) if part else None
         return row.group if row and row.waiting else None
 
-    def _put(self, resource: ApiResource, key: PodKey, value: Mapping[str, Any]) -> Group | None:
-        """Store an object, and return the group of its row if that is new or has changed."""
+    def _put(
+        self, resource: ApiResource, key: PodKey, value: Mapping[str, Any], note: Callable[[Group], None]
+    ) -> Group | None:
+        """Store an object, and return the group of its row if that is new or has changed. `note` gets other groups."""
         namespace, name = key
         if namespace in self._settings.reverification.exclude_namespaces:
             return None
@@ -230,14 +236,20 @@ class Listing:
         if resource.kind in _SCALED_TO_ZERO:
             self._put_idle(resource, key, value)
         if pod:
-            return self._table.put(pod)
+            for other in set(self._injections.note(pod)) - {key}:
+                for table, changed in ((self._table, note), (self._idle.table, lambda group: self._idle.queue([group]))):
+                    if (template := table.find(*other)) and (
+                        group := table.set_injected(self._injections.added_to(template))
+                    ):
+                        changed(group)
+            return self._table.put(self._injections.added_to(pod))
         self._table.remove(namespace, name, self._unreadable(resource, value["metadata"]) if counts else None)
         return None
 
     def _put_idle(self, resource: ApiResource, key: PodKey, value: Mapping[str, Any]) -> None:
         is_idle = waiting_workloads.is_idle(resource.kind, value) and waiting_workloads.has_template(value)
         if is_idle and (template := waiting_workloads.template_of(resource, value, self._image_table)):
-            self._idle.put(template)
+            self._idle.put(self._injections.added_to(template))
         else:
             self._idle.table.remove(*key)
 
@@ -250,6 +262,7 @@ class Listing:
         return Omission("unreadable images", owner)
 
     def _remove(self, key: PodKey) -> None:
+        self._injections.remove(key)
         self._table.remove(*key)
         self._idle.table.remove(*key)
         self._table.set_owner(*key, "", None)

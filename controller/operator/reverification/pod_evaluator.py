@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from msgspec import Struct
 
@@ -9,15 +10,22 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
-from controller.gate.decision.report import Report
+from controller.gate.decision.report import Report, Verdict
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.gate import Gate
 from controller.gate.pipeline.secret_notes import with_secret_notes
 from controller.gate.pipeline.sources.digests import DigestResolver
+from controller.gate.prediction import Predictor
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod
 from controller.messages.deadlines import URGENT
+from controller.messages.states import image_state, worst
+from controller.operator.reverification.image_results import condensed, has_forecast
+from controller.operator.reverification.outlook import Observed, evaluate_pod
 from controller.operator.reverification.running_digests import RunningDigests
+from controller.operator.reverification.second_opinions import ImageOpinion
+from controller.operator.reverification.shapes import Shape
+from controller.operator.reverification.table import Result
 from controller.policy.compile.compiled import Snapshot
 
 
@@ -26,12 +34,30 @@ class Evaluation(Struct, frozen=True):
 
     reports: tuple[Report, ...] = ()
     all_reports: tuple[Report, ...] = ()
+    observed: tuple[Observed, ...] = ()
+
+    @property
+    def with_observed(self) -> list[Report]:
+        """The reports on the images, and on the observed images of the next Pod."""
+        return [*self.reports, *(each.report for each in self.observed)]
+
+    def result(self, shape: Shape, shown: Sequence[Report], opinions: tuple[ImageOpinion, ...] = ()) -> Result:
+        """Return what the table keeps. Most observed images pass without a deadline, and then change nothing."""
+        observed = tuple(
+            Observed(condensed(each.report), each.moved_tag and condensed(each.moved_tag))
+            for each in self.observed
+            if each.moved_tag
+            or each.report.enforced is not Verdict.ALLOW
+            or each.report.forecast.deadline
+            or not has_forecast(each.report)
+        )
+        return Result(shape, tuple(map(condensed, shown)), worst(map(image_state, shown)), opinions, observed)
 
     def expires(self, now: float) -> float:
         """Return when a result or its deadline may change by itself, or a deadline becomes urgent (POSIX seconds)."""
         times = [report.basis.expires for report in self.all_reports if report.basis]
         times += [report.forecast.changes_at for report in self.all_reports]
-        urgent_from = (each.forecast.deadline.at - URGENT for each in self.reports if each.forecast.deadline)
+        urgent_from = (each.forecast.deadline.at - URGENT for each in self.all_reports if each.forecast.deadline)
         return min([*times, *(time for time in urgent_from if time > now)], default=math.inf)
 
 
@@ -59,6 +85,7 @@ class PodEvaluator:
         self._source = source
         self._pull_secret_sources = pull_secret_sources
         self._settings = settings
+        self._clock = clock
         self._digests = DigestResolver(settings, clock, lambda _cache, _result: None)  # its cache hits are not counted
 
     async def evaluate(self, pod: Pod, snapshot: Snapshot, deadline: float, extra_age: float = 0.0) -> Evaluation:
@@ -69,7 +96,8 @@ class PodEvaluator:
         if extra_age > 0:
             gate = gate.with_evidence_ttl(self._settings.cache.evidence_ttl + extra_age, snapshot)
         source = self._source
-        if gate.has_policy_for(subjects, snapshot):  # otherwise no registry is contacted, and no pull secret is needed
+        injected = [replace(subjects[0], image=each.image) for each in pod.injected]
+        if gate.has_policy_for([*subjects, *injected], snapshot):  # otherwise no pull secret is needed
             source = await self._pull_secret_sources.of(subjects[0].workload, deadline)
         all_reports: list[Report] = []
 
@@ -79,26 +107,13 @@ class PodEvaluator:
             all_reports.extend(new_reports)
             return new_reports
 
-        await evaluate((*subjects, *self._tags_to_share(pod)))
-        reports = all_reports[: len(subjects)]  # the tags are evaluated only to store their lookups
+        pin = partial(gate.pin, snapshot=snapshot, source=source, deadline=deadline)
+        reports, observed = await evaluate_pod(pod, Predictor(gate, snapshot, self._settings, self._clock(), evaluate, pin))
         # The kubelet may report another digest than the spec names, such as that of one platform of a signed index.
         # `corrected` compares the two, and returns the reports about the images that really run.
         running_digests = RunningDigests(self._digests, Caller(source, pod.namespace, deadline), evaluate)
         corrected = await running_digests.corrected(pod, reports)
-        return Evaluation(corrected, tuple(all_reports))
-
-    def _tags_to_share(self, pod: Pod) -> Sequence[Subject]:
-        """Return the pinned images of a Pod without their digests: `app:1` for `app:1@sha256:...`.
-
-        With the setting `mutate`, the webhook pins the images of a new Pod: it adds the digest to each tag. During a
-        registry outage, it reads the digest of a tag from Secrets in which the operator shares its lookups. So the operator
-        must look up the tag at the registry. The digest that a running Pod names is not a substitute for that lookup,
-        because a user can write any digest after any tag.
-        """
-        if pod.is_template or not self._settings.mutate or not self._settings.cache.shared_secrets:
-            return ()
-        pinned_subjects = [subject for subject in pod.subjects if "@" in subject.image]
-        return [replace(subject, image=subject.image.partition("@")[0]) for subject in pinned_subjects]
+        return Evaluation(corrected, tuple(all_reports), observed)
 
     async def close(self) -> None:
         """Stop the lookups of manifests."""

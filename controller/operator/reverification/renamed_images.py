@@ -77,8 +77,7 @@ class RenamedImages:
             if any(image.protection for image in images.values()):
                 self._templates[pod.key] = _TemplateImages(workload, pod.revision, images)
         elif any(image.protection < _Protection.CLUSTER_REQUIREMENTS for image in images.values()):
-            template = pod.namespace, f"{pod.owner.kind.lower()}s/{pod.owner.name}"  # see `PodsAndTemplates`
-            self._pods[pod.key] = _PodImages(template, pod.revision, images)
+            self._pods[pod.key] = _PodImages(pod.owner_key, pod.revision, images)
 
     def remove(self, key: "PodKey") -> None:
         """Forget a Pod or template."""

@@ -19,14 +19,21 @@ from controller.base.errors import Code
 from controller.base.model.reference import Digest
 from controller.base.model.verified import Agreement
 from controller.base.structs import replace
-from controller.gate.decision.report import Report, Verdict
+from controller.gate.decision.report import Report
+from controller.json_models.output_models import PossibleRefusal
 from controller.json_models.status_models import FailingImage
 from controller.kube.events import Regarding
 from controller.kube.running_images import ONLY_NEW_PODS
 from controller.kube.running_pods import Pod
-from controller.messages.deadlines import Announcement, announcements
+from controller.messages.deadlines import Announcement
 from controller.operator.reverification.failing_workloads import severity
-from controller.operator.reverification.image_results import WorkloadImageResult, failing_images, summarize_report
+from controller.operator.reverification.image_results import (
+    WorkloadImageResult,
+    failing_images,
+    has_forecast,
+    summarize_report,
+)
+from controller.operator.reverification.outlook import Outlook
 from controller.operator.reverification.policy_reports import ReportResult
 from controller.operator.reverification.renamed_images import RenamedImages
 from controller.operator.reverification.second_opinions import ImageOpinion
@@ -63,21 +70,40 @@ class Tally:
         self._templates: list[_Entry] = []
         self._failing_images: list[tuple[bool, Regarding, FailingImage]] = []  # with `is_template` and the workload
         self._owners: dict[Regarding, set[Regarding]] = defaultdict(set)
-        self._reports: dict[Regarding, list[Report]] = defaultdict(list)  # without static Pods, which are never refused
+        self._outlooks: dict[Regarding, Outlook] = defaultdict(Outlook)  # without static Pods, which are never refused
         self._teams: dict[Regarding, str] = {}
         self._opinions: set[tuple[str, Agreement]] = set()
         self.renamed = RenamedImages()
         self.disagreements: list[tuple[Regarding, ImageOpinion]] = []
 
     def add(
-        self, pod: Pod, reports: Sequence[Report], workload: Regarding, team: str = "", opinions: Sequence[ImageOpinion] = ()
+        self,
+        pod: Pod,
+        reports: Sequence[Report],
+        workload: Regarding,
+        team: str = "",
+        opinions: Sequence[ImageOpinion] = (),
+        outlook: Outlook | None = None,
     ) -> None:
-        """Add the results of a Pod under its top-level `workload`. `team` is shown as the owner of its failures."""
+        """Add the results of a Pod under its top-level `workload`. `team` is shown as the owner of its failures.
+
+        `outlook` is None if a template tells more about the next Pod.
+        """
         self._owners[workload].add(pod.owner)
-        if not pod.is_mirror:
-            self._reports[workload] += reports
+        failing = outlook.failing if outlook else []
+        if reports and not pod.is_mirror:
+            self._outlooks[workload].add(outlook or Outlook())
             self._teams[workload] = team
         self.renamed.add(pod, reports, f"{workload.kind} {pod.namespace}/{workload.name}")
+        if pod.is_template:
+            self._add_images(pod, [*reports, *failing], workload, team)
+        else:
+            self._add_images(pod, reports, workload, team)
+            self._add_images(replace(pod, is_template=True), failing, workload, team)
+        self._opinions.update((each.evidence, each.opinion.result) for each in opinions)
+        self.disagreements += [(workload, each) for each in opinions if each.opinion.result is Agreement.DISAGREED]
+
+    def _add_images(self, pod: Pod, reports: Sequence[Report], workload: Regarding, team: str) -> None:
         entries = self._templates if pod.is_template else self._pods
         entries += [
             _Entry(
@@ -89,8 +115,6 @@ class Tally:
             for each in reports
         ]
         self._failing_images += [(pod.is_template, workload, each) for each in failing_images(pod, reports, workload, team)]
-        self._opinions.update((each.evidence, each.opinion.result) for each in opinions)
-        self.disagreements += [(workload, each) for each in opinions if each.opinion.result is Agreement.DISAGREED]
 
     def owners_in(self, workload: Regarding) -> Collection[Regarding]:
         """Return the controllers of a workload's Pods, such as the ReplicaSets of a Deployment."""
@@ -142,22 +166,34 @@ class Tally:
         """Return the deadlines of the workloads that are admitted today."""
         return [
             (workload, each)
-            for workload, reports in self._reports.items()
-            for each in announcements(workload.namespace, f"{workload.kind}/{workload.name}", self._teams[workload], reports)
+            for workload, outlook in self._outlooks.items()
+            for each in outlook.announcements(workload.namespace, f"{workload.kind}/{workload.name}", self._teams[workload])
+        ]
+
+    def possible_refusals(self) -> list[PossibleRefusal]:
+        """Return the workloads that may be refused for an image that is not listed as failing."""
+        listed = {(each.workload, each.image) for each in self.failures.values()}
+        return [
+            each
+            for workload, outlook in self._outlooks.items()
+            for each in outlook.possible_refusals(
+                workload.namespace, f"{workload.kind}/{workload.name}", self._teams[workload]
+            )
+            if (each.workload, each.image) not in listed
         ]
 
     def without_forecast(self) -> set[tuple[str, str]]:
         """Return the images that may have a deadline although none is known: `Kind/name`, and the name without a digest."""
         return {
             (f"{workload.kind}/{workload.name}", without_digest(report.container_image.image))
-            for workload, reports in self._reports.items()
-            for report in reports
-            if report.stale or not report.forecast.is_known or (report.undecided and report.verdict is Verdict.DENY)
+            for workload, outlook in self._outlooks.items()
+            for report in outlook.certain + outlook.possible
+            if not has_forecast(report)
         }
 
     def evaluated_workloads(self) -> set[str]:
         """Return the workloads that have a result, as `Kind/name`."""
-        return {f"{workload.kind}/{workload.name}" for workload, reports in self._reports.items() if reports}
+        return {f"{workload.kind}/{workload.name}" for workload in self._outlooks}
 
     def lacks_registry_access(self) -> bool:
         """Whether a registry demands or rejects credentials for an image of a workload that has Pods."""

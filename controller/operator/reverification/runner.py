@@ -5,6 +5,7 @@
     changes.py        says which groups a change of policies, exceptions or namespaces can affect
     work_queue.py     has the groups that must be evaluated
     pod_evaluator.py  evaluates a group, as an admission request would
+    outlook.py        says what that means for the next Pod; `injections.py` remembers its sidecars
     summaries.py      reads the changed namespaces of the table, for all that is published
     account.py        counts the workloads of these namespaces by state
     deadlines.py      has the workloads that are admitted today, and will be refused; `deadline_news.py` announces them
@@ -48,13 +49,12 @@ from controller.kube.client import ClusterClient
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod
-from controller.messages.states import image_state, with_missing_feeds, worst
+from controller.messages.states import with_missing_feeds
 from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification.changes import Change, Rules
 from controller.operator.reverification.deadlines import Deadlines
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.idle_workloads import IdleWorkloads
-from controller.operator.reverification.image_results import condensed
 from controller.operator.reverification.listing import ALL, Listing
 from controller.operator.reverification.new_failures import Warnings
 from controller.operator.reverification.pod_evaluator import Evaluation, PodEvaluator
@@ -65,7 +65,7 @@ from controller.operator.reverification.rounds import Cause, Expiries, Owed, Pac
 from controller.operator.reverification.second_opinions import opinions_in
 from controller.operator.reverification.shapes import ReadsByNamespace
 from controller.operator.reverification.summaries import Summaries, export_doubts
-from controller.operator.reverification.table import Group, Result, Table
+from controller.operator.reverification.table import Group, Table
 from controller.operator.reverification.work_queue import Priority, Work, WorkQueue
 from controller.operator.status.calculate import RunningCounts, active_exceptions
 from controller.policy.compile.compiled import PolicyId, Snapshot
@@ -413,7 +413,7 @@ class Reverification:
         if not group.names:
             return True
         self._record(group, evaluation)
-        reasons = [part.reason for report in evaluation.reports for part in report.undecided_parts()]
+        reasons = [part.reason for report in evaluation.with_observed for part in report.undecided_parts()]
         if all(reason.code in _MISSING_IN_SNAPSHOT for reason in reasons if reason):
             return True
         if now() - started >= limits.follow_timeout:
@@ -430,7 +430,7 @@ class Reverification:
         shape, reports = group.shape, evaluation.reports
         opinions = opinions_in(reports, group.result.opinions if group.result else ())
         shown = [with_missing_feeds(report) for report in reports]
-        self._table.set_result(group, Result(shape, tuple(map(condensed, shown)), worst(map(image_state, shown)), opinions))
+        self._table.set_result(group, evaluation.result(shape, shown, opinions))
         now = self._clock()
         self._expiries.set(group, evaluation.expires(now), now)
         self._probes.add(group, reports)
@@ -438,7 +438,8 @@ class Reverification:
             part = self._table.namespaces[shape.namespace]
             self._history.add(part.workload_of(part.rows[min(group.names)].owner), reports)
         if self._evidence is not None:
-            self._evidence.note_running(group, reports, evaluation.all_reports)
+            of_next_pod = reports if shape.is_template or shape.is_mirror else [each.report for each in evaluation.observed]
+            self._evidence.note_running(group, of_next_pod, evaluation.all_reports)
         self._settle(group, shown)
 
     def _settle(self, group: Group, reports: Sequence[Report]) -> None:

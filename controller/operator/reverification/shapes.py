@@ -12,10 +12,11 @@ from typing import Any, Self
 
 from msgspec import Struct, json
 
-from controller.gate.admission.subject import Subject, Workload
+from controller.base.structs import replace
+from controller.gate.admission.subject import AdmissionRequest, Subject, Workload
 from controller.kube.events import Regarding
 from controller.kube.running_images import RunningImage
-from controller.kube.running_pods import Pod
+from controller.kube.running_pods import Container, Pod
 from controller.policy.compile.compiled import CompiledPolicy
 
 FieldPath = tuple[str, ...]
@@ -53,15 +54,6 @@ class ReadsByNamespace:
         return {name for name in {*self.by_name, *other.by_name} if self.of(name) != other.of(name)}
 
 
-class _Container(Struct, frozen=True, gc=False):
-    """A `Subject` without its workload."""
-
-    image: str
-    pointer: str
-    name: str
-    volume: str | None
-
-
 class Shape(Struct, frozen=True, gc=False, cache_hash=True):
     """The fields have the meanings of those in `Pod` and `Workload`. `packed_object` is compressed JSON, or empty."""
 
@@ -69,50 +61,64 @@ class Shape(Struct, frozen=True, gc=False, cache_hash=True):
     kind: str
     is_template: bool
     is_mirror: bool
-    containers: tuple[_Container, ...]
+    containers: tuple[Container, ...]
     images: tuple[RunningImage | None, ...]
     pull_secrets: tuple[str, ...]
     service_account: str
     reads: Reads
     labels: tuple[tuple[str, str], ...]
     packed_object: bytes
+    usual_request: AdmissionRequest | None
+    created_through: tuple[tuple[AdmissionRequest | None, bytes], ...]
+    injected: tuple[Container, ...]
+    has_controller: bool
 
     @classmethod
     def of(cls, pod: Pod, reads: Reads, max_pull_secrets: int) -> Self:
         """Return the shape of a Pod. It has one pull secret more than is read, so that the excess is still logged."""
         workload = pod.subjects[0].workload if pod.subjects else Workload()
-        read_part = _prune(workload.object, reads.paths) if reads.paths else None
         return cls(
             namespace=pod.namespace,
             kind=workload.kind,
             is_template=pod.is_template,
             is_mirror=pod.is_mirror,
             containers=tuple(
-                _Container(each.image, intern(each.pointer), each.container, each.volume) for each in pod.subjects
+                Container(each.image, intern(each.pointer), each.container, each.volume) for each in pod.subjects
             ),
             images=pod.images,
             pull_secrets=workload.pull_secrets[: max_pull_secrets + 1],
             service_account=workload.service_account,
             reads=reads,
             labels=tuple(sorted((key, workload.labels[key]) for key in reads.labels & workload.labels.keys())),
-            packed_object=b"" if read_part is None else zlib.compress(json.encode(read_part, order="sorted")),
+            packed_object=_packed(workload, reads),
+            usual_request=workload.usual_request,
+            created_through=tuple((each.usual_request, _packed(each, reads)) for each in workload.created_through),
+            injected=pod.injected,
+            has_controller=pod.has_controller,
         )
 
     @property
     def image_names(self) -> list[str]:
         """The names that are evaluated."""
-        return [container.image for container in self.containers]
+        return [container.image for container in self.containers + self.injected]
 
     @property
     def size(self) -> int:
         """The bytes of the parts whose length the Pod's author chooses."""
         texts = [*self.image_names, *self.pull_secrets, *(key + value for key, value in self.labels)]
-        return len(self.packed_object) + sum(map(len, texts))
+        return len(self.packed_object) + sum(len(packed) for _, packed in self.created_through) + sum(map(len, texts))
 
     def workload(self, *, with_object: bool = False) -> Workload:
         """Return the workload of its images."""
-        document = json.decode(zlib.decompress(self.packed_object)) if with_object and self.packed_object else None
-        return Workload(self.namespace, dict(self.labels), self.kind, "", self.pull_secrets, self.service_account, document)
+        workload = Workload(self.namespace, dict(self.labels), self.kind, "", self.pull_secrets, self.service_account)
+        if not with_object:
+            return workload
+        before = tuple(
+            replace(workload, usual_request=request, object=_unpacked(each)) for request, each in self.created_through
+        )
+        return replace(
+            workload, usual_request=self.usual_request, object=_unpacked(self.packed_object), created_through=before
+        )
 
     def pod(self, *, with_object: bool = False) -> Pod:
         """Return a Pod of this shape, without a name or an owner."""
@@ -120,8 +126,26 @@ class Shape(Struct, frozen=True, gc=False, cache_hash=True):
         subjects = tuple(Subject(each.image, each.pointer, workload, each.name, each.volume) for each in self.containers)
         nobody = Regarding("", "", "", self.namespace)
         return Pod(
-            self.namespace, "", nobody, subjects, is_template=self.is_template, images=self.images, is_mirror=self.is_mirror
+            self.namespace,
+            "",
+            nobody,
+            subjects,
+            is_template=self.is_template,
+            images=self.images,
+            is_mirror=self.is_mirror,
+            injected=self.injected,
+            has_controller=self.has_controller,
         )
+
+
+def _packed(workload: Workload, reads: Reads) -> bytes:
+    if workload.object is None or not reads.paths:
+        return b""
+    return zlib.compress(json.encode(_prune(workload.object, reads.paths), order="sorted"))
+
+
+def _unpacked(packed: bytes) -> Any:
+    return json.decode(zlib.decompress(packed)) if packed else None
 
 
 def _prune(value: Any, paths: Collection[FieldPath]) -> Any:

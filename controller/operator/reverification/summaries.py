@@ -4,7 +4,7 @@ Only the namespaces that have changed are read again.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from itertools import chain
+from itertools import chain, zip_longest
 from typing import Final
 
 from controller.base.model.verified import Agreement
@@ -12,11 +12,13 @@ from controller.base.settings import SecondOpinion, Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.decision.report import Verdict
+from controller.json_models.output_models import PossibleRefusal
 from controller.json_models.status_models import FailingImage
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.account import Account
 from controller.operator.reverification.deadlines import Deadlines, IdleResults
 from controller.operator.reverification.new_failures import NewFailures, Warnings
+from controller.operator.reverification.outlook import outlook_of
 from controller.operator.reverification.policy_reports import ReportResult, Reports
 from controller.operator.reverification.renamed_images import RenamedImage, notices
 from controller.operator.reverification.results import Tally, WorkloadImage
@@ -65,9 +67,10 @@ class Summaries:
         self._deadlines = deadlines
         self._last_list: Sequence[FailingImage] = ()
         self._report_hashes: dict[str, int] = {}
-        # These two have only the namespaces with such a problem.
+        # These three have only the namespaces with such a problem.
         self._failures: dict[str, Mapping[WorkloadImage, FailingImage]] = {}
         self._renamed: dict[str, Collection[RenamedImage]] = {}
+        self._possible_refusals: dict[str, list[PossibleRefusal]] = {}
         self._problems: RunningCounts | None = None  # their sum; None after a change
         self._unauthorized: set[str] = set()  # the namespaces with running workloads whose credentials do not work
         self.unfinished: set[str] = set()
@@ -109,7 +112,9 @@ class Summaries:
         self._new_failures.update(name, tally, {part.workload_of(row.owner) for row in awaited}, is_pending=bool(owed))
         idle = self._idle_table.namespaces.get(name) or NamespaceRows()
         unevaluated = {f"{row.owner.kind}/{row.owner.name}" for key, row in idle.rows.items() if key not in idle.judged}
-        self._deadlines.update(name, tally, IdleResults(self._tally(idle, labels), unevaluated), is_pending=bool(owed))
+        idle_tally = self._tally(idle, labels, is_idle=True)
+        self._deadlines.update(name, tally, IdleResults(idle_tally, unevaluated), is_pending=bool(owed))
+        self._set_possible_refusals(name, tally.possible_refusals() + idle_tally.possible_refusals())
         if name in self.unfinished and not owed:
             self.unfinished.remove(name)
             self._problems = None
@@ -120,23 +125,25 @@ class Summaries:
             if self._report_hashes.get(name) != earlier:
                 self._reports.update([name])
 
-    def _tally(self, part: NamespaceRows, namespace_labels: Mapping[str, str]) -> Tally:
+    def _set_possible_refusals(self, name: str, possible: list[PossibleRefusal]) -> None:
+        if self._possible_refusals.pop(name, []) != possible:
+            self._problems = None
+        if possible:
+            self._possible_refusals[name] = possible
+
+    def _tally(self, part: NamespaceRows, namespace_labels: Mapping[str, str], *, is_idle: bool = False) -> Tally:
         tally, seen = Tally(), set()
+        with_template = {row.owner for row, result in part.judged.values() if result.shape.is_template and result.reports}
         for name, (row, result) in sorted(part.judged.items()):  # the order decides between equally bad results
             if (row, result) in seen and not result.shape.is_template:
                 continue
             seen.add((row, result))
             labels = {**namespace_labels, **dict(row.labels)}
             team = next((labels[key] for key in self._settings.reverification.owner_labels if key in labels), "")
-            pod = replace(
-                result.shape.pod(),
-                name=name,
-                owner=row.owner,
-                waiting=row.waiting,
-                refusal=row.refusal,
-                revision=row.revision,
-            )
-            tally.add(pod, result.reports, part.workload_of(row.owner), team, result.opinions)
+            pod, workload, outlook = row.pod(name), part.workload_of(row.owner), None
+            if pod.is_template or workload not in with_template:
+                outlook = outlook_of(pod, result.reports, result.observed, is_idle=is_idle)
+            tally.add(pod, result.reports, workload, team, result.opinions, outlook)
         return tally
 
     def reported_namespaces(self) -> Collection[str]:
@@ -186,7 +193,11 @@ class Summaries:
         self._telemetry.blocked_workloads.set(workloads.cannot_start)
         self._telemetry.denied_workloads.set(workloads.denied)
         self._telemetry.renamed_workloads.set(renamed_workloads)
-        return RunningCounts(failures=failures, renamed_workloads=renamed_workloads, notices=notices(renamed))
+        in_turns = zip_longest(*(entries for _, entries in sorted(self._possible_refusals.items())))
+        possible = tuple(filter(None, chain.from_iterable(in_turns)))
+        return RunningCounts(
+            failures=failures, possible_refusals=possible, renamed_workloads=renamed_workloads, notices=notices(renamed)
+        )
 
 
 def export_doubts(telemetry: Telemetry, running: RunningCounts) -> None:

@@ -12,11 +12,13 @@ from typing import Final
 from msgspec import Struct, field
 
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.base.units import KIB, MIB
 from controller.gate.decision.report import Report
 from controller.json_models.cluster_report_models import ReportState
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
+from controller.operator.reverification.outlook import Observed
 from controller.operator.reverification.second_opinions import ImageOpinion
 from controller.operator.reverification.shapes import ReadsByNamespace, Shape
 
@@ -34,6 +36,7 @@ class Result(Struct, frozen=True, eq=False):
     reports: tuple[Report, ...]
     state: ReportState
     opinions: tuple[ImageOpinion, ...] = ()
+    observed: tuple[Observed, ...] = ()
 
 
 class Group(Struct, eq=False):
@@ -63,6 +66,11 @@ class Row(Struct, frozen=True):
     refusal: str
     revision: str
     labels: tuple[tuple[str, str], ...]
+
+    def pod(self, name: str) -> Pod:
+        """Return the Pod or template, without its object."""
+        pod = self.group.shape.pod()
+        return replace(pod, name=name, owner=self.owner, waiting=self.waiting, refusal=self.refusal, revision=self.revision)
 
 
 class Omission(Struct, frozen=True):
@@ -133,10 +141,24 @@ class Table:
         """Whether a group has rows, and its shape has what the policies read. If not, a list will replace it."""
         return bool(group.names) and group.shape.reads == self.reads.of(group.shape.namespace)
 
+    def find(self, namespace: str, name: str) -> Pod | None:
+        """Return a Pod or template, without its object."""
+        part = self.namespaces.get(namespace)
+        return part.rows[name].pod(name) if part and name in part.rows else None
+
     def put(self, pod: Pod) -> Group | None:
         """Store a Pod or template. Return its group if the row is new or has changed."""
+        labels = pod.subjects[0].workload.labels if pod.subjects else {}
+        owner_labels = tuple((key, labels[key]) for key in self._settings.reverification.owner_labels if key in labels)
+        return self._put(pod, Shape.of(pod, self.reads.of(pod.namespace), self._settings.limits.pull_secrets), owner_labels)
+
+    def set_injected(self, template: Pod) -> Group | None:
+        """Change `injected` of a template that `find` has returned. The result is that of `put`."""
+        row = self.namespaces[template.namespace].rows[template.name]
+        return self._put(template, replace(row.group.shape, injected=template.injected), row.labels)
+
+    def _put(self, pod: Pod, shape: Shape, owner_labels: tuple[tuple[str, str], ...]) -> Group | None:
         part = self._part(pod.namespace)
-        shape = Shape.of(pod, self.reads.of(pod.namespace), self._settings.limits.pull_secrets)
         earlier, group = part.rows.get(pod.name), part.groups.get(shape)
         is_full = earlier is None and self._counts[pod.is_template] >= self._settings.limits.scanned_pods
         if is_full or (group is None and not self._has_room(part, shape)):
@@ -146,8 +168,6 @@ class Table:
         if group is None:
             group = part.groups[shape] = Group(shape)
             self._add_size(part, shape.size)
-        labels = pod.subjects[0].workload.labels if pod.subjects else {}
-        owner_labels = tuple((key, labels[key]) for key in self._settings.reverification.owner_labels if key in labels)
         row = Row(group, _shared(pod.owner), pod.waiting, pod.refusal, pod.revision, owner_labels)
         if row == earlier:
             return None

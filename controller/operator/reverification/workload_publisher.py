@@ -139,6 +139,7 @@ class WorkloadPublisher:
         running, current = self._get_results(), self._policies.current
         inputs = (
             running and (dict(running.failures), running.notices, running.is_complete, running.is_first_round),
+            running and running.possible_refusals,
             running and (running.snapshot, running.pending, running.incomplete_namespaces, running.unfinished),
             running and (running.left_out, running.missing_inputs),
             current and (current.fingerprint, current.namespaces, self._policies.documents),
@@ -184,6 +185,7 @@ class WorkloadPublisher:
             counts=failing_workloads.count_by_namespace(images),
             images=images,
             notices=tuple(running.notices),
+            possible_refusals=running.possible_refusals,
             outages=self.outages,
             written_at=now,
             basis=basis,

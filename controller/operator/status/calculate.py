@@ -15,6 +15,7 @@ from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys, TrustedKey
 from controller.gate.feeds.state import FeedState, recorded_build
+from controller.json_models.output_models import PossibleRefusal
 from controller.json_models.status_models import FailingImage, LeftOutObjects, MissingInput
 from controller.kube.events import Regarding
 from controller.operator.webhooks.watcher import Bypass
@@ -76,6 +77,7 @@ class RunningCounts(Struct, frozen=True):
         is_complete: False if Pods or workloads were left out.
         renamed_workloads: The number of workloads whose Pods no policy matches, although one matches the template.
         notices: Sentences about these workloads, with the settings that fix them.
+        possible_refusals: The workloads that may be refused. The namespaces take turns.
         pending: The namespaces with queued work for a change, or for the first round.
         is_first_round: Whether the first round of this leader is still running.
         incomplete_namespaces: Where objects were left out; empty if that is nowhere, or may be anywhere.
@@ -95,6 +97,7 @@ class RunningCounts(Struct, frozen=True):
     is_complete: bool = True
     renamed_workloads: int = 0
     notices: Sequence[str] = ()
+    possible_refusals: tuple[PossibleRefusal, ...] = ()
     pending: frozenset[str] = frozenset()
     is_first_round: bool = False
     incomplete_namespaces: frozenset[str] = frozenset()

@@ -63,14 +63,17 @@ async def test_a_new_leader_in_an_outage_does_not_call_stored_evidence_missing(s
     by_tag = site.run("by-tag")
     Signer(site.registry).sign(by_tag, RELEASE)
     site.api.put("pods", running_pod("by-tag", str(by_tag.reference), owner="by-tag"))
+    static = site.run("static")
+    Signer(site.registry).sign(static, RELEASE)
+    site.api.put("pods", running_pod("static", str(static.reference), annotations={"kubernetes.io/config.mirror": "1"}))
     async with site.operator() as operator:
-        assert coverage(operator) == {"covered": 2}
+        assert sum(coverage(operator).values()) == 3
     site.fail()
     async with site.operator() as operator:
-        assert coverage(operator) == {"covered": 1, "unknown": 1}
-        site.api.delete("pods", "by-tag", "shop")
+        assert coverage(operator) == {"covered": 2, "unknown": 1}
+        site.api.delete("pods", "static", "shop")
         await site.next_round(operator)
-        assert coverage(operator) == {"covered": 1}
+        assert coverage(operator) == {"covered": 2}
 
 
 async def test_a_gap_is_announced_and_what_cannot_fit_is_not_downloaded_again(site: Installation) -> None:

@@ -76,10 +76,10 @@ async def test_running_images_are_counted_by_policy(
 async def test_the_running_digest_counts_and_not_the_moved_tag(
     api: ApiServer, tmp_path: Path, images: ImageBuilder, signed: Image, settings: Settings
 ) -> None:
-    """The tag moved to an unsigned image after the pod started. The pod still runs the signed image."""
+    """The tag moved to an unsigned image after the pod started. The bare pod still runs the signed image."""
     moved = images.image("shop/web", "1", content=b"another")
     assert moved.digest != signed.digest
-    pod = running_pod("web-1-a", str(signed.reference))
+    pod = running_pod("web-1-a", str(signed.reference), ownerReferences=[])
     repository = str(signed.reference).rpartition(":")[0]
     pod["status"]["containerStatuses"] = [{"name": "c0", "imageID": f"{repository}@{signed.digest}"}]
     api.put("pods", pod)

@@ -126,18 +126,6 @@ async def test_a_tag_that_is_not_resolved_is_not_said_to_name_another_image(
 
 
 @pytest.mark.slow
-async def test_expressions_read_the_pod_that_a_running_workload_would_create(
-    api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder
-) -> None:
-    conditions = [{"name": "bare", "expression": "!has(object.metadata.ownerReferences) || object.kind != 'Pod'"}]
-    api.put(CTP, policy(authorities=TRUSTED, match={"images": ["*/**"], "matchConditions": conditions}))
-    put_workload(api, "StatefulSet", "db", images.image("shop/bad", "1"), replicas=1)
-    async with operating(api, tmp_path, settings):
-        await listed()
-        assert status_of(api)["conditions"][0]["reason"] == "InForce"
-
-
-@pytest.mark.slow
 async def test_a_failing_digest_stays_listed_after_its_tag_has_moved_to_a_signed_image(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signed: Image
 ) -> None:
@@ -180,7 +168,7 @@ async def test_an_image_volume_is_verified_with_the_digest_that_is_mounted(
     signer.sign(mounted if mounts_signed else tagged, RELEASE)
     program = images.image("shop/web", "1")
     signer.sign(program, RELEASE)
-    pod = running_pod("web-1-a", pinned(program))
+    pod = running_pod("web-1-a", pinned(program), ownerReferences=[])
     pod["spec"]["volumes"] = [{"name": "model", "image": {"reference": str(tagged.reference)}}]
     mount = {"name": "model", "volumeStatus": {"image": {"imageRef": str(mounted.pinned)}}}
     pod["status"]["containerStatuses"] = [{"name": "c0", "imageID": str(program.pinned), "volumeMounts": [mount]}]

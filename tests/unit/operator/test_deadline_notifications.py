@@ -12,6 +12,7 @@ from controller.messages.deadlines import Told
 from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.deadline_news import Announcers
 from controller.operator.reverification.deadlines import Deadlines, IdleResults
+from controller.operator.reverification.outlook import Outlook
 from controller.operator.reverification.results import Tally
 from tests.support.builders import reports
 from tests.support.builders.cluster_reports import observed_pod
@@ -48,7 +49,8 @@ class Shop:
         for name, forecast in workloads.items():
             pod = observed_pod(("shop", name))
             report = reports.image_report(Verdict.ALLOW, *reports.allowed().policies, image=f"example.com/{name}:1")
-            tally.add(pod, [replace(report, forecast=forecast)], pod.owner, "")
+            found = [replace(report, forecast=forecast)]
+            tally.add(pod, found, pod.owner, outlook=Outlook(found))
         self.sent.clear()
         self.deadlines.update("shop", tally, IdleResults(Tally()), is_pending=is_pending)
         return self._names()

@@ -12,6 +12,7 @@ from controller.gate.decision.report import Deadline, DeadlineCause, Forecast, O
 from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.deadline_news import Announcers
 from controller.operator.reverification.deadlines import Deadlines, IdleResults
+from controller.operator.reverification.outlook import Outlook
 from controller.operator.reverification.results import Tally
 from tests.support.builders import reports
 from tests.support.builders.cluster_reports import observed_pod
@@ -48,7 +49,9 @@ class Shop:
         tally = Tally()
         for name, found in workloads.items():
             pod = observed_pod(("shop", name))
-            tally.add(pod, found, replace(pod.owner, kind=self.kind), self.owners.get(name, ""))
+            tally.add(
+                pod, found, replace(pod.owner, kind=self.kind), self.owners.get(name, ""), outlook=Outlook(list(found))
+            )
         self.deadlines.update("shop", tally, IdleResults(Tally()), is_pending=False)
         return [each.workload.partition("/")[2] for each in self.deadlines.current().entries]
 

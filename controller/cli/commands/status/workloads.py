@@ -16,6 +16,7 @@ from controller.inspection.inputs import left_out
 from controller.json_models.output_models import VERSION, ExitCode, LeftOut
 from controller.json_models.status_models import FailingWorkloads, Freshness, WorkloadCounts
 from controller.messages.deadlines import grouped
+from controller.messages.possible_refusals import as_notes
 from controller.operator.reverification.failing_workloads import WorkloadList, count
 from controller.output import exit_codes
 
@@ -44,6 +45,10 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     omissions = [left_out.entry("Enforcement", notice) for notice in published.notices]
     if overview.is_unenforced:
         omissions.append(left_out.entry("Enforcement", left_out.NO_WEBHOOK, "`kubectl sigward status` prints the repair"))
+    possible = [each for each in published.possible_refusals if namespace in {"", each.namespace}]
+    omissions += as_notes(
+        possible, sum(n for name, n in published.omitted_possible_refusals.items() if namespace in {"", name})
+    )
     omissions += account.gaps(published, namespace)
     excluded = sorted({*overview.excluded_namespaces, *published.excluded_namespaces})
     omissions += _excluded(excluded, overview.unchecked_namespaces, namespace)
@@ -81,6 +86,7 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
         unknown=_why_unknown(state, overview, published, namespace),
         freshness=state,
         account=totals,
+        may_be_refused=possible,
         evidence_as_of=None if published.evidence_as_of is None else format_time(published.evidence_as_of),
         deadlines=grouped(each for each in stored.entries if namespace in {"", each.namespace}) if stored else None,
         omitted_deadlines=sum(number for name, number in not_stored if namespace in {"", name}),

@@ -13,7 +13,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from controller.base.model.reference import Reference
-from controller.base.settings import Limits
+from controller.base.settings import Limits, Unmatched
 from controller.gate.admission.pods import CONTAINERS
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.match_conditions import MatchConditions
@@ -35,6 +35,12 @@ class Pinning:
         self._limits = limits
         self._now = now
 
+    def selects(self, image: str, candidates: Candidates, unmatched: Unmatched) -> bool:
+        """Whether `/mutate` pins a tag: a policy needs its digest, or only its digest can spare it `unmatchedImages`."""
+        if self.is_needed(image, candidates):
+            return True
+        return unmatched is Unmatched.DENY and self._may_match_only_when_pinned(image, candidates)
+
     def is_needed(self, image: str, candidates: Candidates) -> bool:
         """Whether a policy needs the digest in this image's name. `candidates` are the policies with a matching pattern."""
         for policy in candidates.possible_in(self._workload.namespace, self._snapshot):
@@ -43,7 +49,7 @@ class Pinning:
                 return True
         return False
 
-    def may_match_only_when_pinned(self, image: str, candidates: Candidates) -> bool:
+    def _may_match_only_when_pinned(self, image: str, candidates: Candidates) -> bool:
         """Whether no cluster policy matches the tag, but a policy in mode Audit may match the pinned name.
 
         Mode Audit usually pins nothing. But if unmatched images are denied, such an image must be pinned to be admitted.
@@ -100,6 +106,11 @@ class Pinning:
         return values | {"object": _mask_changing_fields(self._workload.object or {})}
 
 
+def reads_pinned_name(policy: CompiledPolicy) -> bool:
+    """Whether pinning changes a variable of the policy's expressions."""
+    return not policy.cel_variables.isdisjoint(("image", "image.name", "image.digest"))
+
+
 def _may_match(
     conditions: MatchConditions, policy: CompiledPolicy, names: Sequence[ImageName], *, overrides: Mapping[str, Any]
 ) -> bool:
@@ -113,13 +124,13 @@ def _mask_changing_fields(pod: Mapping[str, Any]) -> dict[str, Any]:
     Changes by other webhooks need no `UNKNOWN`: after such a change, the API server calls `/mutate` again. The Pod's
     structure was validated when its images were read, so its fields have the expected types.
     """
-    spec = dict(pod["spec"])
+    spec = dict(pod.get("spec") or {})  # the operator keeps only the fields that policies read
     for field in CONTAINERS:
         if spec.get(field):
             spec[field] = [{**container, "image": UNKNOWN} for container in spec[field]]
     if spec.get("volumes"):
         spec["volumes"] = [{**volume, "image": UNKNOWN} if volume.get("image") else volume for volume in spec["volumes"]]
-    metadata = {**pod["metadata"]}
+    metadata = {**(pod.get("metadata") or {})}
     for name in _SET_AT_CREATION:
         if not metadata.get(name):
             metadata[name] = UNKNOWN

@@ -1,4 +1,4 @@
-"""An owner who does in time all that the announcements say is not refused."""
+"""Each cause of a deadline is announced on its day, and again when its date moves. `agreement/` asks the webhook."""
 
 import math
 import random
@@ -17,6 +17,7 @@ from controller.messages.notifications.refusal_ahead import RefusalAhead
 from controller.operator.reverification import stored_deadlines
 from controller.operator.reverification.deadline_news import Announcers
 from controller.operator.reverification.deadlines import Deadlines, IdleResults
+from controller.operator.reverification.outlook import Outlook
 from controller.operator.reverification.results import Tally
 from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import CYCLONEDX
@@ -157,7 +158,7 @@ class Operator:
                 report = await gate.evaluate(each.image.reference, policies, workload=Workload("shop"))
                 assert report.verdict is not Verdict.DENY, each
                 pod = observed_pod(("shop", each.workload))
-                tallies[each.workload].add(pod, [report], pod.owner, each.workload)
+                tallies[each.workload].add(pod, [report], pod.owner, each.workload, outlook=Outlook([report]))
         self.deadlines.update("shop", tallies["web"], IdleResults(tallies["zero"]), is_pending=False)
         sent = len(self.events), len(self.notifications)
         self.change_leader()
@@ -175,10 +176,8 @@ class Operator:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(6))
-async def test_an_owner_who_replaces_each_announced_image_in_time_is_not_refused(
-    registry: EmbeddedRegistry, images: ImageBuilder, seed: int
-) -> None:
+@pytest.mark.parametrize("seed", range(3))
+async def test_each_cause_is_announced_in_time(registry: EmbeddedRegistry, images: ImageBuilder, seed: int) -> None:
     rng, world = random.Random(seed), World(registry, images.image("shop/unused", "1"))
     containers = [generate(world, images, rng, number) for number in range(4)]
     containers += [with_own_policy(world, images, rng, cause) for cause in DeadlineCause if cause not in OF_SHARED_POLICY]

@@ -1,0 +1,91 @@
+"""Predicts what `/mutate` and then `/validate` will do with a new Pod, for the operator and the commands (ADR 0110)."""
+
+import math
+from collections.abc import Awaitable, Callable, Hashable, Iterator, Sequence
+
+from msgspec import Struct
+
+from controller.base.model.reference import Digest, Reference
+from controller.base.settings import Settings
+from controller.base.structs import replace
+from controller.gate.admission.subject import Subject
+from controller.gate.decision.matching import PolicySelector
+from controller.gate.decision.pinning import Pinning, reads_pinned_name
+from controller.gate.decision.report import STRICTNESS, Report, Verdict
+from controller.gate.decision.verdict import deny_excepted_tag
+from controller.gate.pipeline.gate import Gate
+from controller.policy.compile.compiled import Snapshot
+
+
+class Predictor(Struct, frozen=True):
+    """`evaluate` and `pin` call these methods of the gate with the Pod's credentials. `now` is in POSIX seconds.
+
+    With `assumes_pinned`, the user is told to write the digest into the workload, so no Pod keeps its tag.
+    """
+
+    gate: Gate
+    snapshot: Snapshot
+    settings: Settings
+    now: float
+    evaluate: Callable[[Sequence[Subject]], Awaitable[Sequence[Report]]]
+    pin: Callable[[Sequence[Subject]], Awaitable[Sequence[Digest | None]]]
+    assumes_pinned: bool = False
+
+    async def judge(self, subjects: Sequence[Subject], beside: Sequence[Subject] = ()) -> list[Report]:
+        """Return a report for each image of new Pods, and then for each running image that is evaluated `beside` them."""
+        if any("@" not in each.image for each in beside):  # the gate uses no stored digest for a tag that a Pod names
+            return [*await self.judge(subjects), *await self.evaluate(beside)]
+        subjects = [replace(each, keeps_tag=self._keeps_tag(each)) for each in subjects]
+        creators = [(position, each) for position, subject in enumerate(subjects) for each in self._creators(subject)]
+        evaluated = await self.evaluate([*subjects, *beside, *(each for _, each in creators)])
+        reports = list(evaluated[: len(subjects) + len(beside)])
+
+        # The report about a tag also holds for the pinned name, unless a policy tells the two apart.
+        for position, subject in enumerate(subjects):
+            if self._changes_when_pinned(subject) and (digest := reports[position].digest or (await self.pin([subject]))[0]):
+                (reports[position],) = await self.evaluate([replace(subject, image=f"{subject.image}@{digest}")])
+            if subject.keeps_tag:
+                reports[position] = deny_excepted_tag(reports[position])
+        for (position, _), report in zip(creators, evaluated[len(reports) :], strict=True):
+            reports[position] = max(report, reports[position], key=_strictness)
+        return reports
+
+    def _keeps_tag(self, subject: Subject) -> bool:
+        if self.assumes_pinned or "@" in subject.image or not (candidates := self.gate.candidates(subject, self.snapshot)):
+            return False
+        workload = replace(subject.workload, object=None) if subject.workload.is_pod_unknown else subject.workload
+        pinning = Pinning(workload, self.snapshot, self.settings.limits, self.now)
+        return not (self.settings.mutate and pinning.selects(subject.image, candidates, self.settings.unmatched_images))
+
+    def _changes_when_pinned(self, subject: Subject) -> bool:
+        if "@" in subject.image or subject.keeps_tag:
+            return False
+        candidates = self.gate.candidates(subject, self.snapshot)
+        # An invalid policy resolves no tag, so an exception for a digest applies only to the pinned name.
+        excepts_digests = any(each.digests for each in self.snapshot.exceptions)
+        return any(
+            excepts_digests if each.invalid_reason else each.scope.conditions and reads_pinned_name(each)
+            for each in candidates
+        )
+
+    def _creators(self, subject: Subject) -> Iterator[Subject]:
+        """Yield the image in each object that must be admitted before the Pod, if other policies apply to it."""
+        if subject.workload.created_through and self.gate.candidates(subject, self.snapshot):
+            known = [] if self._changes_when_pinned(subject) else [self._policies_of(subject)]
+            for workload in subject.workload.created_through:
+                creator = replace(subject, workload=workload, keeps_tag=False)
+                if (policies := self._policies_of(creator)) not in known:
+                    known.append(policies)
+                    yield creator
+
+    def _policies_of(self, subject: Subject) -> Hashable:
+        selector = PolicySelector(subject.workload, self.snapshot, self.settings.limits, self.now)
+        return selector.select(
+            self.gate.candidates(subject, self.snapshot), subject.image, Reference.parse(subject.image)
+        ).key
+
+
+def _strictness(report: Report) -> tuple[float, ...]:
+    refused_from = report.forecast.deadline.at if report.forecast.deadline else math.inf
+    is_denied, would_be_denied = (each is Verdict.DENY for each in (report.verdict, report.enforced))
+    return is_denied, would_be_denied, -refused_from, STRICTNESS.index(report.verdict), len(report.policies)

@@ -1,0 +1,28 @@
+"""The workloads that may be refused, because an image of their next Pod is not known for certain (ADR 0110)."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from controller.json_models.output_models import LeftOut, PossibleRefusal
+from controller.messages.sanitize import clean
+
+_LONGEST_TEXT: Final = 512
+_MAX_NOTES: Final = 10
+
+
+def possible_refusal(namespace: str, workload: str, owner: str, image: str, why: str) -> PossibleRefusal:
+    """Return an entry whose texts are safe to store and to print."""
+    return PossibleRefusal(
+        namespace, clean(workload, _LONGEST_TEXT), owner, clean(image, _LONGEST_TEXT), clean(why, _LONGEST_TEXT)
+    )
+
+
+def as_notes(entries: Sequence[PossibleRefusal], omitted: int = 0) -> list[LeftOut]:
+    """Return notes, which change no exit status. `omitted` counts additional entries."""
+    notes = [
+        (f"the next Pod of {each.workload} in {each.namespace}, which may be refused for {each.image}: {each.why}", "")
+        for each in entries[:_MAX_NOTES]
+    ]
+    if more := len(entries) - len(notes) + omitted:
+        notes.append((f"{more} more that may be refused", "see `mayBeRefused` in the JSON output"))
+    return [LeftOut("Workloads", message, advice, file="", incomplete=False) for message, advice in notes]
