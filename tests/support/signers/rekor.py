@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any, Final
 
 from controller.tools.demo import payloads
@@ -21,10 +22,15 @@ def canonical(document: object) -> bytes:
 
 def root_hash(leaves: list[bytes]) -> bytes:
     """MTH of RFC 6962 section 2.1."""
+    return _root_hash(tuple(leaves))
+
+
+@lru_cache(maxsize=128)  # a growing log keeps its complete subtrees
+def _root_hash(leaves: tuple[bytes, ...]) -> bytes:
     if len(leaves) == 1:
         return hashlib.sha256(b"\0" + leaves[0]).digest()
     split = 1 << (len(leaves) - 1).bit_length() - 1
-    return hashlib.sha256(b"\1" + root_hash(leaves[:split]) + root_hash(leaves[split:])).digest()
+    return hashlib.sha256(b"\1" + _root_hash(leaves[:split]) + _root_hash(leaves[split:])).digest()
 
 
 def audit_path(index: int, leaves: list[bytes]) -> list[bytes]:
