@@ -180,7 +180,9 @@ async def test_a_withdrawal_for_one_architecture_fails_a_scan_of_the_whole_image
     assert await site.result(2) == VULNERABLE
 
 
-@pytest.mark.parametrize("platform", ["", "sha256:4567", "unknown/unknown", "linux/arm", "linux/arm/v7 sha256:0123"])
+@pytest.mark.parametrize(
+    "platform", ["", "sha256:4567", "unknown/unknown", "linux/arm", "linux/arm/7", "linux/arm/v7 sha256:0123"]
+)
 def test_a_withdrawal_spares_no_platform_whose_name_leaves_doubt(platform: str) -> None:
     assert not vex_platforms.select_another({"platform=linux/arm/v7"}, platform, ["linux/arm/v7"])
 
@@ -194,3 +196,27 @@ async def test_arm_without_a_variant_is_v7(site: Rescans, variants: list[str], s
     site.scan(0, CVE)
     state(site, f"platform=linux%2Farm%2F{stated}")
     assert await site.result(1) == expected
+
+
+@pytest.mark.parametrize(
+    ("shared", "history"),
+    [
+        (("amd64", "arm/v7"), {"": "not_affected", "arch=arm": "affected", "variant=v5": "not_affected"}),
+        (("arm", "arm/v6"), {"variant=v7": "not_affected", "variant=v5": "not_affected"}),
+    ],
+)
+async def test_the_first_of_several_platforms_of_a_manifest_does_not_stand_for_all(
+    site: Rescans, shared: tuple[str, str], history: dict[str, str]
+) -> None:
+    both, other = (site.images.image("shop/web", content=content) for content in (b"both", b"other"))
+    entries = [
+        {**image.descriptor(), "platform": Platform("linux", *name.split("/")).document()}
+        for image, name in zip((both, both, other), (*shared, "arm/v5"), strict=True)
+    ]
+    index = {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": entries}
+    site.image = site.images._push_manifest("shop/web", index, tag="2", platforms=(both, other))
+    site.scan(0, CVE)
+    for at, (qualifier, status) in enumerate(history.items()):
+        state(site, qualifier, status=status, at=at)
+    assert await site.result(4) == VULNERABLE
+    assert await failing_platforms(site, 4) == [f"linux/{shared[0]} and others"]

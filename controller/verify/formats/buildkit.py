@@ -14,7 +14,7 @@ from typing import Any, Final
 from controller.base.errors import Invalid
 from controller.base.model import media_types
 from controller.base.model.reference import Digest
-from controller.base.model.source import Descriptor, Manifest
+from controller.base.model.source import OTHER_PLATFORMS, Descriptor, Manifest
 
 PREDICATE_TYPE: Final = media_types.PREDICATE_TYPE_ANNOTATION
 """The annotation of a layer that names the predicate type of its unsigned statement."""
@@ -76,13 +76,15 @@ def platforms(entries: Iterable[Descriptor]) -> tuple[tuple[str, Digest], ...]:
     """Return the name and digest of every entry that a runtime can select. `entries` must cover nested indexes, too.
 
     The name is the platform (`linux/amd64`), or the short digest if there is no platform. If several manifests have the same
-    platform, the name has both. A manifest that is listed several times is returned once. Names are unique, because callers
-    use them as keys.
+    platform, the name has both. A manifest that is listed several times is returned once, and its name shows if it has
+    other platforms, too. Names are unique, because callers use them as keys.
     """
     platforms_by_digest: dict[Digest, str] = {}
     for entry in entries:
         if entry.platform != _NO_PLATFORM and entry.media_type not in media_types.INDEXES:
-            platforms_by_digest.setdefault(entry.digest, entry.platform)
+            first = platforms_by_digest.setdefault(entry.digest, entry.platform)
+            if first and first != entry.platform:
+                platforms_by_digest[entry.digest] = first.removesuffix(OTHER_PLATFORMS) + OTHER_PLATFORMS
     manifests_per_platform = Counter(platforms_by_digest.values())
 
     digests_by_name: dict[str, Digest] = {}

@@ -4,10 +4,13 @@ Trivy names a platform by the digest of its index and `arch`: `pkg:oci/web@sha25
 writes `platform=linux%2Famd64`.
 """
 
+import re
 from collections.abc import Collection, Iterable, Iterator
 from itertools import zip_longest
 from typing import Final
 from urllib.parse import unquote
+
+from controller.base.model.source import OTHER_PLATFORMS
 
 _FIELDS: Final = ("os", "arch", "variant")
 """The parts of a platform's name, such as `linux/arm/v7`."""
@@ -32,7 +35,8 @@ def select(qualifiers: Iterable[str], platform: str, listed: Collection[str] = (
 def select_another(qualifiers: Collection[str], platform: str, listed: Collection[str]) -> bool:
     """Whether the qualifiers fit a `listed` platform, and contradict a known part of this platform's name."""
     differs = any(actual not in {stated, None, "", "unknown"} for stated, actual in _compared(qualifiers, platform, listed))
-    return differs and "/" in platform and any(select(qualifiers, other, listed) for other in listed)
+    is_certain = "/" in platform and OTHER_PLATFORMS not in platform and not re.search(r"/\d\b", platform)  # `arm/7` is v7
+    return differs and is_certain and any(select(qualifiers, other, listed) for other in listed)
 
 
 def _compared(qualifiers: Iterable[str], platform: str, listed: Collection[str]) -> Iterator[tuple[str, str | None]]:
@@ -41,7 +45,9 @@ def _compared(qualifiers: Iterable[str], platform: str, listed: Collection[str])
     parts = _parts(name)
     if len(parts) == len(_FIELDS) - 1:
         # containerd reads `arm` as v7. But beside an explicit v7, it is probably an older variant.
-        is_v7 = parts[-1] == "arm" and not any(other.startswith(f"{name}/v7") for other in listed)
+        is_v7 = parts[-1] == "arm" and not any(
+            other.startswith(f"{name}/v7") or OTHER_PLATFORMS in other for other in (platform, *listed)
+        )
         parts.append("v7" if is_v7 else _DEFAULT_VARIANTS.get(parts[-1], ""))
     for qualifier in qualifiers:
         key, _, value = qualifier.partition("=")
