@@ -12,6 +12,7 @@ from msgspec import Struct
 from controller.base.errors import Invalid
 from controller.base.model.reference import Digest, Reference
 
+ONLY_DEBUGGING: Final = "an ephemeral container runs this image, and new Pods do not get it"
 ONLY_NEW_PODS: Final = "the image that new Pods would get; the running Pods have another one"
 """The remark on an image of a template, if its tag has moved or a rollout is under way."""
 
@@ -79,3 +80,8 @@ def read_image_id(written: str, image_id: str) -> RunningImage:
     except Invalid:
         return RunningImage(written, is_reported=bool(image_id))
     return RunningImage(written, reported.digest, is_reported=True, is_second_name=is_second_name)
+
+
+def is_ephemeral(pointer: str) -> bool:
+    """Whether the image at this JSON pointer of a Pod is that of an ephemeral container, such as one by `kubectl debug`."""
+    return pointer.startswith("/spec/ephemeralContainers/")

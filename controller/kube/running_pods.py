@@ -12,7 +12,7 @@ from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.gate.admission import mirror_pods
-from controller.gate.admission.next_pod import usual_request
+from controller.gate.admission.next_pod import KINDS_WITH_TEMPLATE, usual_request
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.subject import Subject
 from controller.kube import resources
@@ -21,7 +21,7 @@ from controller.kube.events import Regarding
 from controller.kube.owners import controller_of
 from controller.kube.paging import read_page
 from controller.kube.responses import GONE, read_object
-from controller.kube.running_images import RunningImage, read_image_id
+from controller.kube.running_images import RunningImage, is_ephemeral, read_image_id
 
 _POD_GROUP_AND_KIND: Final = ("", "Pod")
 _FINISHED: Final = ("Succeeded", "Failed")
@@ -64,6 +64,7 @@ class Pod(Struct, frozen=True):
             empty for other kinds: a Deployment has a ReplicaSet for each revision.
         injected: For a template, the containers that its Pods get from other webhooks.
         has_controller: Whether a controller of any kind owns the Pod, and so may replace it.
+        is_partitioned: For a StatefulSet's template, whether some Pods are replaced from an earlier revision instead.
         created: The Pod's `creationTimestamp`.
     """
 
@@ -79,6 +80,7 @@ class Pod(Struct, frozen=True):
     revision: str = ""
     injected: tuple[Container, ...] = ()
     has_controller: bool = False
+    is_partitioned: bool = False
     created: str = ""
 
     @property
@@ -92,6 +94,16 @@ class Pod(Struct, frozen=True):
         return self.namespace, f"{self.owner.kind.lower()}s/{self.owner.name}"
 
     @property
+    def has_built_in_owner(self) -> bool:
+        """Whether the owner is of a kind whose templates are read."""
+        return self.owner.kind in KINDS_WITH_TEMPLATE and "/" not in self.owner.name
+
+    @property
+    def injection_key(self) -> PodKey:
+        """Templates with the same key get the same injected containers. A custom resource may own unrelated ones."""
+        return self.owner_key if self.has_built_in_owner else self.key
+
+    @property
     def written_containers(self) -> list[Container]:
         """The images in the spec of a real Pod, without the ephemeral containers, which no new Pod gets."""
         return [
@@ -99,11 +111,6 @@ class Pod(Struct, frozen=True):
             for each, image in zip(self.subjects, self.images, strict=False)
             if not is_ephemeral(each.pointer)
         ]
-
-
-def is_ephemeral(pointer: str) -> bool:
-    """Whether the image at this JSON pointer of a Pod is that of an ephemeral container, such as one by `kubectl debug`."""
-    return pointer.startswith("/spec/ephemeralContainers/")
 
 
 async def list_objects(

@@ -122,7 +122,8 @@ def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTab
         subjects = tuple(replace(each, workload=replace(each.workload, created_through=())) for each in subjects)
     revision = _revision(resource.kind, value)
     template = Pod(namespace, name, owner, subjects, lacks_pods, refusal, is_template=True, revision=revision)
-    return replace(template, injected=denied_containers(template))
+    rolling_update = ((value.get("spec") or {}).get("updateStrategy") or {}).get("rollingUpdate") or {}
+    return replace(template, injected=denied_containers(template), is_partitioned=bool(rolling_update.get("partition")))
 
 
 def _revision(kind: str, value: Mapping[str, Any]) -> str:

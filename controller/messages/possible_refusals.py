@@ -8,6 +8,7 @@ from controller.messages.sanitize import clean
 
 _LONGEST_TEXT: Final = 512
 _MAX_NOTES: Final = 10
+_ADVICE: Final = "check which image the Pod's owner or the injecting webhook names, and replace it there"
 
 
 def possible_refusal(namespace: str, workload: str, owner: str, image: str, why: str) -> PossibleRefusal:
@@ -20,7 +21,7 @@ def possible_refusal(namespace: str, workload: str, owner: str, image: str, why:
 def as_notes(entries: Sequence[PossibleRefusal], omitted: int = 0) -> list[LeftOut]:
     """Return notes, which change no exit status. `omitted` counts additional entries."""
     notes = [
-        (f"the next Pod of {each.workload} in {each.namespace}, which may be refused for {each.image}: {each.why}", "")
+        (f"the next Pod of {each.workload} in {each.namespace}, which may be refused for {each.image}: {each.why}", _ADVICE)
         for each in entries[:_MAX_NOTES]
     ]
     if more := len(entries) - len(notes) + omitted:

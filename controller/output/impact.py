@@ -15,7 +15,7 @@ from controller.base.structs import replace
 from controller.base.wording import first_few
 from controller.gate.decision.report import Report, Verdict
 from controller.json_models import output_models
-from controller.kube.running_images import ONLY_NEW_PODS
+from controller.kube.running_images import ONLY_DEBUGGING, ONLY_NEW_PODS, is_ephemeral
 from controller.messages import deadlines, mirror_notes
 from controller.messages.causes import UNLESS_EXEMPTED, cause_without_policy, has_definite_refusal, refuses_new_pods
 from controller.messages.enforcement import describe, describe_refusal, enforced_refusal
@@ -70,7 +70,7 @@ class EvaluatedWorkload(Struct, frozen=True):
 
     `upcoming` are the `reports` about images that only new Pods would get, while the running Pods have others. `renamed`
     are the images that have lost the policies of their template. `outlook` describes its next Pod; None if that has the
-    images of all `reports`.
+    images of all `reports`. If it `is_down`, it has no Pod, and its status does not say why.
     """
 
     object: output_models.Object
@@ -80,6 +80,7 @@ class EvaluatedWorkload(Struct, frozen=True):
     renamed: tuple[RenamedImage, ...] = ()
     is_idle: bool = False
     outlook: Outlook | None = None
+    is_down: bool = False
 
     @property
     def title(self) -> str:
@@ -119,6 +120,7 @@ class EvaluatedWorkload(Struct, frozen=True):
         reasons = []
         for report in self.failing:
             remark = f" ({ONLY_NEW_PODS})" if report in self.upcoming else ""
+            remark += f" ({ONLY_DEBUGGING})" if is_ephemeral(report.container_image.pointer) else ""
             reasons.append((short_digests(report.container_image.image), _failure_text(report) + remark))
         return list(dict.fromkeys(reasons))
 

@@ -315,7 +315,7 @@ def test_a_policy_for_the_labels_of_controllers_is_predicted(shop: Shop) -> None
     cluster, kinds, document = shop.cluster, ("Deployment", "StatefulSet"), policy_of(shop)
     labeled = "['pod-template-hash', 'apps.kubernetes.io/pod-index'].exists(key, key in object.metadata.labels)"
     expression = f"object.kind == 'Pod' && (!has(object.metadata.ownerReferences) || {labeled})"
-    document["spec"]["match"]["conditions"] = [{"name": "pods", "expression": expression}]
+    document["spec"]["match"]["matchConditions"] = [{"name": "pods", "expression": expression}]
     shop.enforce(document)
     cluster.apply(*(with_own_label(kind, shop, str(shop.unsigned().reference)) for kind in (*kinds, "Job")))
     until(

@@ -162,6 +162,7 @@ def _print_exceptions(
     notes: list[str] = []
     for before, after in zip(reports, evaluation.reports, strict=True):
         image = before.container_image.image
+        notes += _unused_exception(before, request)
         if before in violating:
             notes += [f"no exception is printed for {image}: {describe(cause)}" for cause in _distrusted_violations(before)]
         elif (after.verdict if before.verdict is Verdict.DENY else after.enforced) is Verdict.DENY:
@@ -185,6 +186,14 @@ def _print_exceptions(
         note(text)
     evaluation.print_notes()
     return exit_codes.REFUSED if violating else evaluation.document().exit_code
+
+
+def _unused_exception(report: Report, inventory: Inventory) -> Iterator[str]:
+    """Say if the report relies on an exception for a digest, although the Pods keep their tag."""
+    keeps_tag = _is_named_by_tag(report) and (report.tag_kept_by or not inventory.settings.mutate)
+    if keeps_tag and any(report.digest in (each.digests or ()) for each in inventory.policies.exceptions):
+        image = report.container_image.image
+        yield f"{image}: its existing exception, and all results here, hold only with @{report.digest} in the workload"
 
 
 def _evaluate_with_exceptions(

@@ -18,6 +18,7 @@ _CONTROLLERS: Final = {
     "StatefulSet": "statefulset",
 }
 """The names of their service accounts, without `-controller`."""
+KINDS_WITH_TEMPLATE: Final = frozenset(_CONTROLLERS)
 _GROUPS: Final = {kind: group for group, kind in BUILT_IN}
 _MADE_UP: Final = "0"
 """Stands for a hash, a uid or the end of a name, which only the controller knows."""
@@ -60,6 +61,8 @@ def next_pod(subjects: Sequence[Subject], *, is_applied: bool) -> tuple[Subject,
         *before, pod = chain = _chain(written)
         if len(chain) == 1 and written.kind != "Pod":  # the Pods of a custom kind or a mere name are unknown
             before, pod = chain, replace(written, is_pod_unknown=True)
+        if before and written.object and not is_applied:
+            before = [*before, replace(written, usual_request=replace(usual_request(written.kind), operation="UPDATE"))]
         pod = replace(pod, kind=written.kind, name=written.name, created_through=tuple(before[1:] if is_applied else before))
         result += [replace(subject, workload=pod) for subject in group]
     return tuple(result)

@@ -77,9 +77,8 @@ class Decision:
 
     def at(self, time: float, renewed_feeds: Container[str]) -> "Decision":
         """Return the decision of a later time (POSIX seconds), for a forecast. The named feeds do not become stale."""
-        usable = [
-            each for each in self.exceptions if each.digests is None or not self._image.keeps_tag
-        ]  # `deny_excepted_tag`
+        # As in `deny_excepted_tag`.
+        usable = [each for each in self.exceptions if each.digests is None or not self._image.keeps_tag]
         policies = replace(
             self._policies,
             now=time,
@@ -291,7 +290,8 @@ def deny_excepted_tag(report: Report) -> Report:
                 message = f"not pinned: exception {exception.name} is for a digest, and the tag may name another image"
                 reason = Reason(Code.NOT_PINNED, message, expected="the digest in the name of the image")
                 reason = reason.noting(Remedy.PIN_FOR_EXCEPTION)
-                return replace(report, verdict=Verdict.DENY, reason=reason, cached_until=_NEVER_CACHED)
+                forecast = replace(report.forecast, deadline=None)
+                return replace(report, verdict=Verdict.DENY, reason=reason, cached_until=_NEVER_CACHED, forecast=forecast)
     return report
 
 

@@ -157,9 +157,9 @@ def _with_injected(pods: Sequence[Pod]) -> tuple[Pod, ...]:
     """Add to the templates of a workload what other webhooks have added to its newest Pod."""
     templates = {pod.key: pod for pod in pods if pod.is_template}
     made = (pod for pod in pods if not pod.is_template and pod.owner_key in templates)
-    newest = max(made, key=lambda pod: pod.created, default=None)
-    injection = newest and Injection.of(newest, templates[newest.owner_key])
-    return tuple(injection.applied_to(pod) if injection and pod.is_template else pod for pod in pods)
+    newest = {templates[pod.owner_key].injection_key: pod for pod in sorted(made, key=lambda pod: pod.created)}
+    found = {key: Injection.of(pod, templates[pod.owner_key]) for key, pod in newest.items()}
+    return tuple(each.applied_to(pod) if pod.is_template and (each := found.get(pod.injection_key)) else pod for pod in pods)
 
 
 def _check_names(namespaces: Sequence[str]) -> None:
@@ -193,9 +193,8 @@ async def _read_pods(
         count = 0
         try:
             async for api_object in _list_objects(cluster, resource, namespaces):
-                document = Document(
-                    {**api_object, "apiVersion": resource.api_version, "kind": resource.kind}
-                )  # not in lists
+                # The items of a list have no kind.
+                document = Document({**api_object, "apiVersion": resource.api_version, "kind": resource.kind})
                 owners.add_listed(resource, api_object["metadata"])
                 is_idle = not is_pod and _is_idle(resource, api_object)
                 if not (

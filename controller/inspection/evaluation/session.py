@@ -72,7 +72,15 @@ class Session(Struct, frozen=True):
     ) -> Sequence[Report]:
         """Return the reports on the images of manifests or names. The manifests and their Pods must both be admitted."""
         predictor = replace(self.predictor(snapshot), assumes_pinned=assumes_pinned)
-        return await predictor.judge(next_pod(subjects, is_applied=False))
+        reports = await predictor.judge(next_pod(subjects, is_applied=False))
+        return [_as_written(report, subject.image) for report, subject in zip(reports, subjects, strict=True)]
+
+
+def _as_written(report: Report, image: str) -> Report:
+    """Remove a digest that the prediction has added to the name. It must not count as one that the user chose."""
+    if report.container_image.image == image:
+        return report
+    return replace(report, container_image=replace(report.container_image, image=image), reference=Reference.parse(image))
 
 
 @asynccontextmanager

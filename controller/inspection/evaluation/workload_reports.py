@@ -19,7 +19,7 @@ from controller.inspection.evaluation.workloads import OwnedWorkload
 from controller.inspection.inputs import left_out
 from controller.json_models import output_models
 from controller.messages.possible_refusals import as_notes
-from controller.operator.reverification.outlook import Outlook, evaluate_pod, outlook_of
+from controller.operator.reverification.outlook import Outlook, evaluate_pod, has_outlook, outlook_of
 from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
 from controller.output import impact
 from controller.output.progress import map_parallel
@@ -28,6 +28,8 @@ from controller.policy.compile.compiled import Snapshot
 if TYPE_CHECKING:
     from controller.gate.decision.report import Report
 
+_WITHOUT_DENIAL: Final = frozenset({"StatefulSet", "DaemonSet", "Job"})
+"""These kinds quote no denial in their status."""
 _PARTLY_READ: Final = Reason(
     Code.CLUSTER_ERROR,
     "this image passes, but a Pod or the template of the workload could not be read, and may have another one",
@@ -55,8 +57,16 @@ async def evaluate_workloads(
             different = tuple(report for report in upcoming if _is_another_image(report, present))
             if not any(each.forecast.deadline for each in outlook.certain + outlook.possible):
                 outlook = Outlook(doubts=outlook.doubts)  # saves memory
+            is_down = workload.kind in _WITHOUT_DENIAL and bool(workload.pods) and all(pod.waiting for pod in workload.pods)
             return impact.EvaluatedWorkload(
-                workload_object, workload.owner, (*present, *upcoming), different, renamed, workload.is_idle, outlook
+                workload_object,
+                workload.owner,
+                (*present, *upcoming),
+                different,
+                renamed,
+                workload.is_idle,
+                outlook,
+                is_down,
             )
 
         # Workloads with the same images follow each other, so that their evidence is still cached.
@@ -108,12 +118,10 @@ async def _evaluate_pods(
 
     from controller.operator.reverification.running_digests import RunningDigests, unconfirmed  # noqa: PLC0415 - an extra
 
-    predictor, has_template = (
-        gate_session.predictor(policies),
-        any(pod.is_template and pod.subjects for pod in workload.pods),
-    )
+    predictor = gate_session.predictor(policies)
+    has_template = any(pod.is_template and pod.subjects and not pod.is_partitioned for pod in workload.pods)
     results = await gather(
-        evaluate_pod(pod, predictor, observes=pod.is_template or not has_template) for pod in workload.pods
+        evaluate_pod(pod, predictor, observes=has_outlook(pod, has_template=has_template)) for pod in workload.pods
     )
     deadline = asyncio.get_running_loop().time() + gate_session.time_limit
     caller = Caller(gate_session.source, workload.namespace, deadline)
@@ -143,6 +151,9 @@ def left_out_of(evaluated: Sequence[impact.EvaluatedWorkload], policies: Snapsho
         omission for policy in policies.policies if policy.id in matching for omission in left_out.missing_feeds(policy)
     ]
     possible = as_notes([each for workload in evaluated for each in workload.possible_refusals])
+    if down := [each.title for each in evaluated if each.is_down and not each.failing]:
+        text = f"the injected containers of workloads that want Pods and have none: {left_out.listed(down)}"
+        possible.append(left_out.entry("Workloads", text, "look for the Event FailedCreate"))
     return [*possible, *(left_out.entry("Enforcement", notice) for notice in notices(renamed)), *feeds]
 
 

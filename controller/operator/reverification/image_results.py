@@ -16,7 +16,8 @@ from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.json_models.status_models import FailingImage, WorkloadState
 from controller.kube.events import Regarding
-from controller.kube.running_pods import Pod, is_ephemeral
+from controller.kube.running_images import ONLY_DEBUGGING, is_ephemeral
+from controller.kube.running_pods import Pod
 from controller.messages.causes import UNLESS_EXEMPTED, cause_without_policy, has_definite_refusal, refuses_new_pods
 from controller.messages.enforcement import describe_refusal, enforced_refusal
 from controller.messages.sanitize import clip
@@ -27,7 +28,6 @@ from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
 
 _LONGEST_TEXT: Final = 512
-_ONLY_DEBUGGING: Final = "an ephemeral container runs this image, and new Pods do not get it"
 _STATIC_POD_NOTE: Final = " (a static Pod, which its node starts without admission)"
 
 
@@ -170,7 +170,7 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
             if state == "CannotRestart" and has_definite_refusal(report) and not refuses_new_pods(report):
                 state, reason = "WouldBeRefused", f"{UNLESS_EXEMPTED}; {reason}"
             if is_ephemeral(report.container_image.pointer):
-                reason = f"{_ONLY_DEBUGGING}: {reason}"
+                reason = f"{ONLY_DEBUGGING}: {reason}"
             yield failure(report.container_image.image, state, finding.reason.code, reason)
         elif unknown := report.undecided_reason:
             yield failure(report.container_image.image, "Undecided", unknown.code, sentence(cause_without_policy(unknown)))

@@ -1,15 +1,11 @@
 """Remembers what was injected into the newest Pod of each workload, and adds it to the workload's templates. No I/O."""
 
 from collections.abc import Iterator
-from typing import Final
 
 from controller.base.structs import replace
 from controller.kube.injected_containers import Injection
 from controller.kube.running_pods import Pod, PodKey
-from controller.kube.waiting_workloads import RESOURCES
 from controller.operator.reverification.table import Table
-
-_LISTED_KINDS: Final = frozenset(resource.kind for resource in RESOURCES)
 
 
 class Injections:
@@ -26,24 +22,24 @@ class Injections:
             created, name = self._newest_pods.get(pod.key, ("", ""))
             if newest := self._table.find(pod.namespace, name):
                 yield from self._compare(replace(newest, created=created), pod)
-        elif pod.owner.kind in _LISTED_KINDS and pod.created >= self._newest_pods.get(pod.owner_key, ("", ""))[0]:
+        elif pod.has_built_in_owner and pod.created >= self._newest_pods.get(pod.owner_key, ("", ""))[0]:
             self._newest_pods[pod.owner_key] = pod.created, pod.name
             if template := self._table.find(*pod.owner_key):
                 yield from self._compare(pod, template)
 
     def _compare(self, pod: Pod, template: Pod) -> Iterator[PodKey]:
-        new, old = Injection.of(pod, template), self._by_workload.get(template.owner_key)
+        new, old = Injection.of(pod, template), self._by_workload.get(template.injection_key)
         if pod.owner.kind == template.owner.kind and pod.owner.uid != new.uid:
             return  # the Pod has outlived an earlier workload of this name
         # A Pod of an older revision may have a container that was removed from the template.
         if old is None or old.uid != new.uid or (new.created >= old.created and template.revision in {"", pod.revision}):
-            self._by_workload[template.owner_key] = new
+            self._by_workload[template.injection_key] = new
             if new.containers != (old.containers if old else ()):
-                yield from {template.key, template.owner_key}
+                yield from {template.key, template.injection_key}
 
     def added_to(self, pod: Pod) -> Pod:
         """Return a template with the containers that its next Pod will get, and any Pod as it is."""
-        injection = self._by_workload.get(pod.owner_key) if pod.is_template else None
+        injection = self._by_workload.get(pod.injection_key) if pod.is_template else None
         return injection.applied_to(pod) if injection else pod
 
     def workloads(self) -> list[PodKey]:

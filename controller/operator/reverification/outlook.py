@@ -101,8 +101,13 @@ def _observed_images(pod: "Pod") -> list[Subject]:
     return [Subject(each.image, each.pointer, workload, each.name, each.volume) for each in containers]
 
 
+def has_outlook(pod: "Pod", *, has_template: bool) -> bool:
+    """Whether this is a template, or a Pod whose successor no template of its workload describes."""
+    return pod.is_template or not (has_template and pod.has_built_in_owner)
+
+
 def outlook_of(pod: "Pod", reports: Sequence[Report], observed: Sequence[Observed], *, is_idle: bool) -> Outlook:
-    """Return the outlook of a template, or of a Pod whose workload has no template."""
+    """Return the outlook of a Pod or template that `has_outlook`."""
     outlook = Outlook(certain=list(reports) if pod.is_template else [])
     has_no_pod = is_idle or pod.name.startswith("cronjobs/")  # the injected image may have been replaced since the last one
     for each in observed:
@@ -111,7 +116,9 @@ def outlook_of(pod: "Pod", reports: Sequence[Report], observed: Sequence[Observe
         if each.moved_tag and (problem := _problem(each.moved_tag)):
             outlook.doubts[name.partition("@")[0]] = f"if it names only this tag, which has changed, {problem}"
         refusal = enforced_refusal(report)
-        is_listed_as_running = not pod.is_template and "@" in name
+        is_listed_as_running = not pod.is_template and (
+            "@" in name or any(one.digest == report.digest and one.enforced is Verdict.DENY for one in reports)
+        )
         if is_listed_as_running or not (refusal and refusal.is_definite):
             continue
         if not has_no_pod and (pod.is_template or pod.has_controller):

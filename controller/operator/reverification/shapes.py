@@ -72,6 +72,7 @@ class Shape(Struct, frozen=True, gc=False, cache_hash=True):
     created_through: tuple[tuple[AdmissionRequest | None, bytes], ...]
     injected: tuple[Container, ...]
     has_controller: bool
+    is_partitioned: bool
 
     @classmethod
     def of(cls, pod: Pod, reads: Reads, max_pull_secrets: int) -> Self:
@@ -95,6 +96,7 @@ class Shape(Struct, frozen=True, gc=False, cache_hash=True):
             created_through=tuple((each.usual_request, _packed(each, reads)) for each in workload.created_through),
             injected=pod.injected,
             has_controller=pod.has_controller,
+            is_partitioned=pod.is_partitioned,
         )
 
     @property
@@ -135,6 +137,7 @@ class Shape(Struct, frozen=True, gc=False, cache_hash=True):
             is_mirror=self.is_mirror,
             injected=self.injected,
             has_controller=self.has_controller,
+            is_partitioned=self.is_partitioned,
         )
 
 

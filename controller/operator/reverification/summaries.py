@@ -18,7 +18,7 @@ from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.account import Account
 from controller.operator.reverification.deadlines import Deadlines, IdleResults
 from controller.operator.reverification.new_failures import NewFailures, Warnings
-from controller.operator.reverification.outlook import outlook_of
+from controller.operator.reverification.outlook import has_outlook, outlook_of
 from controller.operator.reverification.policy_reports import ReportResult, Reports
 from controller.operator.reverification.renamed_images import RenamedImage, notices
 from controller.operator.reverification.results import Tally, WorkloadImage
@@ -133,7 +133,8 @@ class Summaries:
 
     def _tally(self, part: NamespaceRows, namespace_labels: Mapping[str, str], *, is_idle: bool = False) -> Tally:
         tally, seen = Tally(), set()
-        with_template = {row.owner for row, result in part.judged.values() if result.shape.is_template and result.reports}
+        templates = (row for row, result in part.judged.values() if result.shape.is_template and result.reports)
+        with_template = {row.owner for row in templates if not row.group.shape.is_partitioned}
         for name, (row, result) in sorted(part.judged.items()):  # the order decides between equally bad results
             if (row, result) in seen and not result.shape.is_template:
                 continue
@@ -141,7 +142,7 @@ class Summaries:
             labels = {**namespace_labels, **dict(row.labels)}
             team = next((labels[key] for key in self._settings.reverification.owner_labels if key in labels), "")
             pod, workload, outlook = row.pod(name), part.workload_of(row.owner), None
-            if pod.is_template or workload not in with_template:
+            if has_outlook(pod, has_template=workload in with_template):
                 outlook = outlook_of(pod, result.reports, result.observed, is_idle=is_idle)
             tally.add(pod, result.reports, workload, team, result.opinions, outlook)
         return tally

@@ -378,16 +378,19 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         shop.scan(image := shop.run(name), 1, found)
         if name == "down":
             affected.add(("shop", str(image.digest), "scan"))
+    shop.scan(never_admitted := ImageBuilder(shop.registry).image("shop/new", "1"), 1, "CVE-2026-1234")
+    put_workload(shop.api, "StatefulSet", "new", never_admitted, replicas=0)
     (pipeline,) = re.findall(r"(?s)```sh\n(kubectl sigward status --failing.*?)```", GUIDE.read_text(encoding="utf-8"))
     status, jq, verify = map(shlex.split, re.split(r" \|\n  (?=\w)", pipeline))
 
     async with shop.operator():
-        await announced(*[soon] * 22, cannotRestart=2)
+        await announced(*[soon] * 22, cannotStart=1, cannotRestart=2)
         listing = (await sigward(*status[2:])).out
         for plural in ("pods", "deployments", "replicasets", "secrets"):  # the on-call role may not read them
             shop.api.faults[plural] = 403
-        selected = await asyncio.to_thread(subprocess.check_output, jq, input=listing, text=True)
-        (shop.folder / "pods.json").write_text(selected, encoding="utf-8")
+        selected = await asyncio.to_thread(subprocess.run, jq, input=listing, text=True, capture_output=True, check=True)
+        assert '"skipped":"StatefulSet/new"' in selected.stderr
+        (shop.folder / "pods.json").write_text(selected.stdout, encoding="utf-8")
         arguments = [shop.folder / "pods.json" if word == "-" else word for word in verify[1 : verify.index(">")]]
         printed = await sigward(*arguments, "--insecure-registry", shop.registry.host)
         shop.api.faults.clear()
@@ -399,7 +402,7 @@ async def test_the_pipeline_of_the_guide_postpones_the_workloads_with_one_vulner
         } == affected
         for each in exceptions:
             put(shop.api, {**each, "metadata": {**each["metadata"], "creationTimestamp": at(0)}})
-        await announced(soon, soon, *(each["expiresAt"] for each in specs), cannotRestart=1)
+        await announced(soon, soon, *(each["expiresAt"] for each in specs), cannotStart=1, cannotRestart=1)
         await until(lambda: sum(each["cause"] == "Exception" for each in shop.notifications()) >= 5)
         await asyncio.sleep(0.5)  # more would follow at once
     postponed = [each["namespace"] for each in shop.notifications() if each["cause"] == "Exception"]

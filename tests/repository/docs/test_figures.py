@@ -28,7 +28,7 @@ def figure(page: str, pattern: str) -> float:
         (SIZING, r"about ([\d,]+) with ten", RATE.format(10)),
         (SIZING, r"about (\d+) ms of CPU time", SBOM_MILLISECONDS),
         (SIZING, r"memory, idle \| (\d+) MiB", r"in cluster, idle .* <= (\d+) MiB"),
-        (SIZING, r"10,000 images cached \| (\d+) MiB", r"10,000 distinct images cached .* <= (\d+) MiB"),
+        (SIZING, r"scan and provenance \| (\d+) MiB", r"ordinary images \| .* <= (\d+) MiB"),
         (README, r"([\d.]+) GHz", r"([\d.]+) GHz"),
         (SIZING, r"([\d.]+) GHz", r"([\d.]+) GHz"),
     ],

@@ -12,7 +12,10 @@ import jsonpatch
 
 from controller.base.model.reference import Reference
 from controller.base.model.validity import format_time
+from controller.base.settings import Limits
+from controller.policy.api.files import Document
 from controller.policy.api.predicate_types import VULN
+from controller.policy.compile import compile_policies
 from controller.tools.demo.images import AMD64, Image, ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.support.builders import scans
@@ -112,7 +115,10 @@ class Cluster:
         ]
         match = {"images": [f"{self.registry.host}/**"], **self.match}
         put(self.api, *map(named, self.forms), trust_root_of(PRIVATE))
-        put(self.api, policy(match=match, authorities=authorities, require=require, **self.spec))
+        document = policy(match=match, authorities=authorities, require=require, **self.spec)
+        (compiled,) = compile_policies([Document(trust_root_of(PRIVATE)), Document(document)], 1, Limits()).policies
+        assert bool(compiled.invalid_reason) == ("unknown" in self.spec), "all would agree on refusing everything"
+        put(self.api, document)
 
     def objects(self, form: str, *, wanted: int = 1, present: int = 1) -> list[Object]:
         """Return a workload, the objects that it creates, and at last its Pod before any webhook."""

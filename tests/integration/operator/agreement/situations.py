@@ -58,7 +58,7 @@ def _excepted_debugging(cluster: Cluster) -> Iterator[None]:
 
 
 def _condition(expression: str, state: str, unmatched: str, cluster: Cluster) -> Iterator[None]:
-    cluster.match["conditions"] = [{"name": "only", "expression": expression}]
+    cluster.match["matchConditions"] = [{"name": "only", "expression": expression}]
     cluster.settings["unmatchedImages"], cluster.annotations["tier"] = unmatched, "web"
     _push(cluster, "app", state)
     yield

@@ -1,115 +1,19 @@
 """Every form of workload in every situation: today, in an outage, around its date, and after its last Pod is lost."""
 
-import asyncio
-import json
 import time
-from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from controller.base.model.validity import format_time
 from tests.integration.operator.agreement.cluster import DATE, FORMS, RESTING, WITHOUT_TEMPLATE, Cluster
-from tests.integration.operator.agreement.differences import ACCEPTED, PAGE, Case
+from tests.integration.operator.agreement.comparison import Comparison
+from tests.integration.operator.agreement.differences import ACCEPTED, PAGE
 from tests.integration.operator.agreement.installation import Installation, installed
 from tests.integration.operator.agreement.situations import SITUATIONS
-from tests.support.builders.reviews import review
-from tests.support.drivers.commandline import sigward
-from tests.support.drivers.webhook_in_cluster import PATIENCE
 from tests.support.scenes.shared_evidence import coverage
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
-
-States = dict[str, str]
-
-
-def states(refused: Iterable[str], deadlines: Iterable[str] = (), maybe: Iterable[str] = ()) -> States:
-    return dict.fromkeys(maybe, "maybe") | dict.fromkeys(deadlines, "deadline") | dict.fromkeys(refused, "refused")
-
-
-def announced(document: dict[str, Any]) -> set[str]:
-    workloads = (each for group in document.get("deadlines") or () for each in group["workloads"])
-    return {each["namespace"] for each in workloads if each["at"] == format_time(DATE)}
-
-
-def in_doubt(document: dict[str, Any]) -> set[str]:
-    return {each["namespace"] for each in document["mayBeRefused"]}
-
-
-class Comparison:
-    """Compares all predictions with the forms that are `refused`, and with those that will be from `DATE` on."""
-
-    def __init__(
-        self, site: Installation, situation: str, refused: set[str], later: set[str], *, has_lost_pod: bool = False
-    ) -> None:
-        self._site, self._situation, self._has_lost_pod = site, situation, has_lost_pod
-        self._refused, self._later = refused, later - refused
-
-    def _wrong(self, predictor: str, predicted: States, real: States) -> list[Case]:
-        cases = (
-            Case(
-                self._situation,
-                form,
-                predictor,
-                self._has_lost_pod,
-                predicted.get(form, "admitted"),
-                real.get(form, "admitted"),
-            )
-            for form in self._site.cluster.forms
-        )
-        return [
-            each for each in cases if each.predicted != each.real and not any(accepts(each) for accepts in ACCEPTED.values())
-        ]
-
-    def _wrong_with_deadlines(self, predictor: str, document: dict[str, Any], refused: set[str]) -> list[object]:
-        wrong = self._wrong(
-            predictor, states(refused, announced(document), in_doubt(document)), states(self._refused, self._later)
-        )
-        hidden = (refused & self._later) - announced(document) - in_doubt(document)
-        return [*wrong, *(f"a failure hides the deadline of {form}" for form in hidden)]
-
-    async def check_status(self) -> None:
-        """The operator writes its list a moment after a round, and evaluates idle workloads last."""
-        give_up_at = time.monotonic() + PATIENCE
-        while True:
-            document = (await sigward("status", "--failing", "-o", "json")).document
-            wrong: list[object] = [document]
-            if document.get("complete") and document["evidenceAsOf"] > format_time(time.time() - 1800):
-                assert document["exitCode"] == bool(document["images"]) or document["counts"]["undecided"]
-                wrong = self._wrong_with_deadlines("status", document, {each["namespace"] for each in document["images"]})
-            if not wrong:
-                return
-            assert time.monotonic() < give_up_at, "\n".join(map(str, wrong))
-            await asyncio.sleep(0.1)
-
-    async def check_commands(self) -> None:
-        report = (await self._site.command("report", "-o", "json")).document
-        wrong = self._wrong_with_deadlines(
-            "report", report, {each["namespace"] for each in report["workloads"] if each["state"] == "Refused"}
-        )
-        running = (await self._site.command("verify", "--running", "-o", "json")).document
-        refused = {
-            each["object"]["namespace"] for each in running["workloads"] + running["idle"] if each["result"] != "Pass"
-        }
-        wrong += self._wrong("verify --running", states(refused, maybe=in_doubt(running)), states(self._refused))
-        assert not wrong, "\n".join(map(str, wrong))
-
-    async def check_manifests(self) -> None:
-        """The webhook sees a manifest, too."""
-        site, refused = self._site, self._refused - {"custom"}
-        manifests = {form: site.cluster.objects(form)[0] for form in site.cluster.forms if form != "custom"}
-        for form, manifest in manifests.items():
-            if form != "bare" and not (await site.webhook.validate(review(manifest, namespace=form))).allowed:
-                refused.add(form)
-            if form == "job":  # the API server adds this label
-                del manifest["spec"]["template"]["metadata"]["labels"]["job-name"]
-        (site.folder / "all.yaml").write_text("\n---\n".join(map(json.dumps, manifests.values())), encoding="utf-8")
-        images = (await site.command("verify", "-f", site.folder / "all.yaml", "-o", "json")).document["images"]
-        assert not self._wrong(
-            "verify -f", states(each["object"]["namespace"] for each in images if each["verdict"] == "Deny"), states(refused)
-        )
 
 
 async def check_outage(site: Installation, situation: str) -> None:
