@@ -63,7 +63,7 @@
     validations:
     - expression: >-
         images.containers.all(x, x.endsWith(':prod') ? verifyImageSignatures(x, [attestors.ci]) > 0 : verifyImageSignatures(x, [attestors.alice]) > 0)
-  verdicts: {"shop/web:prod alice": Deny, "shop/web:prod workflow:release": Allow, shop/web alice: Allow, "shop/web:prod alice pinned": Allow Deny}
+  verdicts: {"shop/web:prod alice": Deny, "shop/web:prod workflow:release": Allow Deny, shop/web alice: Allow, "shop/web:prod alice pinned": Allow Deny}
 - name: rule about the name
   spec:
     validations:

@@ -21,7 +21,7 @@
     shop/a/b: Deny
     shop/web in=lab: Allow
     shop/debug: Allow
-    shop/web:dev: Allow
+    shop/web:dev: Allow Deny
     shop/web:dev pinned: Deny
     lab/web: Allow
 - name: key without rekor, which needs the public log

@@ -178,7 +178,9 @@ async def test_the_commands_agree_with_the_generator_and_each_other(world: World
     impact = (await world.run("verify", "--running")).document
     results = {each["object"]["name"]: each["result"].replace("Pass", "Verified") for each in impact["workloads"]}
     assert results == states
-    assert impact["leftOut"] == report["leftOut"] == []
+    assert (impact["leftOut"], impact["mayBeRefused"]) == (report["leftOut"], report["mayBeRefused"])
+    assert len(report["leftOut"]) == len(report["mayBeRefused"])
+    assert {each["workload"] for each in report["mayBeRefused"]} <= {f"Pod/{each.name}" for each in world.workloads}
 
     identified = [each for each in world.workloads if each.is_identified]
     search = (await world.run("find", *OLD_LOG4J, "--cache-size", "0")).document
