@@ -191,7 +191,8 @@ def _print_exceptions(
 def _unused_exception(report: Report, inventory: Inventory) -> Iterator[str]:
     """Say if the report relies on an exception for a digest, although the Pods keep their tag."""
     keeps_tag = _is_named_by_tag(report) and (report.tag_kept_by or not inventory.settings.mutate)
-    if keeps_tag and any(report.digest in (each.digests or ()) for each in inventory.policies.exceptions):
+    may_need_one = not report.passed or report.forecast.deadline
+    if keeps_tag and may_need_one and any(report.digest in (each.digests or ()) for each in inventory.policies.exceptions):
         image = report.container_image.image
         yield f"{image}: its existing exception, and all results here, hold only with @{report.digest} in the workload"
 

@@ -116,9 +116,9 @@ def outlook_of(pod: "Pod", reports: Sequence[Report], observed: Sequence[Observe
         if each.moved_tag and (problem := _problem(each.moved_tag)):
             outlook.doubts[name.partition("@")[0]] = f"if it names only this tag, which has changed, {problem}"
         refusal = enforced_refusal(report)
-        is_listed_as_running = not pod.is_template and (
-            "@" in name or any(one.digest == report.digest and one.enforced is Verdict.DENY for one in reports)
-        )
+        failing_digests = {one.digest for one in reports if one.digest and one.enforced is Verdict.DENY}
+        same_name = any(one.container_image.image == name and one.enforced is Verdict.DENY for one in reports)
+        is_listed_as_running = not pod.is_template and ("@" in name or same_name or report.digest in failing_digests)
         if is_listed_as_running or not (refusal and refusal.is_definite):
             continue
         if not has_no_pod and (pod.is_template or pod.has_controller):

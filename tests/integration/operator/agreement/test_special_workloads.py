@@ -105,3 +105,5 @@ async def test_commands_say_why_their_result_is_not_that_of_the_next_pod(install
             f"hold only with @{image.digest}"
             in (await site.command("verify", image.reference, "-n", "deployment", *flags)).err
         )
+        site.cluster.except_digest(good := site.cluster.push("app"), START + 86400)
+        assert "no exception is needed" in (await site.command("verify", good.reference, "-n", "deployment", *flags)).err
