@@ -40,6 +40,25 @@ class PolicyObjection(Shape, frozen=True):
 
     policy: str
     message: str
+    cluster: str
+
+
+class JobProblem(Shape, frozen=True):
+    """Something that keeps the nightly job from working. `image` and `cluster` (a context) are empty unless they apply."""
+
+    severity: Literal["Error", "Warning"]
+    message: str
+    image: str = ""
+    cluster: str = ""
+
+
+class ScanPlan(Shape, frozen=True):
+    """The distinct `images` that need scans, and their `platforms`, all with digests. The other images are skipped."""
+
+    images: list[str]
+    platforms: list[str]
+    not_needed: list[str]
+    not_found: list[str]
 
 
 class PrunedImage(Shape, frozen=True):
@@ -58,13 +77,16 @@ class PrunedImage(Shape, frozen=True):
     kept: int
     objections: list[PolicyObjection]
     still_stored: bool
+    problems: list[JobProblem]
 
 
 class Pruning(Shape, frozen=True, tag_field="kind", tag="Pruning"):
-    """Written by `prune`. `delete` says whether `--delete` was given."""
+    """Written by `prune`. `delete` says whether `--delete` was given. With `--plan`, `images` is empty."""
 
     version: Version
     exit_code: ExitCode
     delete: bool
     images: list[PrunedImage]
     cluster: Cluster | None
+    problems: list[JobProblem]
+    plan: ScanPlan | None

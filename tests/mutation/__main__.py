@@ -19,6 +19,7 @@ _TESTS = [
     *(f"tests/unit/{name}" for name in ("verify", "policy", "gate", "registry", "webhook", "messages")),
     "tests/attacks",
     "tests/integration/cli/test_prune.py",
+    "tests/integration/cli/test_prune_for_the_job.py",
     *(f"tests/integration/{name}" for name in ("gate", "registry", "webhook")),
     "tests/simulation",
 ]

@@ -23,12 +23,12 @@ def explain_copy(report: Report, settings: Settings, index: PolicyIndex) -> Repo
         candidates = index.match_reference(origin, report.container_image.namespace)
         if any(policy.counts_as_match for policy in candidates):
             report = replace(report, reason=reason.noting(Remedy.MATCH_ORIGINAL_NAMES, str(origin.repository)))
-    if report.digest and (places := _evidence_places(reference, origin, settings)):
+    if report.digest and (places := evidence_places(reference, origin, settings)):
         return replace(report, places=places)
     return report
 
 
-def _evidence_places(reference: Reference, origin: Reference, settings: Settings) -> EvidencePlaces | None:
+def evidence_places(reference: Reference, origin: Reference, settings: Settings) -> EvidencePlaces | None:
     """Return where evidence is searched; None if that is only the repository that the workload names."""
     repository = origin.repository
     mirrors: list[Mirror] = []

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import asynccontextmanager
 from typing import Final
@@ -10,19 +10,28 @@ from typing import Final
 from msgspec import Struct, field
 
 from controller.base.errors import Code, Reason, Refused, SigwardError
-from controller.base.model.reference import Reference
-from controller.base.model.source import Manifest, Source
+from controller.base.model.reference import Digest, Reference, Repository
+from controller.base.model.source import Manifest
 from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.gate.pipeline.checks.revocation import CertificateStatuses
 from controller.inspection.evaluation.session import for_one_pass
 from controller.inspection.inputs.docker_logins import command_credentials
+from controller.inspection.prune.job import Job
+from controller.inspection.prune.requirements import ClusterPolicies
 from controller.inspection.prune.rules import Removal, StoredScan, earliest_times, plan_removals
 from controller.inspection.prune.scans import OtherStatement, ScanReader, Stored, Subject
 from controller.inspection.prune.trust import Trust, find_objections, find_trust
-from controller.json_models.prune_models import PlatformScan, PolicyObjection, PrunedImage, PruneResult, ScanRemoval
+from controller.inspection.prune.usability import ScannedImage
+from controller.json_models.prune_models import (
+    JobProblem,
+    PlatformScan,
+    PolicyObjection,
+    PrunedImage,
+    PruneResult,
+    ScanRemoval,
+)
 from controller.output import json
-from controller.policy.compile.compiled import Snapshot
 from controller.registry.attestation_listings import Listing, fetch_entry, read_referrers, read_tag
 from controller.registry.auth.credentials import Anonymous, Credentials
 from controller.registry.client import RegistryClient
@@ -51,6 +60,7 @@ class _Work(Struct):
         removals: The scans that go.
         finished: The numbers of the listings whose removals are confirmed.
         still_stored: Whether the registry has refused to delete unlisted manifests.
+        problems: Why requirements cannot use the job's new scans.
     """
 
     digest: str = ""
@@ -63,14 +73,16 @@ class _Work(Struct):
     removals: list[Removal] = field(default_factory=list)
     finished: set[int] = field(default_factory=set)
     still_stored: bool = False
+    problems: list[JobProblem] = field(default_factory=list)
 
 
 class Pruner(Struct, frozen=True):
     """Prunes images. Create it with `open_pruner`."""
 
-    snapshot: Snapshot
+    clusters: Sequence[ClusterPolicies]
+    job: Job | None
     settings: Settings
-    source: Source
+    source: RegistryClient
     writing: RegistryTransport
     credentials: Credentials
     statuses: CertificateStatuses
@@ -79,23 +91,20 @@ class Pruner(Struct, frozen=True):
     async def prune(self, image: str, older_than: float | None, *, deletes: bool) -> PrunedImage:
         """Prune an image. An error ends the work on this image, and is part of the result.
 
-        1. Read      list the attestations of the image and its platforms, and verify them
+        1. Read      list the attestations of the image and its platforms, and verify them. For a job, check its new scans
         2. Decide    find the scans that go (`rules.py`). `older_than` is in seconds
         3. Remove    if nothing has changed, remove them from one listing after the other
         """
         work = _Work()
         try:
             reference = Reference.parse(image)
-            trust = find_trust(self.snapshot, self.settings, reference)
-            if trust is None:
+            trust = find_trust(self.clusters, reference, self.job)
+            if not trust.policies and not trust.verifiers:
                 return _result(image, work, "NoScan", Reason(Code.UNMATCHED, "no policy matches it, so no scan is trusted"))
-            try:
-                manifest = await self.source.resolve(reference)
-            except Refused as error:
-                if error.reason.code is not Code.NOT_FOUND:
-                    raise
-                return _result(image, work, "NotFound", error.reason)
-            await self._read(work, reference, manifest, trust)
+            manifest = await self.find_manifest(reference)
+            if isinstance(manifest, Reason):
+                return _result(image, work, "NotFound", manifest)
+            await self._read(work, image, manifest, trust)
             self._decide(work, trust, older_than)
             if deletes and work.removals:
                 await self._remove(work)
@@ -104,28 +113,63 @@ class Pruner(Struct, frozen=True):
         reason = _missing_scan_reason(work, trust)
         return _result(image, work, "NoScan" if reason else "Scanned", reason)
 
-    async def _read(self, work: _Work, reference: Reference, manifest: Manifest, trust: Trust) -> None:
+    async def find_manifest(self, reference: Reference) -> Manifest | Reason:
+        """Return the manifest of an image, or the reason if the registry says that it does not exist."""
+        try:
+            return await self.source.resolve(reference)
+        except Refused as error:
+            if error.reason.code is not Code.NOT_FOUND:
+                raise
+            return error.reason
+
+    async def list_platforms(self, repository: Repository, image: Manifest) -> dict[str, Digest]:
+        """Return the digests by the names of their platforms. The name is empty for an image that is not an index."""
+        if not image.is_index:
+            return {"": image.digest}
+        indexes = (image, *await nested_indexes(self.source, repository, image, self.settings.limits))
+        return dict(buildkit.platforms(entry for index in indexes for entry in index.manifests))
+
+    async def _read(self, work: _Work, image: str, manifest: Manifest, trust: Trust) -> None:
+        job, own = self.job or Job(), Reference.parse(image).repository
         work.digest = str(manifest.digest)
-        work.platforms = await self._read_platforms(reference, manifest)
+        manifests = {
+            name: await self.source.resolve(Reference(own, digest=digest)) if manifest.is_index else manifest
+            for name, digest in (await self.list_platforms(own, manifest)).items()
+        }
+        all_hashes = frozenset[str]().union(*map(_hashes, manifests.values()))
+        work.platforms = {
+            name: Subject(each.digest, _hashes(each) | {manifest.digest.hex}, sibling_hashes=all_hashes - _hashes(each))
+            for name, each in manifests.items()
+        }
         subjects = {subject.digest: subject for subject in work.platforms.values()}
         if manifest.is_index:
-            hashes = frozenset({manifest.digest.hex}).union(*(subject.hashes for subject in subjects.values()))
-            subjects[manifest.digest] = Subject(manifest.digest, hashes)
+            subjects[manifest.digest] = Subject(manifest.digest, all_hashes | {manifest.digest.hex})
         for repository in trust.repositories:
             for digest in subjects:
                 tag = await read_tag(self.source, repository, digest)
                 work.listings += filter(None, (tag, await read_referrers(self.source, repository, digest)))
 
-        reader = ScanReader(trust, self.settings, self.statuses, self.clock())
+        unexamined = {name for name, each in manifests.items() if Reference(own, digest=each.digest) in job.unexamined}
+        renewed = {each.digest for name, each in manifests.items() if name not in unexamined}
+        not_renewed = frozenset(subjects.keys() - renewed if self.job else ())
+        reader = ScanReader(trust, self.settings, self.statuses, self.clock(), job.since, not_renewed, signed=[])
+        await self._read_entries(work, subjects, reader, job)
+        if self.job:
+            refusals = sorted({str(other.reason) for _, other in work.others if other.reason})
+            scanned = ScannedImage(image, manifest, manifests, unexamined, reader.signed, refusals, reader.now)
+            work.problems = list(scanned.problems(trust.requirements))
+
+    async def _read_entries(self, work: _Work, subjects: Mapping[Digest, Subject], reader: ScanReader, job: Job) -> None:
         entries = iter([(n, position) for n, each in enumerate(work.listings) for position in range(len(each.entries))])
 
         async def read_entries() -> None:
             for number, position in entries:
                 listing = work.listings[number]
                 content = await fetch_entry(self.source, listing, position, self.settings.limits)
+                is_removable = content.is_single and job.repository in {None, listing.repository}
                 for attachment in content.attachments:
                     subject, ways = subjects[listing.subject], listing.ways_to(position)
-                    found = await reader.read(Stored(attachment, subject, (number, position), ways, content.is_single))
+                    found = await reader.read(Stored(attachment, subject, (number, position), ways, is_removable))
                     if isinstance(found, StoredScan):
                         work.scans.append(found)
                     elif found:
@@ -139,20 +183,6 @@ class Pruner(Struct, frozen=True):
                 task.cancel()
             await asyncio.gather(*readers, return_exceptions=True)
         work.scans.sort(key=lambda scan: scan.entry)  # the result must not depend on the order of the responses
-
-    async def _read_platforms(self, reference: Reference, image: Manifest) -> dict[str, Subject]:
-        if not image.is_index:
-            return {"": Subject(image.digest, _hashes(image))}
-        indexes = (image, *await nested_indexes(self.source, reference.repository, image, self.settings.limits))
-        manifests = {
-            name: await self.source.resolve(Reference(reference.repository, digest=digest))
-            for name, digest in buildkit.platforms(entry for index in indexes for entry in index.manifests)
-        }
-        all_hashes = frozenset[str]().union(*map(_hashes, manifests.values()))
-        return {
-            name: Subject(each.digest, _hashes(each) | {image.digest.hex}, sibling_hashes=all_hashes - _hashes(each))
-            for name, each in manifests.items()
-        }
 
     def _decide(self, work: _Work, trust: Trust, older_than: float | None) -> None:
         signed_before = -math.inf
@@ -190,7 +220,12 @@ class Pruner(Struct, frozen=True):
 
 @asynccontextmanager
 async def open_pruner(
-    snapshot: Snapshot, settings: Settings, named_registries: AbstractSet[str], time_limit: float, clock: Callable[[], float]
+    clusters: Sequence[ClusterPolicies],
+    settings: Settings,
+    named_registries: AbstractSet[str],
+    time_limit: float,
+    clock: Callable[[], float],
+    job: Job | None = None,
 ) -> AsyncIterator[Pruner]:
     """Open the connections. `time_limit` (seconds) is for each request, with its retries.
 
@@ -212,7 +247,9 @@ async def open_pruner(
         RegistryTransport(direct, private_allowed=named_registries.__contains__) as writing,
     ):
         try:
-            yield Pruner(snapshot, settings, RegistryClient(reading, credentials), writing, credentials, statuses, clock)
+            yield Pruner(
+                clusters, job, settings, RegistryClient(reading, credentials), writing, credentials, statuses, clock
+            )
         finally:
             await statuses.close()
 
@@ -283,4 +320,5 @@ def _result(image: str, work: _Work, result: PruneResult, reason: Reason | None)
         kept=len(work.scans) - len(removals),
         objections=work.objections,
         still_stored=work.still_stored,
+        problems=work.problems,
     )

@@ -1,7 +1,7 @@
 """Verify an attachment under all visible authorities, and reduce a scan to the values that `rules.py` compares."""
 
 import hashlib
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from typing import Final
@@ -15,9 +15,11 @@ from controller.base.model.evidence import Claim, Envelope, Evidence, Material
 from controller.base.model.reference import Digest
 from controller.base.model.verified import DistrustedSigner, EvidenceVerifier, Facts, NeedsStatus, Verified, fail_closed
 from controller.base.settings import Limits, SecondOpinion, Settings
+from controller.gate.decision.findings import VerificationResult, VerifiedPiece
 from controller.gate.pipeline.checks.revocation import CertificateStatuses
 from controller.inspection.prune.rules import Acceptance, StoredScan
 from controller.inspection.prune.trust import Trust
+from controller.inspection.prune.usability import SignedScan, check_content
 from controller.policy.api.predicate_types import CYCLONEDX, IN_TOTO_VULNS, VULN, matches_type
 from controller.policy.predicates.scans import reports
 from controller.policy.predicates.scans.model import NoScanError, Scan
@@ -52,13 +54,16 @@ class Subject(Struct, frozen=True):
 
 
 class Stored(Struct, frozen=True):
-    """An attachment with its location. The fields are as in `StoredScan` and `EntryContent`."""
+    """An attachment with its location. Most fields are as in `StoredScan`.
+
+    `is_removable` is false if its entry holds other files, too, or is in a repository that is only read.
+    """
 
     attachment: Attachment
     subject: Subject
     entry: tuple[int, int]
     found_by: frozenset[str]
-    is_single: bool
+    is_removable: bool
 
 
 class OtherStatement(Struct, frozen=True):
@@ -69,12 +74,19 @@ class OtherStatement(Struct, frozen=True):
 
 
 class ScanReader(Struct, frozen=True):
-    """Reads the scans of an image at the time `now` (POSIX seconds)."""
+    """Reads the scans of an image at the time `now` (POSIX seconds).
+
+    For `usability.py`, it collects in `signed` the scans from the time `since` on, and all scans of the subjects that the
+    job has `not_renewed`.
+    """
 
     trust: Trust
     settings: Settings
     statuses: CertificateStatuses
     now: float
+    since: float
+    not_renewed: frozenset[Digest]
+    signed: list[SignedScan]
 
     async def read(self, stored: Stored) -> StoredScan | OtherStatement | None:
         """Return the scan or other statement in an attachment; None if it has no statement.
@@ -89,28 +101,51 @@ class ScanReader(Struct, frozen=True):
         if len(pieces) != 1 or not isinstance(envelope := pieces[0].content, Envelope):
             return None
         evidence, parser = pieces[0], _OneStatementParser()
-        accepted: list[tuple[str, Verified]] = []
-        refusal, is_distrusted = None, False
+        results: dict[str, VerificationResult] = {}
         for verifier in self.trust.verifiers:
             try:
                 with statement.parsing_signed_with(parser):
-                    facts = await self._verify(verifier, evidence, stored.subject.digest)
-            except Undecided:
-                if verifier.fingerprint in self.trust.indispensable:
+                    results[verifier.fingerprint] = await self._verify(verifier, evidence, stored.subject.digest)
+            except (Refused, Undecided) as error:
+                if isinstance(error, Undecided) and verifier.fingerprint in self.trust.indispensable:
                     raise
-            except Refused as error:
-                is_distrusted |= isinstance(error, DistrustedSigner) or error.reason.code is Code.REVOKED
-                refusal = error.reason if refusal is None or verifier.fingerprint in self.trust.for_scans else refusal
                 error.drop_frames()
-            else:
-                accepted += ((verifier.fingerprint, fact) for fact in facts if fact.claim is Claim.ATTESTATION)
+                results[verifier.fingerprint] = DistrustedSigner(error, ()) if isinstance(error, DistrustedSigner) else error
+        found = self._classify(stored, evidence, envelope, results)
+        self._collect(stored.subject.digest, evidence, results, found.created if isinstance(found, StoredScan) else None)
+        return found
+
+    def _collect(
+        self, subject: Digest, evidence: Evidence, results: Mapping[str, VerificationResult], created: float | None
+    ) -> None:
+        facts = [fact for result in results.values() if isinstance(result, tuple) for fact in result]
+        if not facts or (scan_type := _scan_type(facts[0].predicate_type)) is None:
+            return
+        time = min(filter(None, (created, *(fact.signed_at for fact in facts))), default=0.0)
+        is_renewed = subject not in self.not_renewed
+        is_new = is_renewed and scan_type == VULN and self.since <= time <= self.now + self.settings.limits.clock_skew
+        if is_new or not is_renewed:
+            piece = VerifiedPiece(evidence.without_payload(), check_content(results, self.trust.requirements, self.now))
+            self.signed.append(SignedScan(subject, facts[0].signer, piece, is_new))
+
+    def _classify(
+        self, stored: Stored, evidence: Evidence, envelope: Envelope, results: Mapping[str, VerificationResult]
+    ) -> StoredScan | OtherStatement:
+        accepted: list[tuple[str, Verified]] = []
+        refusal, is_distrusted = None, False
+        for authority, result in zip(results, map(self._unless_revoked, results.values()), strict=True):
+            if isinstance(result, Refused):
+                is_distrusted |= isinstance(result, DistrustedSigner) or result.reason.code is Code.REVOKED
+                refusal = result.reason if refusal is None or authority in self.trust.for_scans else refusal
+            elif isinstance(result, tuple):
+                accepted += ((authority, fact) for fact in result if fact.claim is Claim.ATTESTATION)
         if not accepted:
             claims_scan = _scan_type(statement.claimed_predicate_type(envelope.payload)) not in {None, CYCLONEDX}
             return OtherStatement(hashlib.sha256(envelope.payload).hexdigest(), refusal if claims_scan else None)
 
         # A signer who is unknown here may be the only one that another cluster trusts.
         has_unknown_signer = len({fact.signer.id for _, fact in accepted}) < len(envelope.signatures)
-        must_stay = is_distrusted or has_unknown_signer or not stored.is_single
+        must_stay = is_distrusted or has_unknown_signer or not stored.is_removable
         try:
             return _reduce(stored, evidence, accepted, self.settings.limits, must_stay=must_stay)
         except Refused as error:
@@ -119,7 +154,7 @@ class ScanReader(Struct, frozen=True):
             return OtherStatement(fact.payload_sha256, error.reason if claims_scan else None)
 
     async def _verify(self, verifier: EvidenceVerifier, evidence: Evidence, subject: Digest) -> Facts:
-        """Verify as an admission does: with the status of certificates, revocations and the second opinion."""
+        """Verify as an admission does: with the status of certificates and the second opinion."""
         step: Callable[[], Facts] = partial(verifier.verify, evidence, subject, self.now)
         for _ in range(_MAX_STATUS_ROUNDS):
             try:
@@ -134,9 +169,13 @@ class ScanReader(Struct, frozen=True):
         for fact in facts:
             if fact.problem:
                 raise Refused(fact.problem.code, fact.problem.message, found=fact.problem.found)
-            if self.trust.revoked & fact.revocable_ids:
-                raise Refused(Code.REVOKED, "a policy revokes its signature", found=fact.signer.name)
         return facts
+
+    def _unless_revoked(self, result: VerificationResult) -> VerificationResult:
+        for fact in result if isinstance(result, tuple) else ():
+            if self.trust.revoked & fact.revocable_ids:
+                return Refused(Code.REVOKED, "a policy revokes its signature", found=fact.signer.name)
+        return result
 
 
 class _OneStatementParser:

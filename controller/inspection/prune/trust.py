@@ -3,7 +3,7 @@
 Selectors, conditions and modes are ignored, because any workload may use the image.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
@@ -11,20 +11,21 @@ from controller.base.model.reference import Reference, Repository
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Settings
 from controller.gate.decision.revoked_signers import revoked_by
+from controller.inspection.prune.job import Job
+from controller.inspection.prune.requirements import ClusterPolicies, ScanRequirement, find_requirements, scan_rules
 from controller.json_models.prune_models import PolicyObjection
 from controller.policy.api.field_types import Select
-from controller.policy.api.predicate_types import CYCLONEDX, matches_type
-from controller.policy.compile.compiled import CompiledPolicy, Snapshot
+from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
-from controller.policy.predicates.scans.check import TYPES as SCAN_TYPES
 
 
 class Trust(Struct, frozen=True):
     """The policies that may read the scans of an image.
 
     Attributes:
-        policies: These policies.
-        repositories: The image's repository, and the `signatureRepositories` of the policies that match it.
+        policies: These policies, each with the name of its cluster.
+        requirements: Their requirements that read the scans under this name of the image.
+        repositories: The repositories of the image and the job, and the `signatureRepositories` of the matching policies.
         verifiers: All their distinct authorities.
         for_scans: The fingerprints of the authorities that their requirements for scans name; all, if there are none.
             Those of TrustPolicies count only if no cluster policy requires a scan.
@@ -32,7 +33,8 @@ class Trust(Struct, frozen=True):
         revoked: The IDs of the revoked keys and certificates.
     """
 
-    policies: tuple[CompiledPolicy, ...]
+    policies: tuple[tuple[str, CompiledPolicy], ...]
+    requirements: tuple[ScanRequirement, ...]
     repositories: tuple[Repository, ...]
     verifiers: tuple[EvidenceVerifier, ...]
     for_scans: frozenset[str]
@@ -40,30 +42,41 @@ class Trust(Struct, frozen=True):
     revoked: frozenset[str]
 
 
-def find_trust(snapshot: Snapshot, settings: Settings, reference: Reference) -> Trust | None:
-    """Return the trust for an image; None if no policy matches it."""
-    names = _names(settings, reference)
-    matching = [policy for policy in snapshot.policies if any(map(policy.scope.matches, names))]
-    if not matching:
-        return None
-    repositories = dict.fromkeys((reference.repository, *(each for policy in matching for each in policy.repositories)))
+def find_trust(clusters: Sequence[ClusterPolicies], reference: Reference, job: Job | None) -> Trust:
+    """Return the trust of all clusters for an image. Without a job, it has no policies unless one matches the image."""
+    requirements: list[ScanRequirement] = []
+    repositories = dict.fromkeys(
+        [reference.repository, job.repository] if job and job.repository else [reference.repository]
+    )
+    is_matched = False
+    for cluster in clusters:
+        names = _names(cluster.settings, reference)
+        matching = [policy for policy in cluster.snapshot.policies if any(map(policy.scope.matches, names))]
+        requirements += find_requirements(cluster, matching, reference)
+        repositories |= dict.fromkeys(each for policy in matching for each in policy.repositories)
+        is_matched |= bool(matching)
     # The same digest may have other names, whose policies read the same repositories.
-    policies = [
-        policy
-        for policy in snapshot.policies
-        if any(map(policy.scope.matches, (*names, *repositories))) or repositories.keys() & policy.repositories
-    ]
-    verifiers = {each.verifier.fingerprint: each.verifier for policy in policies for each in policy.authorities}
+    policies: list[tuple[str, CompiledPolicy]] = []
+    for cluster in clusters if is_matched or job else ():
+        names = [*_names(cluster.settings, reference), *repositories]
+        policies += (
+            (cluster.name, policy)
+            for policy in cluster.snapshot.policies
+            if any(map(policy.scope.matches, names)) or repositories.keys() & policy.repositories
+        )
+    verifiers = {each.verifier.fingerprint: each.verifier for _, policy in policies for each in policy.authorities}
+    if job and not requirements:  # the job's earlier scans of this image may be for a cluster that is not listed
+        verifiers |= _cluster_scanners(policy for cluster in clusters for policy in cluster.snapshot.policies)
     # A scan that only a tenant trusts does not meet a cluster policy.
-    for_scans = frozenset(each for policy in matching if policy.is_cluster for each in _scan_authorities(policy))
-    for_scans = for_scans or frozenset(each for policy in matching for each in _scan_authorities(policy))
+    for_scans = [authority for each in requirements if not each.is_secondary for authority, _ in each.verifiers]
     return Trust(
         tuple(policies),
+        tuple(requirements),
         tuple(repositories),
         tuple(verifiers.values()),
-        for_scans or frozenset(verifiers),
-        indispensable=frozenset(each for policy in policies if policy.is_cluster for each in _scan_authorities(policy)),
-        revoked=frozenset(revoked_by(policies)),
+        frozenset(each.verifier.fingerprint for each in for_scans) or frozenset(verifiers),
+        indispensable=frozenset(_cluster_scanners(policy for _, policy in policies)),
+        revoked=frozenset(revoked_by(policy for _, policy in policies)),
     )
 
 
@@ -78,33 +91,27 @@ def _names(settings: Settings, reference: Reference) -> list[Repository]:
     return [reference.repository, origin, *copies]
 
 
-def _scan_rules(policy: CompiledPolicy) -> Iterator[tuple[str, CompiledAttestation]]:
-    """Yield the requirements that read scans, with their names. CycloneDX documents never go, so they do not matter."""
-    types = [each for each in SCAN_TYPES if each != CYCLONEDX]
-    for requirement in policy.requirements:
-        rule = requirement.rule
-        if isinstance(rule, CompiledAttestation) and any(
-            matches_type(required, each) for required in rule.predicate_types for each in types
-        ):
-            yield requirement.name, rule
+def _cluster_scanners(policies: Iterable[CompiledPolicy]) -> dict[str, EvidenceVerifier]:
+    """Return the authorities that the cluster policies among these name for scans, by their fingerprints."""
+    rules = ((policy, rule) for policy in policies if policy.is_cluster for _, rule in scan_rules(policy))
+    verifiers = (policy.authorities[index].verifier for policy, rule in rules for index in rule.of)
+    return {each.fingerprint: each for each in verifiers}
 
 
-def _scan_authorities(policy: CompiledPolicy) -> Iterator[str]:
-    return (policy.authorities[index].verifier.fingerprint for _, rule in _scan_rules(policy) for index in rule.of)
-
-
-def find_objections(policies: Sequence[CompiledPolicy], older_than: float, most_findings: int) -> list[PolicyObjection]:
+def find_objections(
+    policies: Sequence[tuple[str, CompiledPolicy]], older_than: float, most_findings: int
+) -> list[PolicyObjection]:
     """Return the policies that could still admit or refuse an image because of a scan that is `older_than` seconds old.
 
     `most_findings` is the highest number of findings in any such scan.
     """
     objections = []
-    for policy in policies:
+    for cluster, policy in policies:
         if policy.invalid_reason:
-            objections.append(PolicyObjection(str(policy.id), "it is invalid, so its requirements are unknown"))
-        for name, rule in _scan_rules(policy):
+            objections.append(PolicyObjection(str(policy.id), "it is invalid, so its requirements are unknown", cluster))
+        for requirement, rule in scan_rules(policy):
             if why := _why_old_scans_matter(rule, older_than, most_findings):
-                objections.append(PolicyObjection(str(policy.id), f'its requirement "{name}" {why}'))
+                objections.append(PolicyObjection(str(policy.id), f'its requirement "{requirement.name}" {why}', cluster))
     return objections
 
 

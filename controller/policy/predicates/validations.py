@@ -166,6 +166,11 @@ class ValidationAuthority:
     def _fingerprint(self) -> str:
         return hashlib.sha256(json.dumps([self._rules_id, self.context]).encode()).hexdigest()
 
+    @property
+    def inner(self) -> EvidenceVerifier:
+        """The authority that verifies the signatures."""
+        return self._inner
+
     def for_request(self, values: Mapping[str, Any], context: str) -> "ValidationAuthority":
         """Return a copy for a request with these variables. `context` identifies the values that the rules read."""
         copied = copy.copy(self)
@@ -232,11 +237,6 @@ class SignatureValidations(ValidationAuthority):
         self, inner: EvidenceVerifier, validations: Sequence[CompiledValidation], limits: Limits, *, is_namespaced: bool
     ) -> None:
         super().__init__(inner, (), validations, limits, is_namespaced=is_namespaced)
-
-    @property
-    def inner(self) -> EvidenceVerifier:
-        """The authority that verifies the signatures."""
-        return self._inner
 
     def _rules_apply_to(self, fact: Verified) -> bool:
         return fact.claim is Claim.SIGNATURE and fact.problem is None

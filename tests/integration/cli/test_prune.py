@@ -18,21 +18,29 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.media_types import DSSE, SIGSTORE_BUNDLE
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
-from controller.tools.demo.signing_keys import SigningKey
 from tests.support.builders import scans
 from tests.support.builders.evidence import statement
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import Clock, RunningGate, authority, local, policy, snapshot
 from tests.support.drivers.webhook_in_cluster import asked
-from tests.support.scenes.pruning import RECOMMENDED, SCANNER, SIGSTORE, STORAGES, Scanned, scan_policy, timed_authority
+from tests.support.scenes.pruning import (
+    RECOMMENDED,
+    SCANNER,
+    SIGSTORE,
+    STORAGES,
+    Scanned,
+    scan_keyless,
+    scan_policy,
+    timed_authority,
+    without_retries,
+)
 from tests.support.scenes.shared_evidence import Installation
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.authentication import Account, TokenAuthentication
 from tests.support.servers.registry import FaultyRegistry
-from tests.support.signers import rekor
-from tests.support.signers.authorities import SUBJECT, Identity, b64
-from tests.support.signers.keyless import github_claims, trust_root_of, trusting
+from tests.support.signers.authorities import b64
+from tests.support.signers.keyless import trust_root_of, trusting
 from tests.support.signers.keys import signing_key
 from tests.support.signers.logged import SigningParties, attach
 from tests.support.signers.pki import DAY
@@ -47,11 +55,6 @@ in_every_storage = pytest.mark.parametrize("scene", STORAGES, indirect=True)
 async def scene(request: pytest.FixtureRequest) -> AsyncIterator[Scanned]:
     async with FaultyRegistry() as registry:
         yield Scanned(registry, getattr(request, "param", "referrers"))
-
-
-def without_retries(folder: Path, **settings: Any) -> tuple[str, Path]:
-    (folder / "settings.json").write_text(json.dumps({"limits": {"retries": 0}, **settings}), encoding="utf-8")
-    return "--config", folder / "settings.json"
 
 
 async def removed_days(scene: Scanned, folder: Path, *flags: object) -> list[float]:
@@ -82,16 +85,6 @@ async def test_thirty_equal_scans_become_one(scene: Scanned, tmp_path: Path) -> 
     assert image["platforms"] == [{"platform": "", "digest": str(scene.image.digest), **times}]
     assert "removed 29 scans, 1 left" in ran.err
     assert not [each for each in scene.registry.requests.of(Kind.BLOB) if each.method == "DELETE"]
-
-
-def scan_keyless(scene: Scanned, day: int, entries: int = 1, **claims: str) -> None:
-    """Each run has a key, a commit and a run of its own."""
-    time, identity = scene.now - day * DAY, Identity(claims=github_claims(SUBJECT) | claims)
-    holder = SIGSTORE.ca.certify(SigningKey.generate(), identity, time=time)
-    envelope = payloads.envelope(statement(VULN, scene.report(day), scene.image.digest), holder.key)
-    material = SIGSTORE.material(holder, [SIGSTORE.rekor1.entry(rekor.dsse(b"", envelope, holder.pem), int(time))] * entries)
-    bundle = {"mediaType": SIGSTORE_BUNDLE, "verificationMaterial": material, **payloads.bundle_envelope(envelope)}
-    Signer(scene.registry).refer(scene.image, SIGSTORE_BUNDLE, payloads.encode(bundle), {})
 
 
 @pytest.mark.slow

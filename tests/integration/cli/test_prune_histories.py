@@ -14,6 +14,7 @@ from controller.base.model.validity import format_time
 from controller.base.settings import Limits, Settings
 from controller.gate.decision.report import Report, Verdict
 from controller.inspection.prune.images import open_pruner
+from controller.inspection.prune.requirements import ClusterPolicies
 from controller.inspection.prune.trust import find_objections
 from controller.json_models.prune_models import PrunedImage
 from controller.policy.api.files import Document
@@ -163,7 +164,7 @@ async def prune(scene: Scanned, settings: Settings, older_than: float | None) ->
     rule = {"select": "Any", "maxAge": "1d", "failOn": "Critical"}
     visible = scan_policy(rule=rule, authorities=[timed_authority("all", SCANNER, OTHER)])
     snapshot = compile_policies([Document(visible), Document(trust_root_of(SIGSTORE))], 0, settings.limits)
-    async with open_pruner(snapshot, settings, set(), 60, Clock(NOW)) as pruner:
+    async with open_pruner([ClusterPolicies("", settings, snapshot)], settings, set(), 60, Clock(NOW)) as pruner:
         result = await pruner.prune(str(scene.image.reference), older_than, deletes=True)
     assert result.result != "Error", result.reason
     return result
@@ -196,7 +197,8 @@ async def check_history(seed: int) -> int:
             if not removals:
                 continue
             for (number, days), after in (await reports(scene, settings, policies)).items():
-                if older_than is None or not find_objections(policies[number].policies, older_than, len(FINDINGS)):
+                visible = [("", each) for each in policies[number].policies]
+                if older_than is None or not find_objections(visible, older_than, len(FINDINGS)):
                     spec = policies[number].policy_documents[0].value["spec"]["require"]
                     compare(before[number, days], after, f"seed {seed}, --older-than {older_than}, day {days}, {spec}")
         return removed

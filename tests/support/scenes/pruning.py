@@ -11,7 +11,7 @@ from controller.base.model.validity import format_time
 from controller.policy.api.predicate_types import VULN
 from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
-from controller.tools.demo.media_types import DSSE
+from controller.tools.demo.media_types import DSSE, SIGSTORE_BUNDLE
 from controller.tools.demo.signer import Signer, cosign_tag
 from controller.tools.demo.signing_keys import SigningKey
 from controller.tools.demo.store import fallback_tag
@@ -21,7 +21,8 @@ from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers import rekor
-from tests.support.signers.keyless import trust_root_of
+from tests.support.signers.authorities import SUBJECT, Identity
+from tests.support.signers.keyless import github_claims, trust_root_of
 from tests.support.signers.keys import signing_key
 from tests.support.signers.logged import SigningParties, attach
 from tests.support.signers.pki import DAY
@@ -112,3 +113,18 @@ class Scanned:
         """Run the command with the policies in a file of `folder`."""
         place = ("--policy", self.write_policies(folder), "--insecure-registry", self.registry.host)
         return await sigward("prune", *(images or [self.image.reference]), *place, *arguments)
+
+
+def without_retries(folder: Path, **settings: Any) -> tuple[str, Path]:
+    (folder / "settings.json").write_text(json.dumps({"limits": {"retries": 0}, **settings}), encoding="utf-8")
+    return "--config", folder / "settings.json"
+
+
+def scan_keyless(scene: Scanned, day: int, entries: int = 1, **claims: str) -> None:
+    """Each run has a key, a commit and a run of its own."""
+    time, identity = scene.now - day * DAY, Identity(claims=github_claims(SUBJECT) | claims)
+    holder = SIGSTORE.ca.certify(SigningKey.generate(), identity, time=time)
+    envelope = payloads.envelope(statement(VULN, scene.report(day), scene.image.digest), holder.key)
+    material = SIGSTORE.material(holder, [SIGSTORE.rekor1.entry(rekor.dsse(b"", envelope, holder.pem), int(time))] * entries)
+    bundle = {"mediaType": SIGSTORE_BUNDLE, "verificationMaterial": material, **payloads.bundle_envelope(envelope)}
+    Signer(scene.registry).refer(scene.image, SIGSTORE_BUNDLE, payloads.encode(bundle), {})

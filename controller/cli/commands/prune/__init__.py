@@ -1,1 +1,1 @@
-"""`sigward prune`: its flags, and its lines of text."""
+"""`sigward prune`: its flags, the policies that it reads, and its lines of text."""

@@ -2,35 +2,35 @@
 
 import argparse
 import asyncio
+import math
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from contextlib import AbstractAsyncContextManager, suppress
+from datetime import datetime
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from msgspec import Struct
-
-from controller.base.errors import Code, Invalid, Undecided
-from controller.base.model.reference import Reference
+from controller.base.errors import Code, Invalid
+from controller.base.model.reference import Reference, Repository
+from controller.base.model.validity import format_time
 from controller.base.parsing import text_files
-from controller.base.settings import Settings
 from controller.base.units import MIB
-from controller.cli.cluster.connection import read_environment
-from controller.cli.commands.prune.text import image_lines
+from controller.cli.commands.prune.policies import Policies, read_visible_policies
+from controller.cli.commands.prune.text import image_lines, plan_lines, problem_line
 from controller.cli.inputs import options
-from controller.inspection.cluster import connection as live_cluster
-from controller.inspection.evaluation import session
-from controller.inspection.inputs.compilation import compile_fetching
 from controller.inspection.inputs.files import STANDARD_INPUT
-from controller.inspection.inputs.trusted_roots import CommandRoots
-from controller.inspection.prune.images import open_pruner
+from controller.inspection.prune.images import Pruner, open_pruner
+from controller.inspection.prune.job import Job
+from controller.inspection.prune.plan import Planner
+from controller.inspection.prune.trust import find_trust
 from controller.json_models import output_models
-from controller.json_models.prune_models import PrunedImage, Pruning
+from controller.json_models.prune_models import JobProblem, PrunedImage, Pruning, ScanPlan
 from controller.messages.sanitize import clean
 from controller.output import exit_codes, json
 from controller.output.notes import note
 from controller.output.tree import write
-from controller.policy.compile.compiled import Snapshot
 
 _MAX_LIST_BYTES: Final = 16 * MIB
 _EXAMPLES: Final = """\
@@ -60,6 +60,9 @@ def configure(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("trusted signers", "Without --policy, the policies of the cluster apply.")
     options.add_kubeconfig(group)
     group.add_argument(
+        "--cluster", action="append", default=[], metavar="CONTEXT", help="like --context, but may be repeated"
+    )
+    group.add_argument(
         "--policy",
         "--policies",
         action="append",
@@ -67,8 +70,65 @@ def configure(parser: argparse.ArgumentParser) -> None:
         metavar="FILE|DIR",
         help="policies (YAML or JSON); may be repeated",
     )
+    _add_job_flags(parser)
     options.add_registry(parser, reads_cluster=True)
     options.add_output(parser)
+
+
+def _add_job_flags(parser: argparse.ArgumentParser) -> None:
+    group = parser.add_argument_group("the nightly job", "With --plan or --since, status 1 means that an error was printed.")
+    step = group.add_mutually_exclusive_group()
+    step.add_argument("--plan", choices=("bundles", "tags"), help="only list what to scan, if cosign writes this format")
+    step.add_argument("--since", type=_parse_time, metavar="TIME", help="check that the policies can use the later scans")
+    group.add_argument(
+        "--scans-in",
+        type=_parse_repository,
+        metavar="REPOSITORY",
+        help="the job attests there; other repositories are only read",
+    )
+    group.add_argument("--always", action="append", default=[], metavar="IMAGE", help="with --plan: never skip this image")
+    group.add_argument(
+        "--tags-beside-images",
+        choices=("allow", "warn", "refuse"),
+        default="warn",
+        help="with --plan: if scans would be stored under tags in an image's repository (default: warn)",
+    )
+    group.add_argument(
+        "--unexamined",
+        action="append",
+        default=[],
+        metavar="REPOSITORY@DIGEST",
+        help="with --since: a platform in which the scanner found no packages",
+    )
+
+
+def _parse_time(text: str) -> float:
+    try:
+        return datetime.strptime(text, "%Y-%m-%dT%H:%M:%S%z").timestamp()
+    except ValueError:
+        raise argparse.ArgumentTypeError("expected a time such as 2027-01-31T02:17:00Z") from None
+
+
+def _parse_repository(text: str) -> Repository | None:
+    try:
+        return Repository.parse(text) if text else None
+    except Invalid:
+        raise argparse.ArgumentTypeError("expected a repository without a tag, such as registry.example.com/scans") from None
+
+
+def _read_job(arguments: argparse.Namespace) -> Job | None:
+    if not arguments.plan and arguments.since is None:
+        if arguments.scans_in:
+            raise Invalid(Code.INVALID_USAGE, "it is for the nightly job", field="--scans-in", expected="--plan or --since")
+        return None
+    return Job(
+        arguments.scans_in,
+        writes_bundles=arguments.plan == "bundles",
+        tags_beside_images=arguments.tags_beside_images,
+        always=frozenset(arguments.always),
+        since=math.inf if arguments.plan else arguments.since,
+        unexamined=frozenset(map(Reference.parse, arguments.unexamined)),
+    )
 
 
 def _parse_age(text: str) -> float:
@@ -78,15 +138,6 @@ def _parse_age(text: str) -> float:
     return seconds
 
 
-class _Policies(Struct, frozen=True):
-    """The visible policies. `are_complete` is false if the user may not list the TrustPolicies of the cluster."""
-
-    settings: Settings
-    snapshot: Snapshot
-    cluster: output_models.Cluster | None = None
-    are_complete: bool = True
-
-
 def run(arguments: argparse.Namespace) -> int:
     """Prune the images and return the exit status.
 
@@ -94,22 +145,36 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: There is no image, or the policies cannot be used.
     """
     images = _read_images(arguments.images, arguments.policy or ())
-    if arguments.policy:
-        settings = options.settings(arguments)
-        policies = _Policies(settings, session.compile_files(arguments.policy, CommandRoots(settings), fetches_feeds=False))
+    job, policies = _read_job(arguments), read_visible_policies(arguments)
+    results: list[PrunedImage] = []
+    if job and arguments.plan:
+        plan, problems = asyncio.run(_plan(images, policies, job, arguments))
     else:
-        policies = asyncio.run(_read_cluster(arguments))
-    results = asyncio.run(_prune_all(images, policies, arguments))
-    code: output_models.ExitCode = exit_codes.PASS
-    if any(each.result == "Error" for each in results):
-        code = exit_codes.UNDECIDED
-    elif any(each.result == "NoScan" for each in results):
-        code = exit_codes.REFUSED
+        results = asyncio.run(_prune_all(images, policies, job, arguments)) if policies.clusters else []
+        plan, problems = None, _unread_scans(results, policies, job) if job else []
+    problems = [*policies.errors, *problems]
+    _print(map(problem_line, problems), arguments)
+
+    code = _exit_code(results, problems, policies, job)
     if arguments.output == "json":
-        write(json.encode(Pruning(json.FORMAT_VERSION, code, arguments.delete, results, policies.cluster)))
+        write(json.encode(Pruning(json.FORMAT_VERSION, code, arguments.delete, results, policies.first, problems, plan)))
+    elif plan:
+        _print((f"{image}: needs a scan" for image in plan.images), arguments)
     elif not arguments.delete and any(each.removals for each in results):
         note("nothing was changed: add --delete to remove these scans")
     return code
+
+
+def _exit_code(
+    results: Sequence[PrunedImage], problems: Sequence[JobProblem], policies: Policies, job: Job | None
+) -> output_models.ExitCode:
+    if policies.errors or any(each.result == "Error" for each in results):
+        return exit_codes.UNDECIDED
+    if job:
+        fails = any(each.severity == "Error" for each in chain(problems, *(image.problems for image in results)))
+    else:
+        fails = any(each.result == "NoScan" for each in results)
+    return exit_codes.REFUSED if fails else exit_codes.PASS
 
 
 def _read_images(words: Sequence[str], policy_files: Sequence[Path]) -> list[str]:
@@ -127,45 +192,60 @@ def _read_images(words: Sequence[str], policy_files: Sequence[Path]) -> list[str
     return list(dict.fromkeys(images))
 
 
-async def _read_cluster(arguments: argparse.Namespace) -> _Policies:
-    """Read the cluster policies and the TrustPolicies of all namespaces, because any of them may need an old scan."""
-    environment = read_environment(arguments)
-    if not live_cluster.is_configured(environment):
-        expected = "--policy, or a cluster's kubeconfig (--kubeconfig, $KUBECONFIG, ~/.kube/config)"
-        raise Invalid(Code.INVALID_POLICY, "there are no policies that name the trusted signers", expected=expected)
-    async with live_cluster.open_configured(environment) as cluster:
-        from controller.inspection.cluster.policies import list_documents, read_policies  # noqa: PLC0415 - an extra
-        from controller.kube import resources  # noqa: PLC0415
-
-        limits, are_complete = cluster.settings.limits, True
-        try:
-            namespaces = {
-                each.namespace for each in await list_documents(cluster.client, resources.TRUST_POLICIES, "", limits)
-            }
-        except Undecided as error:
-            if error.reason.code is not Code.UNAUTHORIZED:
-                raise
-            namespaces, are_complete = set(), False
-        documents = (await read_policies(cluster.client, namespaces, limits, {})).documents
-        snapshot = compile_fetching(documents, 1, CommandRoots(cluster.settings), fetches_feeds=False)
-        return _Policies(cluster.settings, snapshot, cluster.document(namespaces), are_complete)
+def _print(lines: Iterable[str], arguments: argparse.Namespace) -> None:
+    stream = sys.stderr if arguments.output == "json" else sys.stdout
+    for line in lines:
+        write(clean(line), stream)
+    stream.flush()
 
 
-async def _prune_all(images: Sequence[str], policies: _Policies, arguments: argparse.Namespace) -> list[PrunedImage]:
+def _open(
+    images: Sequence[str], policies: Policies, job: Job | None, arguments: argparse.Namespace
+) -> AbstractAsyncContextManager[Pruner]:
+    named_registries = {registry for each in policies.clusters for registry in each.snapshot.named_registries}
+    # The job's scanner contacts the registry of every listed image, also if no policy can be read.
+    for image in [*images, str(job.repository or "")] if job else arguments.images:
+        with suppress(Invalid):
+            named_registries.add(Reference.parse(image).repository.registry)
+    return open_pruner(policies.clusters, policies.settings(arguments), named_registries, arguments.timeout, time.time, job)
+
+
+async def _plan(
+    images: Sequence[str], policies: Policies, job: Job, arguments: argparse.Namespace
+) -> tuple[ScanPlan, list[JobProblem]]:
+    async with _open(images, policies, job, arguments) as pruner:
+        plan, problems = await Planner(pruner, job, may_skip=not policies.why_unknown).plan(images)
+    _print(plan_lines(plan), arguments)
+    if policies.why_unknown:
+        problems.append(JobProblem("Warning", f"every image needs a scan, because {policies.why_unknown}"))
+    return plan, problems
+
+
+async def _prune_all(
+    images: Sequence[str], policies: Policies, job: Job | None, arguments: argparse.Namespace
+) -> list[PrunedImage]:
     """Prune one image after the other, because two names may share a platform. Print each result at once."""
     older_than = arguments.older_than
-    if older_than is not None and not policies.are_complete:
-        note("--older-than does not apply, because you may not list the TrustPolicies of all namespaces")
+    if older_than is not None and policies.why_incomplete:
+        note(f"--older-than does not apply, because {policies.why_incomplete}")
         older_than = None
-    named_registries = set(policies.snapshot.named_registries)
-    named_registries |= session.registries_of(word for word in arguments.images if word != STANDARD_INPUT)
-    stream = sys.stderr if arguments.output == "json" else sys.stdout
     results = []
-    async with open_pruner(policies.snapshot, policies.settings, named_registries, arguments.timeout, time.time) as pruner:
+    async with _open(images, policies, job, arguments) as pruner:
         for number, image in enumerate(images, 1):
             results.append(await pruner.prune(image, older_than, deletes=arguments.delete))
             headline, *details = image_lines(results[-1], deletes=arguments.delete)
-            for line in (f"[{number}/{len(images)}] {headline}", *details):
-                write(clean(line), stream)
-            stream.flush()
+            _print((f"[{number}/{len(images)}] {headline}", *details), arguments)
     return results
+
+
+def _unread_scans(results: Sequence[PrunedImage], policies: Policies, job: Job) -> list[JobProblem]:
+    """Report a run whose scans no visible policy reads. If their signer is trusted, they may be for an unlisted cluster."""
+    if policies.errors or any(
+        each.result == "Error" or find_trust(policies.clusters, Reference.parse(each.image), job).requirements
+        for each in results
+    ):
+        return []
+    message = "no policy reads the scans of any of these images"
+    if any((platform.signed_at or "") >= format_time(job.since) for each in results for platform in each.platforms):
+        return [JobProblem("Warning", message)]
+    return [JobProblem("Error", f"{message}, and none trusts the new scans")]

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from controller.base.wording import counted
-from controller.json_models.prune_models import PrunedImage, ScanRemoval
+from controller.json_models.prune_models import JobProblem, PrunedImage, ScanPlan, ScanRemoval
 
 
 def image_lines(image: PrunedImage, *, deletes: bool) -> Iterator[str]:
@@ -12,9 +12,23 @@ def image_lines(image: PrunedImage, *, deletes: bool) -> Iterator[str]:
     for removal in image.removals:
         yield f"  {_removal_line(removal, image, deletes=deletes)}"
     for objection in image.objections:
-        yield f"  --older-than does not apply, because of policy {objection.policy}: {objection.message}"
+        cluster = f" in cluster {objection.cluster}" if objection.cluster else ""
+        yield f"  --older-than does not apply, because of policy {objection.policy}{cluster}: {objection.message}"
     if image.still_stored:
         yield "  the registry does not allow deleting, so the unlisted manifests stay in its storage"
+    yield from map(problem_line, image.problems)
+
+
+def problem_line(problem: JobProblem) -> str:
+    """Return a line that can be understood alone, such as after a search of the log for `error:`."""
+    cluster = problem.cluster and f"cluster {problem.cluster}"
+    return ": ".join(filter(None, (problem.severity.lower(), problem.image, cluster, problem.message)))
+
+
+def plan_lines(plan: ScanPlan) -> Iterator[str]:
+    """Yield a line for each image that is skipped."""
+    yield from (f"{image}: skipped, because no policy reads its scans" for image in plan.not_needed)
+    yield from (f"{image}: skipped, because it is not in its registry" for image in plan.not_found)
 
 
 def _summary(image: PrunedImage, *, deletes: bool) -> str:
