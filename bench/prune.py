@@ -1,13 +1,11 @@
-"""Measure `sigward prune` against the script that it replaces: `python -m bench.prune [IMAGES]`.
+"""Measure Sigward's share of the nightly job: `python -m bench.prune [IMAGES]`.
 
-Each image has a signature, yesterday's scan and an equal one of tonight, as bundles with reports of 1 MB. The script runs
-with the real oras, and on only a few images, because it starts its processes anew for each. Its calls of Trivy and cosign do
-nothing. The exit status is 1 if a goal is missed.
+Each image has a signature, yesterday's scan and an equal one of tonight, as bundles with reports of 1 MB. The exit status is
+1 if a budget is missed.
 """
 
 import asyncio
 import json
-import os
 import random
 import resource
 import sys
@@ -30,12 +28,10 @@ from tests.support.signers.logged import SigningParties, bundled
 from tests.support.signers.pki import DAY
 
 _IMAGES: Final = 500
-_SCRIPT_IMAGES: Final = 3
 _REPORT_BYTES: Final = 1_000_000
 _CHANGING_NIGHTS: Final = 16
-_CPU_SHARE, _REQUEST_SHARE, _MEMORY_GROWTH = 0.1, 0.5, 1.15
-"""The goals: shares of the script's costs, and the factor by which memory may grow for ten times as many images."""
-_SCRIPT: Final = Path(__file__).parents[1] / "tests/interop/scenes/rescan-0.9.0.txt"
+_REQUESTS, _CPU_FACTOR, _MEMORY_GROWTH = 20, 2.0, 1.15
+"""The budgets: requests for each image, CPU time against pruning alone, and memory for ten times as many images."""
 
 
 class Cost(NamedTuple):
@@ -47,7 +43,7 @@ class Cost(NamedTuple):
 
 
 def _report(scene: Scanned, days_ago: float, variant: int = 0) -> dict[str, Any]:
-    """Return cosign's predicate with Trivy's report. No finding is severe, so that the script removes the earlier scan."""
+    """Return cosign's predicate with Trivy's report."""
     rng, findings, size = random.Random(variant), list[dict[str, Any]](), 0
     while size < _REPORT_BYTES:
         references = [f"https://advisories.example.com/{rng.randbytes(20).hex()}" for _ in range(20)]
@@ -73,40 +69,31 @@ def _push(scene: Scanned, name: str, count: int, reports: dict[float, dict[str, 
     return images
 
 
-def _write_programs(scene: Scanned, folder: Path, tonight: dict[str, Any]) -> None:
-    (folder / "tonight.json").write_text(json.dumps(tonight), encoding="utf-8")
-    place = f"--policy {scene.write_policies(folder)} --insecure-registry {scene.registry.host}"
-    programs = {
-        "sigward": f'exec "{sys.executable}" -m controller "$@" {place}',
-        "oras": f'exec "{tools.find("oras")}" "$@" --plain-http',
-        "trivy": f'cp "{folder}/tonight.json" "$6"',
-        "cosign": "true",
-    }
-    for name, script in programs.items():
-        (folder / name).write_text(f"#!/bin/sh\n{script}\n", encoding="utf-8")
-        (folder / name).chmod(0o755)
-
-
 def _cpu_of_children() -> float:
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
 
 
-async def _measure(scene: Scanned, folder: Path, command: list[str], images: list[Image], prefix: str = "") -> Cost:
-    """Run a command with the images on standard input. It must remove one scan of each."""
+async def _measure(scene: Scanned, folder: Path, calls: list[list[str]], images: list[Image]) -> Cost:
+    """Run `prune` with each list of flags. Together, the calls must remove one scan of each image."""
     listed = len(scene.listed(images[0]))
-    (folder / "images.txt").write_text("".join(f"{prefix}{image.pinned}\n" for image in images), encoding="utf-8")
-    environment = tools.environment(folder, PATH=f"{folder}{os.pathsep}{os.environ['PATH']}", SIGWARD_OFFLINE="1")
+    (folder / "images.txt").write_text("".join(f"{image.pinned}\n" for image in images), encoding="utf-8")
+    environment = tools.environment(folder, SIGWARD_OFFLINE="1")
     scene.registry.requests.clear()
     before, memory = _cpu_of_children(), 0.0
-    with (folder / "images.txt").open("rb") as lines, (folder / "log").open("wb") as log:
-        process = await asyncio.create_subprocess_exec(*command, stdin=lines, stdout=log, stderr=log, env=environment)
-        while process.returncode is None:
-            memory = max(memory, peak_memory(process.pid))
-            with suppress(TimeoutError):
-                await asyncio.wait_for(process.wait(), 0.05)
-    if process.returncode or any(len(scene.listed(image)) != listed - 1 for image in images):
-        sys.exit(f"{command[0]} has failed:\n{(folder / 'log').read_text(encoding='utf-8')[-2000:]}")
+    place = (f"--policy={scene.write_policies(folder)}", f"--insecure-registry={scene.registry.host}")
+    for flags in calls:
+        command = (sys.executable, "-m", "controller", "prune", "-", "-o", "json", *place, *flags)
+        with (folder / "images.txt").open("rb") as lines, (folder / "log").open("wb") as log:
+            process = await asyncio.create_subprocess_exec(*command, stdin=lines, stdout=log, stderr=log, env=environment)
+            while process.returncode is None:
+                memory = max(memory, peak_memory(process.pid))
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(process.wait(), 0.05)
+        if process.returncode:
+            sys.exit(f"prune has failed:\n{(folder / 'log').read_text(encoding='utf-8')[-2000:]}")
+    if any(len(scene.listed(image)) != listed - 1 for image in images):
+        sys.exit("prune has not removed one scan of each image")
     return Cost((_cpu_of_children() - before) / len(images), len(scene.registry.requests) / len(images), memory)
 
 
@@ -116,21 +103,24 @@ async def main(folder: Path, count: int) -> bool:
         scene, tenth = Scanned(registry), max(count // 10, 1)
         equal = {1.0: _report(scene, 1), 0.0: _report(scene, 0)}
         changing = {float(age): _report(scene, age, variant=age) for age in range(_CHANGING_NIGHTS)}
-        _write_programs(scene, folder, tonight=equal[0])
-        prune = [str(folder / "sigward"), "prune", "-", "--older-than=15d", "--delete", "-o", "json"]
-        old = [sys.executable, str(_SCRIPT)]
-        script = await _measure(scene, folder, old, _push(scene, "script", _SCRIPT_IMAGES, equal), prefix="shop ")
-        few = await _measure(scene, folder, prune, _push(scene, "few", tenth, equal))
-        many = await _measure(scene, folder, prune, _push(scene, "many", count, equal))
-        busy = await _measure(scene, folder, prune, _push(scene, "changing", tenth, changing))
+        prune = ["--older-than=15d", "--delete"]
+        job = [["--plan=bundles"], [*prune, f"--since={scene.time(0)}"]]
+        alone = await _measure(scene, folder, [prune], _push(scene, "alone", count, equal))
+        few = await _measure(scene, folder, job, _push(scene, "few", tenth, equal))
+        many = await _measure(scene, folder, job, _push(scene, "many", count, equal))
+        busy = await _measure(scene, folder, job, _push(scene, "changing", tenth, changing))
 
-    print(f"the script of 0.9.0: {script.cpu * 1000:.0f} ms of CPU time and {script.requests:.0f} requests for each image")
-    rows = {f"{tenth} images": few, f"{count} images": many, f"{tenth} images whose findings change every night": busy}
+    rows = {
+        f"pruning alone, {count} images": alone,
+        f"the job, {tenth} images": few,
+        f"the job, {count} images": many,
+        f"the job, {tenth} images whose findings change every night": busy,
+    }
     for name, cost in rows.items():
-        print(f"prune, {name}: {cost.cpu * 1000:.0f} ms and {cost.requests:.0f} requests for each, {cost.memory:.0f} MiB")
+        print(f"{name}: {cost.cpu * 1000:.0f} ms and {cost.requests:.0f} requests for each, {cost.memory:.0f} MiB")
     goals = {
-        "share of the script's CPU time": (many.cpu / script.cpu, _CPU_SHARE),
-        "share of its requests": (many.requests / script.requests, _REQUEST_SHARE),
+        "requests for each image": (many.requests, _REQUESTS),
+        "CPU time against pruning alone": (many.cpu / alone.cpu, _CPU_FACTOR),
         "growth of memory": (many.memory / few.memory, _MEMORY_GROWTH),
     }
     for name, (value, goal) in goals.items():
