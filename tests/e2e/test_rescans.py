@@ -76,6 +76,7 @@ def run_nightly_job(day: Day, timestamp_url: str) -> str:
     (container,) = pod["spec"]["containers"]
     variables = {each["name"]: each.get("value", "") for each in container["env"]}
     del variables["HOME"], variables["DOCKER_CONFIG"]  # they name volumes
+    variables["TAGS_BESIDE_IMAGES"] = "allow"  # this registry has no cleanup
     variables["KUBECONFIG"] = str(cluster.service_account(JOB_NAMESPACE, pod["spec"]["serviceAccountName"]))
     program, *arguments = (word.removeprefix("/key/") for word in container["command"])
     assignments = (f"{name}={value}" for name, value in variables.items())

@@ -30,7 +30,7 @@ from tests.interop.scenes.nightly_job import (
 )
 from tests.interop.scenes.platform_documents import push_files, push_index
 from tests.interop.tools import Product, RunningRegistry
-from tests.interop.trivy_database import write_database
+from tests.interop.trivy_database import date_database, write_database
 from tests.support.builders.node_sboms import syft_cyclonedx
 from tests.support.drivers.commandline import run
 from tests.support.drivers.gates import policy
@@ -248,9 +248,10 @@ def test_a_finding_neither_fails_the_job_nor_removes_the_passing_scan(night: Nig
 @pytest.mark.release
 def test_the_job_fails_without_a_usable_scan_of_tonight(night: Night) -> None:
     night.attest("vuln", night.report())
-    unscanned = f"error: {night.image} got no trusted and usable scan tonight"
-    for flags in (night.flags("stranger"), night.flags("security"), night.flags(stamped=False)):
+    unscanned = f"error: {night.image}: no new scan is trusted by requirement"
+    for flags in (night.flags("stranger"), night.flags("security")):
         assert unscanned in night.appends(1, *flags)
+    assert "cannot use the new scan: nothing proves when" in night.appends(1, *night.flags(stamped=False))
     before = night.stored()
     night.program("trivy", "exec sleep 60")
     assert unscanned in night.job(1, STEP_TIMEOUT="5s")
@@ -284,9 +285,75 @@ def test_a_wrong_name_or_a_silent_cluster_keeps_no_image_from_its_scan(night: Ni
     output = night.appends(1, CONTEXTS="down up", EXTRA_IMAGES="")
     assert "error: cannot list the workloads of down" in output
     output = night.job(1, CONTEXTS="up", EXTRA_IMAGES=f"{night.repository.host}/shop/Wrong::1")
-    assert ("Wrong::1: error" in output, "removed 1 scan, 1 left" in output) == (True, True), output
+    assert ("shop/Wrong::1: " in output, "removed 1 scan, 1 left" in output) == (True, True), output
     output = night.appends(1, *night.flags("stranger"), CONTEXTS="up", EXTRA_IMAGES="elsewhere/web:1\r\n")
     assert "error: elsewhere/web:1 in EXTRA_IMAGES does not start with" in output
+
+
+@pytest.mark.parametrize(
+    ("night", "has_flag", "is_safe"),
+    [
+        ("cosign2", False, False),
+        ("cosign2-bundles", True, True),
+        ("cosign2-bundles", False, False),
+        ("cosign3", False, True),
+        ("cosign3-fallback-tag", True, False),
+    ],
+    indirect=["night"],
+)
+@pytest.mark.release
+def test_the_job_knows_before_its_first_write_whether_cosign_writes_a_tag(
+    night: Night, *, has_flag: bool, is_safe: bool
+) -> None:
+    flags = [each for each in night.flags() if has_flag or not each.startswith("--new-bundle-format")]
+    output = night.job(0 if is_safe else 1, *flags, TAGS_BESIDE_IMAGES="refuse")
+    assert (bool(night.stored()), "TAGS_BESIDE_IMAGES=allow" not in output) == (is_safe, is_safe)
+    assert ("warning: scans are stored under tags" not in night.job(0, *flags)) == is_safe
+    tags = night.call("crane", "ls", "--insecure", night.image.partition("@")[0]).stdout
+    assert ("sha256-" not in tags) == is_safe
+
+
+@pytest.mark.release
+def test_an_old_database_fails_the_job_after_it_has_attested(night: Night) -> None:
+    date_database(night.folder / "cache", days_ago=7.1)
+    output = night.appends(1)
+    assert "and must be at most 7 days old" in output
+    assert "rescan failed: scans attested 1, removed 0; images skipped 0; warnings 0, errors 1\n" in output
+    output = night.job(0, MAX_DATABASE_DAYS="30")
+    assert "rescan passed: scans attested 1, removed 1; images skipped 0; warnings 0, errors 0\n" in output
+
+
+@pytest.mark.release
+def test_an_image_without_packages_or_without_a_policy_gets_no_attestation(night: Night) -> None:
+    tools_repository = Repository(night.repository.host, "tools/rescan")
+    own = push_files(tools_repository, npm_package("own"))["digest"]
+    empty = night.repository.named(push_files(night.repository, {"program": b"static"})["digest"])
+    pod = {"spec": {"containers": [{"image": empty}, {"image": tools_repository.named(own)}]}}
+    night.program("kubectl", f"""case "$*" in get*) echo '{json.dumps({"items": [pod]})}';; esac""")
+    document = yaml.safe_load((night.folder / "policies/scans.yaml").read_text(encoding="utf-8"))
+    document["spec"]["match"]["excludeImages"] = [f"{night.repository.host}/tools/rescan"]
+    night.write("scans", document)
+    assert f"error: {empty}: the scanner found no packages" in night.appends(1)
+    assert not night.stored(empty)
+
+    grype_database.write_database(night.folder / "vulnerability.db", {"99": None}, [])
+    night.environment |= {"GRYPE_CHECK_FOR_APP_UPDATE": "false", "GRYPE_DB_AUTO_UPDATE": "false"}
+    assert night.call("grype", "db", "import", "vulnerability.db").returncode == 0
+    report = json.loads(night.call("grype", f"registry:{empty}", "-o=json").stdout)
+    night.attest("vuln", {"scanner": {"result": report}}, image=empty)
+    assert "images skipped 1; warnings 0, errors 0" in night.job(0)
+    assert (len(night.stored(empty)), tools_repository.referrers(own)) == (1, [])
+
+
+@pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
+@pytest.mark.release
+def test_the_script_of_0_10_0_keeps_working(night: Night) -> None:
+    night.attest("vuln", night.report())
+    night.environment |= night.job_variables | {"OLDER_THAN": "15d"}
+    for key, expected in {"scanner": (0, True), "stranger": (1, False)}.items():
+        wait_for_next_second()
+        done = night.call("bash", str(Path(__file__).parent / "scenes/rescan-0.10.0.txt"), *night.flags(key))
+        assert (done.returncode, "removed 1 scan, 1 left" in done.stderr) == expected, done.stderr
 
 
 @pytest.mark.parametrize("night", ["cosign2", "cosign3"], indirect=True)
@@ -311,7 +378,6 @@ def test_equal_scans_by_grype_become_one(night: Night) -> None:
     assert (night.verified_by_cosign("vuln"), night.verdict()) == (1, "Deny")
 
 
-@pytest.mark.parametrize("night", ["cosign2"], indirect=True)
 @pytest.mark.parametrize("template", ["github-actions", "gitlab-ci"])
 @pytest.mark.release
 def test_the_scheduled_job_of_a_ci_system(night: Night, template: str) -> None:

@@ -5,9 +5,12 @@ The file is a bbolt database with a leaf page per bucket. The buckets follow aqu
 
 import json
 import struct
+import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
+
+from controller.base.model.validity import format_time
 
 _PAGE: Final = 4096
 _LEAF, _META, _FREELIST = 0x02, 0x04, 0x10
@@ -35,7 +38,14 @@ def write_buckets(cache: Path, buckets: Mapping[str, Any]) -> None:
         pages[number] = _HEADER.pack(number, _META, 0, 0) + meta + struct.pack("<Q", _fnv1a(meta))
     (cache / "db").mkdir(parents=True, exist_ok=True)
     (cache / "db/trivy.db").write_bytes(b"".join(page.ljust(_PAGE, b"\0") for page in pages))
-    (cache / "db/metadata.json").write_text(json.dumps({"Version": 2, "DownloadedAt": "2026-01-01T00:00:00Z"}))
+    date_database(cache, days_ago=0)
+
+
+def date_database(cache: Path, days_ago: float) -> None:
+    """Set the time at which the database was built. It was always downloaded just now, as from a mirror."""
+    ages = {"UpdatedAt": days_ago, "NextUpdate": days_ago - 1, "DownloadedAt": 0}
+    times = {name: format_time(time.time() - days * 86400) for name, days in ages.items()}
+    (cache / "db/metadata.json").write_text(json.dumps({"Version": 2, **times}))
 
 
 def _add_bucket(pages: list[bytes], bucket: Mapping[str, Any]) -> int:

@@ -5,17 +5,21 @@ OLDER_THAN=${OLDER_THAN-}     # such as 15d: longer than the longest maxAge of a
 PREFIX=${PREFIX:?must be the start of the image names, such as registry.example.com/shop/}
 CONTEXTS=${CONTEXTS-}         # the kubeconfig contexts of all clusters. If empty, the current cluster
 EXTRA_IMAGES=${EXTRA_IMAGES-} # images that start rarely, or that you keep for a rollback
+COSIGN_REPOSITORY=${COSIGN_REPOSITORY-}        # a repository for the scans. If empty, they are stored beside each image
+TAGS_BESIDE_IMAGES=${TAGS_BESIDE_IMAGES:-warn} # refuse, warn, or allow if no cleanup rule counts the manifests there
+MAX_DATABASE_DAYS=${MAX_DATABASE_DAYS:-7}      # the job fails if Trivy's database is older
 SIGWARD_NAMESPACE=${SIGWARD_NAMESPACE:-sigward-system}
-STEP_TIMEOUT=${STEP_TIMEOUT:-15m} # for each call of kubectl, crane, Trivy and cosign
+STEP_TIMEOUT=${STEP_TIMEOUT:-15m} # for each call of kubectl, Trivy and cosign
+export COSIGN_REPOSITORY TRIVY_TIMEOUT=${TRIVY_TIMEOUT:-24h} # Trivy's default would end a scan before STEP_TIMEOUT
 
 set -uo pipefail
 [[ $PREFIX == */ ]] || { echo "error: PREFIX must end with a slash, or it would match other registries and teams" >&2; exit 2; }
 started=$(date -u +%Y-%m-%dT%H:%M:%SZ)
 work=$(mktemp -d) || exit
+errors=0 warnings=0 attested=0 skipped=0 removed=0
 trap 'rm -r "$work"' EXIT
-status=0
 
-fail() { echo "error: $*" >&2; status=1; }
+fail() { echo "error: $*" >&2; errors=$((errors + 1)); }
 limited() { timeout --kill-after=10s "$STEP_TIMEOUT" "$@" < /dev/null; }
 
 # The images of all workloads and their earlier revisions.
@@ -30,43 +34,79 @@ admitted_images() {
     jq -rR 'fromjson? | objects | select(.allowed and (.dryRun | not)) | .images[]?.image'
 }
 
-# REPOSITORY@DIGEST for an image, or for each platform of an index.
-platforms() {
-  local manifest digest
-  manifest=$(limited crane manifest "$1@$2") || return
-  jq -e 'has("manifests")' <<< "$manifest" > /dev/null || { echo "$1@$2"; return; }
-  for digest in $(jq -r '.manifests[] | select(.platform.os != "unknown") | .digest' <<< "$manifest"); do
-    platforms "$1" "$digest"
-  done
+finish() {
+  local result=passed
+  ((errors == 0)) || result=failed
+  echo "rescan $result: scans attested $attested, removed $removed; images skipped $skipped; warnings $warnings, errors $errors"
+  exit $((errors > 0))
 }
 
-# 1. List the images.
+# What `cosign attest` writes with these arguments. The last value of the flag applies, and versions before 2.6 use tags.
+attestation_format() {
+  local help word bundles=false
+  help=$(limited cosign attest --help 2>&1)
+  [[ $help == *--signing-config* && $help != *--new-bundle-format=false:* ]] && bundles=true
+  bundles=${COSIGN_NEW_BUNDLE_FORMAT:-$bundles}
+  for word; do
+    case $word in --new-bundle-format) bundles=true ;; --new-bundle-format=*) bundles=${word#*=} ;; esac
+  done
+  case $bundles in [1tT]*) echo bundles ;; *) echo tags ;; esac
+}
+
+# Runs `sigward prune` for all clusters, and counts the problems that it has printed.
+result() { jq -r "$1" "$work/result.json"; }
+count() { result "$1 | 1" | wc -l; }
+prune() {
+  local before=$errors context status=0
+  for context in $CONTEXTS; do set -- "$@" "--cluster=$context"; done
+  sigward prune - "--scans-in=$COSIGN_REPOSITORY" "$@" -o json > "$work/result.json" || status=$?
+  errors=$((errors + $(count '.. | objects | select(.severity == "Error" or .result == "Error")')))
+  warnings=$((warnings + $(count '.. | objects | select(.severity == "Warning")')))
+  ((status == 0 || errors > before)) ||
+    fail "sigward prune has failed. $(result '.reason | "\(.message) (expected: \(.expected); found: \(.found))"')"
+}
+
+# 1. List the images, and ask which of them need scans.
+flags=("--plan=$(attestation_format "$@")" "--tags-beside-images=$TAGS_BESIDE_IMAGES")
 tr -d '\r' <<< "$EXTRA_IMAGES" | xargs -r -n 1 > "$work/all"
 while read -r image; do
   [[ $image == "$PREFIX"* ]] || fail "$image in EXTRA_IMAGES does not start with $PREFIX"
+  flags+=("--always=$image")
 done < "$work/all"
 for context in ${CONTEXTS:-""}; do
   workload_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot list the workloads of ${context:-the cluster}"
   admitted_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot read the audit log of ${context:-the cluster}"
 done
 jq -rR --arg prefix "$PREFIX" 'select(startswith($prefix))' "$work/all" | sort -u > "$work/images"
-while read -r image; do
-  repository=$(sed -E 's/@.*//; s/:[^:/]*$//' <<< "$image")
-  digest=$(limited crane digest "$image") && platforms "$repository" "$digest"
-done < "$work/images" | sort -u > "$work/platforms"
-[ -s "$work/platforms" ] || { fail "found no image that starts with $PREFIX"; exit 1; }
+[ -s "$work/images" ] || { fail "found no image that starts with $PREFIX"; finish; }
+prune "${flags[@]}" < "$work/images"
+skipped=$(count '.plan | .notNeeded[]?, .notFound[]?')
+result '.plan.images[]?' > "$work/images"
+[ -s "$work/images" ] || finish
 
 # 2. Attest a scan of each platform, whatever it has found.
-while read -r image; do
+flags=("--since=$started" --delete ${OLDER_THAN:+"--older-than=$OLDER_THAN"})
+for image in $(result '.plan.platforms[]'); do
   echo "scanning $image"
-  limited trivy image --quiet --image-src=remote --scanners=vuln --format=cosign-vuln -o "$work/scan.json" "$image" &&
-    limited cosign attest --yes --type=vuln --predicate "$work/scan.json" "$@" "$image" || fail "cannot scan and attest $image"
-done < "$work/platforms"
+  if ! limited trivy image --quiet --image-src=remote --scanners=vuln --format=cosign-vuln -o "$work/scan.json" "$image"; then
+    fail "cannot scan $image"
+  elif jq -e 'all(.scanner.result.Results[]?.Class; . != "os-pkgs" and . != "lang-pkgs")' "$work/scan.json" > /dev/null; then
+    echo "not attested, because Trivy found no packages"
+    flags+=("--unexamined=$image")
+  elif limited cosign attest --yes --type=vuln --predicate "$work/scan.json" "$@" "$image"; then
+    attested=$((attested + 1))
+  else
+    fail "cannot attest $image"
+  fi
+done
 
-# 3. Remove the replaced scans, and check that Sigward can use tonight's scans.
-sigward prune - ${OLDER_THAN:+"--older-than=$OLDER_THAN"} --delete -o json < "$work/images" > "$work/result.json" ||
-  fail "sigward prune: $(jq -r '.reason.message // "see the lines above"' "$work/result.json")"
-unscanned=$(jq -r --arg started "$started" \
-  '.images[]? | select(any(.platforms[]; ([.scannedAt, .signedAt] | min) < $started)) | .image' "$work/result.json")
-for image in $unscanned; do fail "$image got no trusted and usable scan tonight"; done
-exit "$status"
+# 3. Check that the policies can use tonight's scans, and remove the replaced ones.
+prune "${flags[@]}" < "$work/images"
+removed=$(count '.images[]?.removals[] | select(.removed)')
+
+# 4. An old database finds no new vulnerability. A Trivy server states the date in its reports.
+updated=$(jq -r '.scanner.result.Trivy.Server.VulnerabilityDB.UpdatedAt // empty' "$work/scan.json" 2> /dev/null | grep . ||
+  limited trivy version --format=json | jq -r '.VulnerabilityDB.UpdatedAt // empty')
+oldest=$(jq -rn --arg days "$MAX_DATABASE_DAYS" 'now - ($days | tonumber) * 86400 | todate') && [[ $updated > $oldest ]] ||
+  fail "Trivy's database is from ${updated:-an unknown date}, and must be at most $MAX_DATABASE_DAYS days old (MAX_DATABASE_DAYS)"
+finish
