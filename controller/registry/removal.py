@@ -20,7 +20,7 @@ from controller.base.parsing.strict_json import read_object
 from controller.base.settings import Limits
 from controller.registry.attestation_listings import Listing, read_again
 from controller.registry.manifests import fallback_tag
-from controller.registry.writer import DeletionRefused, RepositoryWriter
+from controller.registry.writer import RepositoryWriter
 
 
 async def check_unchanged(source: Source, listing: Listing) -> None:
@@ -36,7 +36,7 @@ async def check_unchanged(source: Source, listing: Listing) -> None:
 async def remove_entries(
     source: Source, writer: RepositoryWriter, listing: Listing, positions: Sequence[int], limits: Limits
 ) -> bool:
-    """Remove the entries at these positions, in this order. Return whether the registry has refused to delete manifests.
+    """Remove the entries at these positions, in this order. Return whether the registry has failed to delete manifests.
 
     Such manifests stay in its storage, and are not listed.
 
@@ -44,13 +44,13 @@ async def remove_entries(
         Undecided: `Conflict` if somebody else has changed the listing; or a request has failed.
         Refused: A response is invalid.
     """
-    is_refused = False
+    still_stored = False
     if listing.tag:
         await _rewrite_tag(source, writer, listing, listing.tag, positions, limits)
     else:
-        is_refused = await _remove_referrers(source, writer, listing, [listing.entries[each] for each in positions])
+        still_stored = await _remove_referrers(source, writer, listing, [listing.entries[each] for each in positions])
     await _confirm(source, listing, positions)
-    return is_refused
+    return still_stored
 
 
 async def _rewrite_tag(
@@ -79,7 +79,7 @@ async def _rewrite_tag(
 async def _remove_referrers(
     source: Source, writer: RepositoryWriter, listing: Listing, removed: Sequence[Descriptor]
 ) -> bool:
-    """Unlist and delete referrers. Return whether the registry has refused to delete those that only the tag listed."""
+    """Unlist and delete referrers. Return whether the registry has failed to delete those that only the tag listed."""
     await check_unchanged(source, listing)
     if any(map(_is_in_fallback_tag, removed)):
         await _rewrite_fallback_tag(source, writer, listing, removed)
@@ -91,7 +91,9 @@ async def _remove_referrers(
         for referrer in removed:
             if referrer.in_fallback_tag:
                 await writer.delete_manifest(referrer.digest)
-    except DeletionRefused:
+    except (Refused, Undecided):
+        # They are unlisted, so only space is lost. Registries refuse with many statuses: GitLab's responds with 409, because
+        # the tag's earlier index still lists the manifest.
         return True
     return False
 

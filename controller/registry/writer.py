@@ -17,8 +17,6 @@ from controller.registry.transport import RegistryTransport
 
 _BINARY_MEDIA_TYPE: Final = "application/octet-stream"
 _DENIALS: Final = frozenset({HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN})
-_NO_DELETION: Final = _DENIALS | {HTTPStatus.BAD_REQUEST, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED}
-"""The statuses of a registry that deletes nothing, or not for these credentials. The specification names 400 and 405."""
 _MAX_CHALLENGES: Final = 2
 """Some registries name the scope for pushing only in their second challenge."""
 
@@ -26,10 +24,6 @@ _MAX_CHALLENGES: Final = 2
 def descriptor_of(media_type: str, content: bytes) -> dict[str, Any]:
     """Return the OCI descriptor of a blob or manifest."""
     return {"mediaType": media_type, "size": len(content), "digest": str(Digest.of(content))}
-
-
-class DeletionRefused(Undecided):
-    """The registry does not delete manifests, or not for these credentials."""
 
 
 class RepositoryWriter:
@@ -65,20 +59,12 @@ class RepositoryWriter:
         return await self._push(self._repository_url / "manifests" / str(name), Upload("PUT", media_type, content))
 
     async def delete_manifest(self, digest: Digest) -> None:
-        """Delete a manifest, unless it is gone already. Its blobs stay.
-
-        Raises:
-            DeletionRefused: Another attempt would not help.
-        """
+        """Delete a manifest, unless it is gone already. Its blobs stay."""
         what = f"deletion of {digest.short} in {self._repository}"
         url = self._repository_url / "manifests" / str(digest)
         response = await self._send(url, Upload("DELETE", _BINARY_MEDIA_TYPE, b""), what)
-        if _is_success(response) or response.status == HTTPStatus.NOT_FOUND:
-            return
-        error = self._error(response, what)
-        if response.status in _NO_DELETION:
-            raise DeletionRefused(error.reason.code, error.reason.message, source=error.source, found=error.reason.found)
-        raise error
+        if not _is_success(response) and response.status != HTTPStatus.NOT_FOUND:
+            raise self._error(response, what)
 
     async def _push(self, url: URL, upload: Upload) -> Response:
         what = f"push to {self._repository}"
