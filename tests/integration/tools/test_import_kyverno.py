@@ -1,5 +1,6 @@
 """Imported policies of Kyverno, with evidence and workloads that the cases in tests/data/migration cannot describe."""
 
+import base64
 import json
 import time
 from collections.abc import AsyncIterator
@@ -296,6 +297,29 @@ async def test_a_trusted_root(migration: Migration, *, is_inline: bool) -> None:
     await migration.load(_each(_SIGNED, attestors=[{"name": "alice", "cosign": cosign}]), _config_map(root=root))
     assert await migration.admits_new("shop/web workflow:release")
     assert not await migration.admits_new("shop/web workflow:other")
+
+
+@pytest.mark.parametrize(
+    ("kind", "expression"),
+    [
+        ("Secret", 'string(base64.decode(resource.Get("v1", "secrets", "release").data["cosign.pub"]))'),
+        ("ConfigMap", 'resource.Get("v1", "configmaps", "release").data["cosign.pub"]'),
+    ],
+)
+async def test_only_a_namespaced_policy_reads_a_key_without_naming_the_namespace(
+    migration: Migration, kind: str, expression: str
+) -> None:
+    cosign = {"key": {"expression": expression}, "ctlog": {"insecureIgnoreTlog": True}}
+    document = _each(_SIGNED, attestors=[{"name": "alice", "cosign": cosign}])
+    assert "not a constant entry" in (await migration.load(document, status=1)).err
+
+    pem, metadata = signing_key("alice").public_pem, {"name": "release", "namespace": "shop"}
+    data = {"cosign.pub": base64.b64encode(pem.encode()).decode() if kind == "Secret" else pem}
+    key = {"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": data}
+    await migration.load(document | {"kind": "NamespacedImageValidatingPolicy", "metadata": metadata}, key)
+    for signer in ("alice", "bob"):
+        name = migration.signers.push(migration.registry, f"shop/web:{signer} {signer}")[0]
+        assert await migration.admits(name, "-n", "shop") == (signer == "alice")
 
 
 async def test_a_rule_about_the_configuration(migration: Migration) -> None:

@@ -118,6 +118,9 @@ class _ValueReader:
                 raise error
         texts = [self._text(argument) for argument in arguments]
         match texts:
+            case [version, resource, name]:  # only a namespaced policy has this form, which reads its own namespace
+                texts = [version, resource, self._draft.namespace, name]
+        match texts:
             case ["v1", resource, namespace, name] if resource == f"{kind.lower()}s" and all(texts):
                 return keys.reference(self._run, node, kind, namespace=namespace, name=name, key=key)
             case _:
