@@ -33,6 +33,7 @@ class Remedy(Enum):
     # Registries
     SET_EXTERNAL_URL = auto()
     STORE_BUNDLES = auto()
+    COPY_ALL_PLATFORMS = auto()
     # Builds and signers
     CHANGE_CONFIG = auto()
     SET_BUILD_TIME = auto()

@@ -1,6 +1,7 @@
 """Hints that only commands print, because they are guesses, or decisions for the owner of the policy (ADR 0028)."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from controller.base.errors import Clue, Code
 from controller.base.model.document_places import StoredAs
@@ -17,6 +18,11 @@ from controller.messages.steps import stays_failing
 from controller.policy.api.field_types import Platforms
 from controller.policy.compile.requirements import SignerKind
 
+_EVIDENCE_IS_GONE: Final = (
+    "the registry lists evidence that is gone ({0}), so a cleanup may have deleted it: before you sign or attest again, "
+    "see \"Evidence that a registry loses\" ('Registries' in the manual)"
+)
+
 
 def hints_for(report: Report, *, for_owner: bool) -> list[str]:
     """Return the hints. `for_owner` adds those that change what a policy accepts, for `explain`. A bad image gets none."""
@@ -24,7 +30,10 @@ def hints_for(report: Report, *, for_owner: bool) -> list[str]:
     rejections = [cause for cause in causes if cause.kind in DENIED_CONTENT | REVOKED_SIGNER | {Kind.REVOKED_IMAGE}]
     if not all(map(_is_other_build, rejections)):
         return []
-    hints = [hint for cause in causes for hint in (*_about_pipeline(cause), *_about_copies(report, cause))]
+    deleted_entry = _deleted_entry(report, causes)
+    hints = [_EVIDENCE_IS_GONE.format(deleted_entry)] if deleted_entry else []
+    for cause in causes:
+        hints += [*_about_pipeline(cause), *_about_copies(report, cause, has_lost_evidence=bool(deleted_entry))]
     if for_owner and not rejections:
         hints += [hint for cause in causes for hint in (*_about_trust(report, cause), *_about_policy(cause))]
     return list(dict.fromkeys(hints))
@@ -34,6 +43,15 @@ def _is_other_build(cause: Cause) -> bool:
     """Whether provenance names a wrong builder or source. A mistake in the pipeline can cause that, so hints may help."""
     return (
         cause.kind in DENIED_CONTENT and cause.result.kind == "provenance" and cause.root.code is not Code.VALIDATION_FAILED
+    )
+
+
+def _deleted_entry(report: Report, causes: Sequence[Cause]) -> str:
+    """Return a deleted entry of a requirement that other evidence could meet; empty if there is none."""
+    names = {name for cause in causes if cause.fix not in {Fix.NEW_IMAGE, Fix.CORRECTION} for name in cause.requirements}
+    # A cause has only the result of its first platform.
+    return next(
+        (each.deleted_entry for each in requirement_results(report) if each.deleted_entry and each.name in names), ""
     )
 
 
@@ -52,11 +70,11 @@ def _about_pipeline(cause: Cause) -> Iterator[str]:
         yield "GitHub needs push-to-registry: true"
     if cause.root.has(Clue.UNREAD_SBOM_FORMAT):
         yield "syft convert can convert an SBOM to JSON"
-    if cause.root.code is Code.NOT_FOUND:
+    if cause.root.code is Code.NOT_FOUND and not cause.root.has(Remedy.COPY_ALL_PLATFORMS):
         yield "a registry may drop an image whose last tag has moved, so use a tag that stays"
 
 
-def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
+def _about_copies(report: Report, cause: Cause, *, has_lost_evidence: bool) -> Iterator[str]:
     places, reference = report.places, report.reference
     if report.registry_digest:
         yield "the mirror is outdated, or converts images, as zot does without preserveDigest"
@@ -75,7 +93,7 @@ def _about_copies(report: Report, cause: Cause) -> Iterator[str]:
         if places.missing_mirror:
             setting = f"`mirrors: [{places.missing_mirror}]` under registries.{places.origin.registry}"
             yield f"the evidence beside the copy needs {setting}"
-    elif cause.reason.has(Clue.FOUND_UNUSED_DOCUMENT):
+    elif has_lost_evidence or cause.reason.has(Clue.FOUND_UNUSED_DOCUMENT):
         return
     elif cause.kind is Kind.MISSING and not any(result.checks for result in requirement_results(report)):
         copy = (

@@ -118,6 +118,10 @@ _OF_RARE_CAUSE: Final[Mapping[Remedy, str]] = {
         "the registry applies its rule to the tag .att as if it were an image, as Harbor does: have the pipeline store its "
         "attestations as bundles, which is the default of cosign 3"
     ),
+    Remedy.COPY_ALL_PLATFORMS: (
+        "copy or push the image again with all its platforms and their evidence, because its index lists a platform that "
+        "the registry does not have"
+    ),
     Remedy.CHANGE_CONFIG: _CHANGE_CONFIG,
     Remedy.SET_BUILD_TIME: (
         _CHANGE_CONFIG + "; it states {time}, as reproducible builds do, so building alone does not change it: "

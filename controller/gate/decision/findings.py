@@ -61,12 +61,16 @@ class VerifiedPiece(Struct, frozen=True):
 
 
 class VerifiedEvidence(Struct, frozen=True):
-    """The verified evidence of a source. The fields have the same meaning as in `Findings`."""
+    """The verified evidence of a source.
+
+    `deleted` names the entries that are listed, but do not exist. The other fields have the same meaning as in `Findings`.
+    """
 
     pieces: tuple[VerifiedPiece, ...] = ()
     gaps: tuple[Gap, ...] = ()
     unreadable: tuple[Gap, ...] = ()
     unused_documents: tuple[UnusedDocument, ...] = ()
+    deleted: tuple[str, ...] = ()
 
 
 class Findings(Struct, frozen=True):

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.structs import replace
 from controller.gate.decision.distrusted_documents import add_distrusted_violations
 from controller.gate.decision.effects import NO_EFFECTS, Effects, effects_of, outcome_effects, stricter, undecided_effects
 from controller.gate.decision.findings import Findings
@@ -47,6 +48,7 @@ def evaluate_policy(
         task = Task(policy, requirement, revoked_signers, revoked_by_namespace)
         own_findings = findings.for_requirement(policy, requirement.name)
         results = add_distrusted_violations(task, own_findings, evaluate_platforms(task, own_findings))
+        results = [_name_deleted_entry(policy, findings, result) for result in results]
         requirement_results += name_end_of_window(task, own_findings, results)
     if findings.platforms:
         positions = {platform.name: position for position, platform in enumerate(findings.platforms)}
@@ -68,6 +70,19 @@ def evaluate_policy(
         reason=unreadable_results[0].reason if unreadable_results else None,
         enforced=enforced,
     )
+
+
+def _name_deleted_entry(policy: CompiledPolicy, findings: Findings, result: RequirementResult) -> RequirementResult:
+    """Add `deleted_entry` to a failure, so that lost evidence can be told from evidence that never existed."""
+    if result.outcome not in {Outcome.MISSING, Outcome.FAILED}:
+        return result
+    for image in (findings, *(platform.findings for platform in findings.platforms)):
+        if not isinstance(image, Findings) or image.digest not in result.coverage.source_digests:
+            continue
+        for location, evidence in image.evidence.items():
+            if evidence.deleted and policy.accepts(location) and location.place in policy.places_by_requirement[result.name]:
+                return replace(result, deleted_entry=min(evidence.deleted))
+    return result
 
 
 def _unreadable_platform_results(

@@ -251,6 +251,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
         deciding_evidence: The statements on which the outcome depends.
         coverage: How the result relates to the platforms of an index.
         vex_signers: For a pass, the signers of the OpenVEX documents on which it depends.
+        deleted_entry: For a hint after a failure: an entry that the requirement's sources list, but that does not exist.
     """
 
     name: str
@@ -269,6 +270,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
     deciding_evidence: DecidingEvidence = DecidingEvidence()
     coverage: Coverage = Coverage()
     vex_signers: tuple[Signer, ...] = ()
+    deleted_entry: str = ""
 
 
 class PolicyResult(Struct, frozen=True, gc=False):

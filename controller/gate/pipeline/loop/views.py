@@ -7,11 +7,12 @@ from collections.abc import Container, Mapping
 
 from msgspec import Struct
 
-from controller.base.errors import UNANSWERED, Reason, Refused, Trait, Undecided
+from controller.base.errors import UNANSWERED, Code, Reason, Refused, Trait, Undecided
 from controller.base.model.attachments import UnreadEntry
 from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.locations import Location
 from controller.base.model.reference import Digest
+from controller.base.remedy import Remedy
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, PlatformFindings, VerifiedEvidence, VerifiedPiece
 from controller.gate.decision.report import Depth
@@ -163,6 +164,8 @@ class View:
             platforms = []
             for name, digest in readable:
                 content = self._content(PlatformNeed(digest))
+                if isinstance(content, Refused) and content.reason.code is Code.NOT_FOUND:
+                    content = _missing_platform(content)
                 if isinstance(content, Resolved | Refused | Undecided):
                     platforms.append(PlatformManifest(name, content, digest))
             self.platforms = (*platforms, *refused)
@@ -403,6 +406,7 @@ class View:
                 tuple([gap for gap in evidence.gaps if not gap.is_deleted]),
                 evidence.unreadable,
                 evidence.unused_documents,
+                tuple([gap.source for gap in evidence.gaps if gap.is_deleted]),
             )
         platforms = tuple(
             PlatformFindings(
@@ -443,3 +447,11 @@ class View:
             config_error=config if isinstance(config, Refused | Undecided) else None,
             unused_documents=self._unused_documents,
         )
+
+
+def _missing_platform(error: Refused) -> Refused:
+    """Return a copy with the remedy for an entry of an index. The original may also serve a Pod that names this digest."""
+    reason = error.reason
+    copy = Refused(reason.code, reason.message, until=error.until)
+    copy.reason = reason.noting(Remedy.COPY_ALL_PLATFORMS)
+    return copy
