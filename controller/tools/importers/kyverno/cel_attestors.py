@@ -118,11 +118,11 @@ class _ValueReader:
                 raise error
         texts = [self._text(argument) for argument in arguments]
         match texts:
-            case [version, resource, name]:  # only a namespaced policy has this form, which reads its own namespace
-                texts = [version, resource, self._draft.namespace, name]
-        match texts:
             case ["v1", resource, namespace, name] if resource == f"{kind.lower()}s" and all(texts):
                 return keys.reference(self._run, node, kind, namespace=namespace, name=name, key=key)
+            # In a namespaced policy, the function takes no namespace, and reads that of the policy.
+            case ["v1", resource, name] if resource == f"{kind.lower()}s" and name and self._draft.namespace:
+                return keys.reference(self._run, node, kind, namespace=self._draft.namespace, name=name, key=key)
             case _:
                 raise error
 
