@@ -120,6 +120,9 @@ class _ValueReader:
         match texts:
             case ["v1", resource, namespace, name] if resource == f"{kind.lower()}s" and all(texts):
                 return keys.reference(self._run, node, kind, namespace=namespace, name=name, key=key)
+            # In a namespaced policy, the function takes no namespace, and reads that of the policy.
+            case ["v1", resource, name] if resource == f"{kind.lower()}s" and name and self._draft.namespace:
+                return keys.reference(self._run, node, kind, namespace=self._draft.namespace, name=name, key=key)
             case _:
                 raise error
 
