@@ -129,13 +129,21 @@ class Pruner(Struct, frozen=True):
         indexes = (image, *await nested_indexes(self.source, repository, image, self.settings.limits))
         return dict(buildkit.platforms(entry for index in indexes for entry in index.manifests))
 
+    async def _read_platforms(self, repository: Repository, index: Manifest) -> dict[str, Manifest]:
+        manifests = {}
+        for name, digest in (await self.list_platforms(repository, index)).items():
+            manifest = await self.find_manifest(Reference(repository, digest=digest))
+            if isinstance(manifest, Reason):
+                raise Refused(
+                    Code.NOT_FOUND, f"its platform {name} is not in the registry: copy the image with all platforms"
+                )
+            manifests[name] = manifest
+        return manifests
+
     async def _read(self, work: _Work, image: str, manifest: Manifest, trust: Trust) -> None:
         job, own = self.job or Job(), Reference.parse(image).repository
         work.digest = str(manifest.digest)
-        manifests = {
-            name: await self.source.resolve(Reference(own, digest=digest)) if manifest.is_index else manifest
-            for name, digest in (await self.list_platforms(own, manifest)).items()
-        }
+        manifests = await self._read_platforms(own, manifest) if manifest.is_index else {"": manifest}
         all_hashes = frozenset[str]().union(*map(_hashes, manifests.values()))
         work.platforms = {
             name: Subject(each.digest, _hashes(each) | {manifest.digest.hex}, sibling_hashes=all_hashes - _hashes(each))

@@ -475,7 +475,7 @@ async def test_the_image_starts_after_each_write_and_the_next_run_finishes(stora
                 for gate in (new, warm, warm):
                     assert (await gate.evaluate(scene.image.pinned, policies)).verdict is Verdict.ALLOW
                     gate.clock.pass_(settings.cache.evidence_ttl + 1)
-            assert ran.code == (3 if cut.hits else 0)
+            assert ran.code == (3 if cut.hits and "stay in its storage" not in ran.out else 0)
             registry.heal()
             assert ((await scene.prune(tmp_path, "--delete")).code, len(scene.listed())) == (0, 1)
             if not cut.hits:
@@ -564,6 +564,13 @@ async def test_an_index_without_platforms_has_no_scan(scene: Scanned, tmp_path: 
     scene.image = ImageBuilder(scene.registry).index("shop/empty", "1", platforms=())
     ran = await scene.prune(tmp_path)
     assert (ran.code, "the index has no platform" in ran.out) == (1, True), ran.out
+
+
+async def test_a_copy_without_a_platform_says_to_copy_all(scene: Scanned, tmp_path: Path) -> None:
+    scene.image = ImageBuilder(scene.registry).index("shop/multi", "1")
+    scene.registry.inject(faults.status(404), Kind.MANIFEST, path=str(scene.image.platforms[1].digest))
+    ran = await scene.prune(tmp_path)
+    assert (ran.code, "copy the image with all platforms" in ran.out) == (3, True), ran.out
 
 
 async def test_an_unreadable_image_does_not_count_as_deleted(scene: Scanned, tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ def image_lines(image: PrunedImage, *, deletes: bool) -> Iterator[str]:
         cluster = f" in cluster {objection.cluster}" if objection.cluster else ""
         yield f"  --older-than does not apply, because of policy {objection.policy}{cluster}: {objection.message}"
     if image.still_stored:
-        yield "  the registry does not allow deleting, so the unlisted manifests stay in its storage"
+        yield "  the registry did not delete the unlisted manifests, so they stay in its storage"
     yield from map(problem_line, image.problems)
 
 
