@@ -5,20 +5,17 @@ Budgets are ratios, counts and memory, because times depend on the machine. With
 
 import asyncio
 import sys
+from collections.abc import AsyncIterator
 
 from bench import find, installing, lookups, replicas, serving, signer_year, startup, verification
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 
 
-async def _measure() -> list[Row]:
-    print(HEAD, flush=True)
-    measured = []
+async def _rows() -> AsyncIterator[Row]:
     for part in (startup, lookups, verification, serving, installing, signer_year, replicas, find):
         async for row in part.rows():
-            print(row, flush=True)
-            measured.append(row)
-    return measured
+            yield row
 
 
 if __name__ == "__main__":
-    sys.exit(any(row.met is False for row in asyncio.run(_measure())))
+    sys.exit(asyncio.run(print_table(_rows())))

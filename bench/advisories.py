@@ -18,7 +18,7 @@ from bench.client import Client
 from bench.cluster import Cluster, avoid_own_pauses, cpu_time, metric, running_cluster
 from bench.compare.sides import with_children
 from bench.processes import resident, run_measured
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 from controller.base.structs import replace
 from controller.policy.advisories.feed import Feed
 from controller.policy.api.predicate_types import CYCLONEDX
@@ -165,11 +165,5 @@ def _cpu_time(client: Client) -> float:
     return sum(cpu_time(replace(client.server, pid=pid)) for pid in with_children(client.server.pid))
 
 
-async def _measure() -> bool:
-    measured = [row async for row in rows()]
-    print(HEAD, *measured, sep="\n")
-    return all(row.met for row in measured)
-
-
 if __name__ == "__main__":
-    sys.exit(not asyncio.run(_measure()))
+    sys.exit(asyncio.run(print_table(rows())))

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bench import machine
 from bench.processes import run_measured
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.request_log import Kind
 from tests.support.builders.documents import syft_components
@@ -39,7 +39,7 @@ async def rows() -> AsyncIterator[Row]:
                 what = f"`find` in {_IMAGES} SBOMs of {_COMPONENTS:,} components, R = 20 ms, {which} search"
                 downloads = len(registry.requests.of(Kind.BLOB))
                 value = f"{downloads} downloads, {seconds:.1f} s (CPU {cpu_seconds:.1f} s)"
-                yield await budget.row(what, value, seconds, unit)
+                yield budget.row(what, value, seconds, unit)
                 yield Row("its peak memory", f"{mebibytes:.0f} MiB", f"<= {_MEBIBYTES} MiB", mebibytes <= _MEBIBYTES)
 
 
@@ -63,11 +63,5 @@ async def _search(scene: SearchScene) -> tuple[float, float, float]:
     return run.seconds, run.cpu_seconds, run.mebibytes
 
 
-async def _measure() -> bool:
-    measured = [row async for row in rows()]
-    print(HEAD, *measured, sep="\n")
-    return all(row.met for row in measured)
-
-
 if __name__ == "__main__":
-    sys.exit(not asyncio.run(_measure()))
+    sys.exit(asyncio.run(print_table(rows())))

@@ -27,13 +27,13 @@ async def rows() -> AsyncIterator[Row]:
         for name in PROGRAMS:
             tools.find(name)
     except tools.ToolMissingError:
-        for what, budget in ((_WHAT, machine.FRESH_INSTALL), (_READY, machine.READY_WITH_REAL_API_SERVER)):
-            yield Row(what, "not measured: make tools", str(budget), None)
+        for what in (_WHAT, _READY):
+            yield Row(what, "not measured: make tools", "", None)
         return
     unit = await machine.measure_unit()
     gated, ready = await asyncio.to_thread(_install)
-    yield await machine.FRESH_INSTALL.row(_WHAT, f"{gated:.1f} s", gated, unit)
-    yield await machine.READY_WITH_REAL_API_SERVER.row(_READY, f"{ready:.1f} s", ready, unit)
+    yield machine.FRESH_INSTALL.row(_WHAT, f"{gated:.1f} s", gated, unit)
+    yield machine.READY_WITH_REAL_API_SERVER.row(_READY, f"{ready:.1f} s", ready, unit)
 
 
 def _install() -> tuple[float, float]:

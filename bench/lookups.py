@@ -90,7 +90,7 @@ async def _cold(style: Style, name: str, trips: int, budget: machine.Budget, by:
             assert report.verdict == "Allow"
     beyond = statistics.median(taken) - trips * _LATENCY
     what = f"cold admission by {by}, registry R = 50 ms away ({name})"
-    return await budget.row(f"{what}, beyond {trips} R", f"{1000 * beyond:.0f} ms", beyond, unit)
+    return budget.row(f"{what}, beyond {trips} R", f"{1000 * beyond:.0f} ms", beyond, unit)
 
 
 async def _burst() -> Row:

@@ -36,12 +36,10 @@ class Budget(NamedTuple):
     def __str__(self) -> str:
         return f"<= {self.multiple:g} M" + (f" + {self.waiting:g} s" if self.waiting else "")
 
-    async def row(self, what: str, value: str, seconds: float, unit: float) -> Row:
+    def row(self, what: str, value: str, seconds: float, unit: float) -> Row:
         """Return the row for an operation that has just taken `seconds`, shown as `value`. M was `unit` seconds."""
-        if seconds > self.multiple * unit + self.waiting:
-            unit = max(unit, await measure_unit())  # the machine may have slowed down since
         allowed = self.multiple * unit + self.waiting
-        return Row(what, value, f"{self} ({allowed:.3g} s)", seconds <= allowed)
+        return Row(what, value, f"{self} ({allowed:.3g} s with M = {unit:.2f} s)", seconds <= allowed)
 
 
 # Each budget is less than twice the usual result, so that twice the result misses it.

@@ -5,15 +5,17 @@ second affects 5 images. All cached evidence has expired when it arrives, as on 
 """
 
 import asyncio
+import sys
 import tempfile
 import time
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any, Final
 
 from bench.cluster import Cluster, avoid_own_pauses, cpu_time, metric, running_cluster, until_metric
 from bench.operator_size import ROUNDS, put_pods, running_operator
 from bench.processes import resident
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
@@ -59,7 +61,7 @@ def _feeds() -> tuple[bytes, bytes]:
     return feed_bytes(*records), feed_bytes(*records, hijacked)
 
 
-async def _measure(folder: Path) -> None:
+async def _rows(folder: Path) -> AsyncIterator[Row]:
     first, second = _feeds()
     async with running_cluster() as cluster:
         _fill(cluster)
@@ -76,14 +78,13 @@ async def _measure(folder: Path) -> None:
             denied = await metric(operator, 'sigward_running_images{verdict="Deny"}')
             paths = [request.path for request in cluster.registry.requests]
             blobs = sum(f"/shop/app{number}/blobs/" in path for number in range(_AFFECTED, _IMAGES) for path in paths)
-            print(HEAD)
-            print(Row("from the push to the end of the round", f"{seconds:.0f} s", "<= 60 s", seconds <= 60))
-            print(Row("the operator's CPU time and memory", f"{used:.0f} s, {resident(operator.pid):.0f} MiB", "", None))
-            print(Row("images that fail", f"{denied:.0f}", str(_AFFECTED), denied == _AFFECTED))
-            print(Row("SBOMs of unaffected images that are downloaded again", str(blobs), "0", blobs == 0))
+            yield Row("from the push to the end of the round", f"{seconds:.0f} s", "<= 60 s", seconds <= 60)
+            yield Row("the operator's CPU time and memory", f"{used:.0f} s, {resident(operator.pid):.0f} MiB", "", None)
+            yield Row("images that fail", f"{denied:.0f}", str(_AFFECTED), denied == _AFFECTED)
+            yield Row("SBOMs of unaffected images that are downloaded again", str(blobs), "0", blobs == 0)
 
 
 if __name__ == "__main__":
     avoid_own_pauses()
     with tempfile.TemporaryDirectory() as temporary:
-        asyncio.run(_measure(Path(temporary)))
+        sys.exit(asyncio.run(print_table(_rows(Path(temporary)))))

@@ -16,7 +16,7 @@ import yaml
 
 from bench.cluster import Cluster, avoid_own_pauses, metric, running_cluster, until_metric
 from bench.processes import Server, resident
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
@@ -84,32 +84,31 @@ def _fill(cluster: Cluster) -> None:
     _require(cluster, "sbom")
 
 
-async def _round(operator: Server, what: str, number: int) -> None:
+async def _round(operator: Server, what: str, number: int) -> Row:
     await until_metric(operator, ROUNDS, number)
     seconds = await metric(operator, "sigward_reverification_duration_seconds")
     memory = resident(operator.pid)
-    print(Row(what, f"{seconds:.0f} s, {memory:.0f} MiB", f"<= {_REQUEST} MiB", memory <= _REQUEST), flush=True)
+    return Row(what, f"{seconds:.0f} s, {memory:.0f} MiB", f"<= {_REQUEST} MiB", memory <= _REQUEST)
 
 
-async def _measure(folder: Path) -> None:
+async def _rows(folder: Path) -> AsyncIterator[Row]:
     async with running_cluster() as cluster:
         _fill(cluster)
         cache = {"tagTtl": "15s", "evidenceTtl": "15s"}  # the evidence has expired when the outage begins
         async with running_operator(cluster, folder, {"cache": cache}) as operator:
-            print(HEAD)
-            await _round(operator, "first round", 1)
+            yield await _round(operator, "first round", 1)
             await asyncio.sleep(15)
             cluster.registry.inject(faults.hang())
             _require(cluster, "bill")
-            await _round(operator, "round while the registry hangs", 2)
+            yield await _round(operator, "round while the registry hangs", 2)
             cluster.registry.heal()
             _require(cluster, "sbom")
-            await _round(operator, "round after the outage", 3)
+            yield await _round(operator, "round after the outage", 3)
             single = sum("/pods/pod-" in request.path for request in cluster.api.requests)
-            print(Row("requests for single Pods", str(single), "0", single == 0))
+            yield Row("requests for single Pods", str(single), "0", single == 0)
 
 
 if __name__ == "__main__":
     avoid_own_pauses()
     with tempfile.TemporaryDirectory() as temporary:
-        asyncio.run(_measure(Path(temporary)))
+        sys.exit(asyncio.run(print_table(_rows(Path(temporary)))))

@@ -3,10 +3,11 @@
 import asyncio
 import sys
 import time
+from collections.abc import AsyncIterator
 
 from bench.client import Client
 from bench.cluster import running_cluster, without_digest
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 from tests.support.servers import faults
 
 _PODS = 8
@@ -38,11 +39,10 @@ async def _row(*, by_tag: bool) -> Row:
     return Row(what, f"{shown} s", f"<= {_LONGEST:g} s from the third on", max(seconds[2:]) <= _LONGEST)
 
 
-async def _measure() -> bool:
-    measured = await asyncio.gather(_row(by_tag=True), _row(by_tag=False))  # both mostly wait
-    print(HEAD, *measured, sep="\n")
-    return not all(row.met for row in measured)
+async def _rows() -> AsyncIterator[Row]:
+    for row in await asyncio.gather(_row(by_tag=True), _row(by_tag=False)):  # both mostly wait
+        yield row
 
 
 if __name__ == "__main__":
-    sys.exit(asyncio.run(_measure()))
+    sys.exit(asyncio.run(print_table(_rows())))

@@ -13,7 +13,7 @@ import sys
 import time
 from collections.abc import AsyncIterator
 
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 from controller.base.concurrency.heap import return_free_memory
 from controller.base.concurrency.lifecycle import reduce_garbage_collection
 from controller.base.model.reference import Digest, Reference, Repository
@@ -131,11 +131,5 @@ async def rows(images: int) -> AsyncIterator[Row]:
         yield Row(f"{what} {images:,} images", f"{seconds * 1000:.0f} ms", f"<= {_LONGEST:g} s", seconds <= _LONGEST)
 
 
-async def _measure(images: int) -> bool:
-    measured = [row async for row in rows(images)]
-    print(HEAD, *measured, sep="\n")
-    return not all(row.met for row in measured)
-
-
 if __name__ == "__main__":
-    sys.exit(asyncio.run(_measure(int(sys.argv[1]) if sys.argv[1:] else 100_000)))
+    sys.exit(asyncio.run(print_table(rows(int(sys.argv[1]) if sys.argv[1:] else 100_000))))

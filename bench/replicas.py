@@ -1,6 +1,7 @@
 """Count the registry requests of 1 to 10 `sigward serve` processes, with and without the shared cache."""
 
 import asyncio
+import sys
 import tempfile
 import time
 from collections.abc import AsyncIterator, Sequence
@@ -12,7 +13,7 @@ import aiohttp
 
 from bench import machine
 from bench.processes import Server, sigward, trusting
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -65,7 +66,7 @@ async def _measure(cache: dict[str, Any] | None) -> list[Row]:
     unit = await machine.measure_unit()
     return [
         Row(f"{scaled[0]} (shared cache)", scaled[1], f"<= {counts[0]}", max(counts) <= counts[0]),
-        await machine.RESTART_WITH_SHARED_CACHE.row(f"{restart} (shared cache)", f"{seconds:.2f} s", seconds, unit),
+        machine.RESTART_WITH_SHARED_CACHE.row(f"{restart} (shared cache)", f"{seconds:.2f} s", seconds, unit),
         Row("its registry requests", str(again), "0", again == 0),
     ]
 
@@ -101,9 +102,5 @@ def _signed(registry: EmbeddedRegistry, team: str) -> list[Image]:
     return images
 
 
-async def _main() -> None:
-    print(HEAD, *[row async for row in rows()], sep="\n")
-
-
 if __name__ == "__main__":
-    asyncio.run(_main())
+    sys.exit(asyncio.run(print_table(rows())))

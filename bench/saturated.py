@@ -23,7 +23,7 @@ from bench.compare import sides
 from bench.compare.testbed import Testbed, running_testbed
 from bench.compare.workloads import Workload
 from bench.processes import Server
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 
 _TIMEOUT = 10.0
 """Seconds that the API server waits, as in the chart."""
@@ -142,11 +142,10 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             possible = min(max(seconds, 0) / (cost - answer_cost), count)
             verdicts, late = responses.count(True), responses.count(None) + latencies.count(math.inf)
             # `Busy` costs about 1.5 times as much as a known image. So in a large burst, the responses alone fill the share.
-            is_enough = verdicts >= 0.6 * possible if known_seconds < 0.2 * _TIMEOUT else None
-            has_time = known_seconds < 0.5 * _TIMEOUT
-            value = f"{verdicts} of {possible:.0f} possible"
-            yield Row(f"{what}: verdicts at the first attempt", value, ">= 0.6", is_enough)
-            yield Row(f"{what}: requests without a response in time", str(late), "0", not late if has_time else None)
+            budget, is_met = (">= 0.6", verdicts >= 0.6 * possible) if known_seconds < 0.2 * _TIMEOUT else ("", None)
+            yield Row(f"{what}: verdicts at the first attempt", f"{verdicts} of {possible:.0f} possible", budget, is_met)
+            budget, is_met = ("0", not late) if known_seconds < 0.5 * _TIMEOUT else ("", None)
+            yield Row(f"{what}: requests without a response in time", str(late), budget, is_met)
             yield Row(
                 f"{what}: a known image, median / slowest", f"{median(latencies):.2f} / {max(latencies):.2f} s", "", None
             )
@@ -221,15 +220,10 @@ async def _rows(bed: Testbed, options: argparse.Namespace) -> AsyncIterator[Row]
             yield row
 
 
-async def _measure(options: argparse.Namespace) -> bool:
-    print(HEAD, flush=True)
-    has_missed = False
+async def _measure(options: argparse.Namespace) -> int:
     with tempfile.TemporaryDirectory() as folder:
         async with running_testbed(Path(folder), plain_http=False) as bed:
-            async for row in _rows(bed, options):
-                print(row, flush=True)
-                has_missed |= row.met is False
-    return has_missed
+            return await print_table(_rows(bed, options))
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@ import asyncio
 import json
 import statistics
 import tempfile
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +14,6 @@ from bench import machine
 from bench.load import Order
 from bench.processes import Server, echo, load, resident, sigward, trusting
 from bench.table import Row
-from controller.base.structs import replace
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -28,6 +27,8 @@ _ALLOWED = '"allowed":true'
 _PATH = "/validate?timeout=10s"
 _ROUNDS = 5
 _TAIL_ROUNDS = 15
+_TAIL_BUDGET = 5
+"""The highest p99, as a multiple of the p50."""
 _SECONDS = 2.0
 _IMAGES = 10_000
 _AT_ONCE = 32
@@ -42,7 +43,7 @@ async def rows() -> AsyncIterator[Row]:
         async with EmbeddedRegistry() as registry:
             places = {registry.host: {"insecure": True, "privateAddress": True}}
             async with sigward(Path(folder), _twenty(key, registry.host), {"registries": places}) as server:
-                yield await machine.READY_STANDALONE.row(
+                yield machine.READY_STANDALONE.row(
                     "start to ready, standalone", f"{server.started:.1f} s", server.started, unit
                 )
                 await asyncio.sleep(_MODULES_LOADED)
@@ -63,7 +64,7 @@ async def _inside(key: SigningKey) -> AsyncIterator[Row]:
         async with ApiServer() as api:
             put(api, *_twenty(key, "registry.example.com"), *(named(f"team-{number}") for number in range(100)))
             async with sigward(Path(folder), [], {}, api.kubeconfig(Path(folder))) as server:
-                yield await machine.READY_IN_CLUSTER.row(
+                yield machine.READY_IN_CLUSTER.row(
                     "start to ready, in cluster", f"{server.started:.1f} s", server.started, unit
                 )
                 await asyncio.sleep(_MODULES_LOADED)
@@ -90,10 +91,9 @@ async def _warm(folder: Path, server: Server, registry: EmbeddedRegistry, key: S
             what = f"warm admission against a bare JSON echo, {count}-container pod of {len(bodies[count]) // 1024} KiB"
             yield Row(what, value, f">= {least:.0%}", ratio >= least)
             if count == 3:
-                tail = await _tail(
-                    Order(server.port, _PATH, bodies[count], server.ca, expect=_ALLOWED), statistics.median(rates)
-                )
-                yield Row("warm p99 at 70 % of that throughput", f"{tail:.1f} x p50", "<= 5 x p50", tail <= 5)
+                rate = 0.7 * statistics.median(rates)
+                paced = Order(server.port, _PATH, bodies[count], server.ca, seconds=_SECONDS, rate=rate, expect=_ALLOWED)
+                yield tail_row([await load(paced) for _ in range(_TAIL_ROUNDS)])
 
 
 async def _compare(server: Server, plain: Server, body: str) -> tuple[list[float], list[float]]:
@@ -107,15 +107,13 @@ async def _compare(server: Server, plain: Server, body: str) -> tuple[list[float
     return ratios, rates
 
 
-async def _tail(order: Order, full: float) -> float:
-    """Return the lowest p99 of all rounds divided by their lowest p50, at 70 % of `full` requests per second.
-
-    Pauses of the machine affect some rounds, and those of the code affect all.
-    The p50 of the same round would hide an overload.
-    """
-    paced = replace(order, seconds=_SECONDS, rate=0.7 * full)
-    runs = [await load(paced) for _ in range(_TAIL_ROUNDS)]
-    return min(run["p99"] for run in runs) / min(run["p50"] for run in runs)
+def tail_row(rounds: Sequence[Mapping[str, float]]) -> Row:
+    """Compare the median p99 of the rounds with their lowest p50. The p50 of the same round would hide an overload."""
+    p50 = min(each["p50"] for each in rounds)
+    ratios = [each["p99"] / p50 for each in rounds]
+    ratio = statistics.median(ratios)
+    value = f"{ratio:.1f} x p50 (rounds: {min(ratios):.1f} to {max(ratios):.1f})"
+    return Row("warm p99 at 70 % of that throughput", value, f"<= {_TAIL_BUDGET} x p50", ratio <= _TAIL_BUDGET)
 
 
 def _body(registry: EmbeddedRegistry, key: SigningKey, count: int) -> str:

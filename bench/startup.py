@@ -3,6 +3,7 @@
 import asyncio
 import compileall
 import statistics
+import sys
 import tempfile
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -13,7 +14,7 @@ import aiohttp
 import controller
 from bench import machine
 from bench.processes import sigward, trusting
-from bench.table import Row
+from bench.table import Row, print_table
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -62,10 +63,5 @@ async def _first_pod(folder: Path, document: object, image: str, api: ApiServer 
         return server.started + time.perf_counter() - ready
 
 
-async def _print() -> None:
-    async for row in rows():
-        print(row)
-
-
 if __name__ == "__main__":
-    asyncio.run(_print())
+    sys.exit(asyncio.run(print_table(rows())))

@@ -1,5 +1,6 @@
 """The rows of the table in bench/README.md."""
 
+from collections.abc import AsyncIterable
 from dataclasses import dataclass
 
 
@@ -18,3 +19,14 @@ class Row:
 
 
 HEAD = "| what | measured | budget | |\n|---|---|---|---|"
+
+
+async def print_table(rows: AsyncIterable[Row]) -> int:
+    """Print each row as soon as it is measured. Return the exit status: 1 if a budget is missed, and otherwise 0."""
+    print(HEAD, flush=True)
+    status = 0
+    async for row in rows:
+        print(row, flush=True)
+        if row.met is False:
+            status = 1
+    return status

@@ -1,6 +1,6 @@
 """Compare Sigward with an earlier commit and with another webhook. bench/compare/README.md describes the method.
 
-Exit status: 0 if all verdicts were right (also with missed budgets), 1 if a side failed, 2 for wrong usage.
+Exit status: 1 if a budget is missed or a side failed, 2 for wrong usage.
 """
 
 import argparse
@@ -16,6 +16,7 @@ from bench.compare import policy_controller
 from bench.compare.client import ComparisonError, Endpoint
 from bench.compare.measurements import GROUPS, Comparison
 from bench.compare.sides import PATIENCE, Webhook, from_command, sigward
+from bench.compare.table import Table
 from bench.compare.testbed import Testbed, running_testbed
 
 
@@ -71,7 +72,7 @@ def _peer(bed: Testbed, options: argparse.Namespace) -> AbstractAsyncContextMana
     return nullcontext(Webhook(Endpoint("peer", address, port, *routes), pid=options.peer_pid))
 
 
-async def _compare(options: argparse.Namespace, folder: Path) -> None:
+async def _compare(options: argparse.Namespace, folder: Path) -> list[Table]:
     async with running_testbed(folder, plain_http=options.plain_http) as bed, _peer(bed, options) as peer:
         webhooks = [sigward(bed, "Sigward", options.python, Path(__file__).parents[2])]
         if options.baseline:
@@ -82,8 +83,7 @@ async def _compare(options: argparse.Namespace, folder: Path) -> None:
         comparison = Comparison(
             bed, webhooks, rounds=options.rounds, images=options.images, seconds=seconds, idle_seconds=options.idle_seconds
         )
-        # The tables are printed last, because a wrong verdict at the end invalidates all rows.
-        print(*await comparison.measure(options.rows), sep="\n\n")
+        return await comparison.measure(options.rows)
 
 
 def main() -> None:
@@ -100,11 +100,15 @@ def main() -> None:
         folder = (options.folder or Path(temporary)).resolve()
         folder.mkdir(parents=True, exist_ok=True)
         try:
-            asyncio.run(_compare(options, folder))
+            tables = asyncio.run(_compare(options, folder))
         except TimeoutError:
             sys.exit(f"no comparison: a measurement took more than {PATIENCE:.0f} s")
         except (ComparisonError, OSError) as error:
             sys.exit(f"no comparison: {error}")
+    # The tables are printed last, because a wrong verdict at the end invalidates all rows.
+    print(*tables, sep="\n\n", flush=True)
+    if missed := [f"missed: {row.what}" for table in tables for row in table.rows if row.is_missed]:
+        sys.exit("\n".join([*missed, "To rule out noise in a time, repeat its group with --rows GROUP --rounds 10."]))
 
 
 if __name__ == "__main__":

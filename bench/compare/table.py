@@ -16,18 +16,28 @@ class Row:
 
     def __str__(self) -> str:
         values = [_number(median(side)) for side in zip(*self.rounds, strict=True)]
-        ratios = [ours / theirs for ours, theirs in self.rounds if theirs > 0]
+        ratios = self._ratios()
         ratio = f"{median(ratios):.2f}" if ratios else "-"
         spread = f"{min(ratios):.2f} to {max(ratios):.2f}" if len(ratios) > 1 else ""
         budget = "" if self.budget is None else f"<= {self.budget:g}"
         return f"| {' | '.join([self.what, *values, ratio, spread, budget, self._result(ratios)])} |"
+
+    @property
+    def is_missed(self) -> bool:
+        ratios = self._ratios()
+        if self.budget is None or not ratios:
+            return False
+        return not median(ratios) <= self.budget  # NaN is a miss, too
+
+    def _ratios(self) -> list[float]:
+        return [ours / theirs for ours, theirs in self.rounds if theirs > 0]
 
     def _result(self, ratios: Sequence[float]) -> str:
         if self.budget is None:
             return ""
         if not ratios:
             return "not measured"
-        return "met" if median(ratios) <= self.budget else "**missed**"
+        return "**missed**" if self.is_missed else "met"
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from typing import Final
 from bench import replicas
 from bench.cluster import Cluster, avoid_own_pauses, running_cluster
 from bench.growth import drain, sizes
-from bench.table import HEAD, Row
+from bench.table import Row, print_table
 
 _PARTS: Final[dict[str, tuple[Callable[[Cluster, Sequence[int]], AsyncIterator[Row]], Sequence[int]]]] = {
     "policies": (sizes.policies, (1, 10, 100, 1000)),
@@ -35,14 +35,10 @@ async def _rows(name: str, most: int) -> AsyncIterator[Row]:
         yield Row(name, type(error).__name__, "no error", met=False)
 
 
-async def _measure(names: Sequence[str], most: int) -> bool:
-    print(HEAD, flush=True)
-    missed = False
+async def _measure(names: Sequence[str], most: int) -> AsyncIterator[Row]:
     for name in names:
         async for row in _rows(name, most):
-            print(row, flush=True)
-            missed |= row.met is False
-    return missed
+            yield row
 
 
 def main() -> int:
@@ -53,7 +49,7 @@ def main() -> int:
     if options.up_to < 10:
         parser.error(f"--up-to: expected at least 10, found {options.up_to}")
     avoid_own_pauses()
-    return asyncio.run(_measure(options.parts, options.up_to))
+    return asyncio.run(print_table(_measure(options.parts, options.up_to)))
 
 
 if __name__ == "__main__":

@@ -4,27 +4,24 @@ import argparse
 import asyncio
 import sys
 import tempfile
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 from bench.memory import nights, replica, scaled
-from bench.table import HEAD
+from bench.table import Row, print_table
 
 _PARTS = ("replica", "scaled", "operator")
 
 
-async def _print_rows(given: argparse.Namespace, folder: Path) -> bool:
+async def _rows(given: argparse.Namespace, folder: Path) -> AsyncIterator[Row]:
     parts = {
         "replica": replica.rows(folder, given.source, given.images),
         "scaled": scaled.rows(),
         "operator": nights.rows(folder, given.source),
     }
-    is_missed = False
-    print(HEAD, flush=True)
     for name in given.parts:
         async for row in parts[name]:
-            print(row, flush=True)
-            is_missed |= row.met is False
-    return is_missed
+            yield row
 
 
 def main() -> int:
@@ -40,7 +37,7 @@ def main() -> int:
         parser.error(f"--source: expected a directory that contains controller/, found {given.source}")
     given.source = given.source.resolve()
     with tempfile.TemporaryDirectory() as folder:
-        return asyncio.run(_print_rows(given, Path(folder)))
+        return asyncio.run(print_table(_rows(given, Path(folder))))
 
 
 if __name__ == "__main__":

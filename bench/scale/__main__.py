@@ -12,7 +12,7 @@ from bench.cluster import avoid_own_pauses
 from bench.scale.changes import CHANGES
 from bench.scale.installation import Options, generated
 from bench.scale.rows import ROWS, measure
-from bench.table import HEAD
+from bench.table import print_table
 from tests.support.builders.clusters import LARGE, LARGEST, ORDINARY, Size
 
 _LOGS = Path(__file__).parents[2] / ".build" / "scale"
@@ -20,14 +20,9 @@ _CLUSTERS = {"ordinary": (ORDINARY, list(ROWS)), "large": (LARGE, ["valkey"]), "
 """The sizes, each with its default rows."""
 
 
-async def _print_rows(size: Size, options: Options, rows: list[str], folder: Path) -> bool:
-    is_missed = False
+async def _print_rows(size: Size, options: Options, rows: list[str], folder: Path) -> int:
     async with generated(size, options) as bed:
-        print(HEAD, flush=True)
-        async for row in measure(bed, folder, rows):
-            print(row, flush=True)
-            is_missed |= row.met is False
-    return is_missed
+        return await print_table(measure(bed, folder, rows))
 
 
 def main() -> int:

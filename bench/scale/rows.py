@@ -186,7 +186,7 @@ async def _outage(what: str, sigward: Installation, operator: Server, *, must_al
     prediction = await sigward.prediction(int(counts[0]))
     responses, total = await sigward.outage(), len(sigward.cluster.images)
     yield _admissions(f"{what}: new replica in an outage", responses)
-    budget, is_met = ("all", not responses.refused) if must_all_start else ("as many as fit", None)
+    budget, is_met = ("all", not responses.refused) if must_all_start else ("", None)
     yield Row(f"{what}: images that start", f"{responses.images:,} of {total:,}", budget, is_met)
     if must_all_start and responses.refused:
         yield Row(f"{what}: first refusal", " ".join(next(iter(responses.refused.values())).split()), "", None)

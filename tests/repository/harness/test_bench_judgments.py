@@ -4,6 +4,7 @@ import pytest
 
 from bench import machine
 from bench.growth.curve import Curve
+from bench.serving import tail_row
 from bench.soak.oracle import Image, Oracle
 from bench.soak.results import Miss, Results, memory_row
 
@@ -35,21 +36,33 @@ SECONDS = {
         pytest.param(1, 1, 2, False, id="slower code on the fast machine"),
     ],
 )
-async def test_budgets_for_times_follow_the_machine(
-    monkeypatch: pytest.MonkeyPatch, which: int, machine_slowdown: float, code_slowdown: float, *, met: bool
+def test_budgets_for_times_follow_the_machine(
+    which: int, machine_slowdown: float, code_slowdown: float, *, met: bool
 ) -> None:
-    """The machine slows down right after the first measurement of M."""
-
-    async def time_python(*_: str) -> float:
-        return UNITS[which] * machine_slowdown
-
-    monkeypatch.setattr(machine, "time_python", time_python)
     rows = [
-        await budget.row(name, "", SECONDS[name][which] * machine_slowdown * code_slowdown, UNITS[which])
+        budget.row(name, "", SECONDS[name][which] * machine_slowdown * code_slowdown, UNITS[which] * machine_slowdown)
         for name, budget in vars(machine).items()
         if isinstance(budget, machine.Budget)
     ]
     assert {row.what: row.met for row in rows} == dict.fromkeys(SECONDS, met)
+
+
+def test_a_miss_shows_the_speed_of_the_machine_that_it_was_compared_with() -> None:
+    row = machine.Budget(100).row("search", "49 s", seconds=49, unit=0.48)
+    assert str(row) == "| search | 49 s | <= 100 M (48 s with M = 0.48 s) | **missed** |"
+
+
+@pytest.mark.parametrize(
+    ("slow_rounds", "p50", "met"),
+    [
+        pytest.param(7, 1, True, id="pauses in some rounds"),
+        pytest.param(8, 1, False, id="pauses in most rounds"),
+        pytest.param(8, 60, False, id="overload in most rounds"),
+    ],
+)
+def test_the_p99_is_the_median_of_its_rounds(slow_rounds: int, p50: int, *, met: bool) -> None:
+    rounds = [{"p50": p50, "p99": 100}] * slow_rounds + [{"p50": 1, "p99": 2}] * (15 - slow_rounds)
+    assert tail_row(rounds).met is met
 
 
 @pytest.mark.parametrize(
