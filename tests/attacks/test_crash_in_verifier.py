@@ -8,6 +8,7 @@ import time
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -214,3 +215,12 @@ async def test_a_request_that_crashes_is_denied_with_its_uid(
         assert "internal error" in answer.message
         assert fault.__name__ not in answer.text
         assert (await webhook.validate(review(pod(str(image.reference))))).allowed
+
+
+def test_each_authority_refuses_by_itself_after_an_unforeseen_error() -> None:
+    """Commands such as `prune` call an authority without the pipeline's own guard."""
+    not_evidence: Any = None
+    for verifier in (stored.keyed_verifier(KEY), SIGSTORE.authority(), pki()):
+        with pytest.raises(Refused) as refusal:
+            verifier.verify(not_evidence, IMAGE, NOW)
+        assert refusal.value.reason.code is Code.INTERNAL

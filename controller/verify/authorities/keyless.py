@@ -121,11 +121,11 @@ class KeylessAuthority:
         subjects = (trusted.subject for trusted in self._identities if not trusted.matches_any_subject)
         return any(subject.matches_in_any_case(fact.signer.identity) for subject in subjects)
 
-    @fail_closed
     def names(self, signer: Signer) -> bool:
         """Whether an identity has the issuer and subject of a signer. This is for messages, and never a reason to trust."""
         return any(each.issuer.matches(signer.issuer) and each.subject.matches(signer.identity) for each in self._identities)
 
+    @fail_closed
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
         """Verify a signature or an attestation about the image `digest` at `now` (POSIX seconds).
 
