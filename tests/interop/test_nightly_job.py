@@ -280,10 +280,12 @@ def test_each_platform_is_scanned_once_and_a_deleted_image_is_only_noted(night: 
 @pytest.mark.parametrize("night", ["cosign2"], indirect=True)
 @pytest.mark.release
 def test_a_wrong_name_or_a_silent_cluster_keeps_no_image_from_its_scan(night: Night) -> None:
-    pod = json.dumps({"items": [{"spec": {"containers": [{"image": night.image}]}}]})
-    night.program("kubectl", f"""case "$*" in --context=down*) exit 1;; *" get "*) echo '{pod}';; esac""")
+    hiding = f"{night.image}\r127.0.0.1:1/hidden:1"
+    pod = json.dumps({"items": [{"spec": {"containers": [{"image": night.image}, {"image": hiding}]}}]})
+    night.program("kubectl", f"""case "$*" in --context=down*) exit 1;; *" get "*) printf %s '{pod}';; esac""")
     output = night.appends(1, CONTEXTS="down up", EXTRA_IMAGES="")
     assert "error: cannot list the workloads of down" in output
+    assert "hidden" not in output
     output = night.job(1, CONTEXTS="up", EXTRA_IMAGES=f"{night.repository.host}/shop/Wrong::1")
     assert ("shop/Wrong::1: " in output, "removed 1 scan, 1 left" in output) == (True, True), output
     output = night.appends(1, *night.flags("stranger"), CONTEXTS="up", EXTRA_IMAGES="elsewhere/web:1\r\n")

@@ -14,6 +14,7 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Manifest
 from controller.base.model.validity import format_time
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.gate.pipeline.checks.revocation import CertificateStatuses
 from controller.inspection.evaluation.session import for_one_pass
 from controller.inspection.inputs.docker_logins import command_credentials
@@ -91,9 +92,10 @@ class Pruner(Struct, frozen=True):
     async def prune(self, image: str, older_than: float | None, *, deletes: bool) -> PrunedImage:
         """Prune an image. An error ends the work on this image, and is part of the result.
 
-        1. Read      list the attestations of the image and its platforms, and verify them. For a job, check its new scans
+        1. Read      list the attestations of the image and its platforms, and verify them
         2. Decide    find the scans that go (`rules.py`). `older_than` is in seconds
-        3. Remove    if nothing has changed, remove them from one listing after the other
+        3. Check     for a job, ask whether the requirements can use its new scans (`usability.py`)
+        4. Remove    if nothing has changed, remove them from one listing after the other
         """
         work = _Work()
         try:
@@ -104,8 +106,12 @@ class Pruner(Struct, frozen=True):
             manifest = await self.find_manifest(reference)
             if isinstance(manifest, Reason):
                 return _result(image, work, "NotFound", manifest)
-            await self._read(work, image, manifest, trust)
+            scanned = await self._read(work, image, manifest, trust)
             self._decide(work, trust, older_than)
+            if self.job:
+                going = {removal.scan.entry for removal in work.removals}
+                staying = replace(scanned, scans=[scan for scan in scanned.scans if scan.entry not in going])
+                work.problems = list(staying.problems(trust.requirements))
             if deletes and work.removals:
                 await self._remove(work)
         except SigwardError as error:
@@ -140,7 +146,7 @@ class Pruner(Struct, frozen=True):
             manifests[name] = manifest
         return manifests
 
-    async def _read(self, work: _Work, image: str, manifest: Manifest, trust: Trust) -> None:
+    async def _read(self, work: _Work, image: str, manifest: Manifest, trust: Trust) -> ScannedImage:
         job, own = self.job or Job(), Reference.parse(image).repository
         work.digest = str(manifest.digest)
         manifests = await self._read_platforms(own, manifest) if manifest.is_index else {"": manifest}
@@ -162,10 +168,8 @@ class Pruner(Struct, frozen=True):
         not_renewed = frozenset(subjects.keys() - renewed if self.job else ())
         reader = ScanReader(trust, self.settings, self.statuses, self.clock(), job.since, not_renewed, signed=[])
         await self._read_entries(work, subjects, reader, job)
-        if self.job:
-            refusals = sorted({str(other.reason) for _, other in work.others if other.reason})
-            scanned = ScannedImage(image, manifest, manifests, unexamined, reader.signed, refusals, reader.now)
-            work.problems = list(scanned.problems(trust.requirements))
+        refusals = sorted({str(other.reason) for _, other in work.others if other.reason})
+        return ScannedImage(image, manifest, manifests, unexamined, reader.signed, refusals, reader.now)
 
     async def _read_entries(self, work: _Work, subjects: Mapping[Digest, Subject], reader: ScanReader, job: Job) -> None:
         entries = iter([(n, position) for n, each in enumerate(work.listings) for position in range(len(each.entries))])

@@ -2,9 +2,10 @@
 
 from collections.abc import Sequence
 
-from controller.base.errors import Reason, SigwardError
-from controller.base.model.reference import Reference, Repository
-from controller.base.structs import replace
+from msgspec import Struct
+
+from controller.base.errors import Code, Reason, SigwardError
+from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.wording import first_few
 from controller.inspection.prune.images import Pruner
 from controller.inspection.prune.job import Job
@@ -12,71 +13,85 @@ from controller.inspection.prune.trust import find_trust
 from controller.json_models.prune_models import JobProblem, ScanPlan
 
 
+class _Needed(Struct, frozen=True):
+    """An image that needs scans. Its `name` has the digest, because a tag may move while the job runs."""
+
+    name: str
+    repository: Repository
+    digest: Digest
+    platforms: tuple[str, ...]
+
+
 class Planner:
     """Makes the plan for one run. `may_skip` is false if a policy is unknown, which might read the scans of any image."""
 
     def __init__(self, pruner: Pruner, job: Job, *, may_skip: bool) -> None:
         self._pruner, self._job, self._may_skip = pruner, job, may_skip
-        self._has_referrers_api: dict[Repository, bool] = {}
+        self._seen: set[Reference] = set()
+        self._plan = ScanPlan([], [], [], [])
+        self._problems: list[JobProblem] = []
 
     async def plan(self, images: Sequence[str]) -> tuple[ScanPlan, list[JobProblem]]:
-        """Return the plan. Its images have digests, because a tag may move while the job runs."""
-        plan, problems, job = ScanPlan([], [], [], []), [], self._job
-        seen: set[Reference] = set()
-        endangered: set[str] = set()
-        for image in sorted(images, key=lambda each: each not in job.always):
-            try:
-                reference = Reference.parse(image)
-                manifest = await self._pruner.find_manifest(reference)
-                if isinstance(manifest, Reason):
-                    plan.not_found.append(image)
-                    continue
-                pinned = Reference(reference.repository, digest=manifest.digest)
-                if pinned in seen:
-                    continue
-                seen.add(pinned)
-                if image not in job.always and not await self._needs_scans(pinned):
-                    plan.not_needed.append(image)
-                    continue
-                if job.tags_beside_images != "allow" and await self._writes_tags_beside(pinned, images):
-                    endangered.add(str(job.repository or reference.repository))
-                    if job.tags_beside_images == "refuse":
-                        continue
-                platforms = await self._pruner.list_platforms(reference.repository, manifest)
-            except SigwardError as error:
-                problems.append(JobProblem("Error", str(error.reason), image))
-                continue
-            plan.images.append(image if reference.digest else f"{image}@{manifest.digest}")
-            plan.platforms.extend(f"{reference.repository}@{digest}" for digest in platforms.values())
-        if endangered:
-            problems.append(_cleanup_problem(sorted(endangered), is_refused=job.tags_beside_images == "refuse"))
-        if not plan.images and not problems:
-            why = "no policy reads their scans" if plan.not_needed else "they are not in their registry"
-            problems.append(JobProblem("Error", f"none of the images needs a scan: {why}"))
-        return replace(plan, platforms=list(dict.fromkeys(plan.platforms))), problems
+        """Return the plan. A problem with one image does not affect the others."""
+        ordered = sorted(images, key=lambda each: each not in self._job.always)
+        needed = [each for image in ordered if (each := await self._look_up(image))]
+        if not needed and all(each.severity == "Warning" for each in self._problems):
+            why = "no policy reads their scans" if self._plan.not_needed else "they were not found"
+            self._problems.append(JobProblem("Error", f"none of the images needs a scan: {why}"))
+        refused = await self._check_storage(needed)
+        needed = [each for each in needed if (self._job.repository or each.repository) not in refused]
+        self._plan.images.extend(each.name for each in needed)
+        self._plan.platforms.extend(dict.fromkeys(platform for each in needed for platform in each.platforms))
+        return self._plan, self._problems
 
-    async def _needs_scans(self, image: Reference) -> bool:
-        """An image that has a trusted scan may need it in a cluster that is not listed."""
-        if not self._may_skip or find_trust(self._pruner.clusters, image, self._job).requirements:
-            return True
+    async def _look_up(self, image: str) -> _Needed | None:
+        """Return the image if it needs scans. An invalid name in a workload is only a warning, because it cannot run."""
+        is_required = image in self._job.always
+        try:
+            reference = Reference.parse(image)
+            is_required |= not self._may_skip or bool(find_trust(self._pruner.clusters, reference, self._job).requirements)
+            manifest = await self._pruner.find_manifest(reference)
+            if isinstance(manifest, Reason):
+                self._plan.not_found.append(image)
+                return None
+            repository, digest = reference.repository, manifest.digest
+            if (pinned := Reference(repository, digest=digest)) in self._seen:
+                return None
+            self._seen.add(pinned)
+            if not is_required and not await self._may_have_trusted_scan(pinned):
+                self._plan.not_needed.append(image)
+                return None
+            platforms = (await self._pruner.list_platforms(repository, manifest)).values()
+        except SigwardError as error:
+            self._problems.append(JobProblem("Error" if is_required else "Warning", str(error.reason), image))
+            return None
+        name = image if reference.digest else f"{image}@{digest}"
+        return _Needed(name, repository, digest, tuple(f"{repository}@{each}" for each in platforms))
+
+    async def _may_have_trusted_scan(self, image: Reference) -> bool:
+        """Such an image may need its scans in a cluster that is not listed. No scan helps if a platform is missing."""
         current = await self._pruner.prune(str(image), None, deletes=False)
-        return current.kept > 0 or current.result == "Error"
+        is_unknown = current.result == "Error" and current.reason is not None and current.reason.code != Code.NOT_FOUND
+        return current.kept > 0 or is_unknown
 
-    async def _writes_tags_beside(self, image: Reference, all_images: Sequence[str]) -> bool:
-        """Whether each scan of the image would leave an earlier manifest of a tag in a repository that has images."""
-        target = self._job.repository or image.repository
-        if target != image.repository and not any(each.startswith((f"{target}:", f"{target}@")) for each in all_images):
-            return False
-        if not self._job.writes_bundles or image.digest is None:
-            return True
-        if target not in self._has_referrers_api:
+    async def _check_storage(self, needed: Sequence[_Needed]) -> set[Repository]:
+        """Report the repositories with images in which each scan would replace a tag. Return those that get no scans."""
+        job, endangered, unknown = self._job, set(), set()
+        if job.tags_beside_images == "allow":
+            return set()
+        refuses = job.tags_beside_images == "refuse"
+        targets = {each.repository: each.digest for each in needed if job.repository in {None, each.repository}}
+        for repository, digest in targets.items():
             try:
-                self._has_referrers_api[target] = await self._pruner.source.has_referrers_api(target, image.digest)
-            except SigwardError:
-                if self._job.tags_beside_images == "refuse":
-                    raise
-                return False  # only a warning depends on it, and that must not cost the image its scan
-        return not self._has_referrers_api[target]
+                if not job.writes_bundles or not await self._pruner.source.has_referrers_api(repository, digest):
+                    endangered.add(repository)
+            except SigwardError as error:
+                unknown.add(repository)
+                message = f"cannot tell whether {repository} stores scans under tags: {error.reason}"
+                self._problems.append(JobProblem("Error" if refuses else "Warning", message))
+        if endangered:
+            self._problems.append(_cleanup_problem(sorted(map(str, endangered)), is_refused=refuses))
+        return endangered | unknown if refuses else set()
 
 
 def _cleanup_problem(repositories: Sequence[str], *, is_refused: bool) -> JobProblem:

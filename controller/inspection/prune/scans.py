@@ -20,17 +20,13 @@ from controller.gate.pipeline.checks.revocation import CertificateStatuses
 from controller.inspection.prune.rules import Acceptance, StoredScan
 from controller.inspection.prune.trust import Trust
 from controller.inspection.prune.usability import SignedScan, check_content
-from controller.policy.api.predicate_types import CYCLONEDX, IN_TOTO_VULNS, VULN, matches_type
-from controller.policy.predicates.scans import reports
-from controller.policy.predicates.scans.model import NoScanError, Scan
+from controller.policy.api.field_types import Select
+from controller.policy.api.predicate_types import CYCLONEDX, VULN, matches_type
+from controller.policy.predicates.scans.check import READERS
+from controller.policy.predicates.scans.model import NoScanError
 from controller.verify import formats, second_opinion
 from controller.verify.formats import log_entry, statement, timestamp
 
-_READERS: Final[dict[str, Callable[[object], Scan]]] = {
-    VULN: reports.read_cosign,
-    CYCLONEDX: reports.read_cyclonedx,
-    **dict.fromkeys(IN_TOTO_VULNS, reports.read_in_toto),
-}
 _CLAIMS_OF_A_RUN: Final = frozenset(
     {"runInvocationURI", "githubWorkflowSHA", "buildSignerDigest", "buildConfigDigest", "sourceRepositoryDigest"}
 )
@@ -76,8 +72,8 @@ class OtherStatement(Struct, frozen=True):
 class ScanReader(Struct, frozen=True):
     """Reads the scans of an image at the time `now` (POSIX seconds).
 
-    For `usability.py`, it collects in `signed` the scans from the time `since` on, and all scans of the subjects that the
-    job has `not_renewed`.
+    For `usability.py`, it collects in `signed` the scans from the time `since` on, and the earlier ones that can
+    outweigh them, such as those of the subjects that the job has `not_renewed`.
     """
 
     trust: Trust
@@ -112,21 +108,21 @@ class ScanReader(Struct, frozen=True):
                 error.drop_frames()
                 results[verifier.fingerprint] = DistrustedSigner(error, ()) if isinstance(error, DistrustedSigner) else error
         found = self._classify(stored, evidence, envelope, results)
-        self._collect(stored.subject.digest, evidence, results, found.created if isinstance(found, StoredScan) else None)
+        self._collect(stored, evidence, results, found.created if isinstance(found, StoredScan) else None)
         return found
 
     def _collect(
-        self, subject: Digest, evidence: Evidence, results: Mapping[str, VerificationResult], created: float | None
+        self, stored: Stored, evidence: Evidence, results: Mapping[str, VerificationResult], created: float | None
     ) -> None:
         facts = [fact for result in results.values() if isinstance(result, tuple) for fact in result]
         if not facts or (scan_type := _scan_type(facts[0].predicate_type)) is None:
             return
         time = min(filter(None, (created, *(fact.signed_at for fact in facts))), default=0.0)
-        is_renewed = subject not in self.not_renewed
+        is_renewed = stored.subject.digest not in self.not_renewed
         is_new = is_renewed and scan_type == VULN and self.since <= time <= self.now + self.settings.limits.clock_skew
-        if is_new or not is_renewed:
+        if is_new or not is_renewed or any(each.rule.select is not Select.ANY for each in self.trust.requirements):
             piece = VerifiedPiece(evidence.without_payload(), check_content(results, self.trust.requirements, self.now))
-            self.signed.append(SignedScan(subject, facts[0].signer, piece, is_new))
+            self.signed.append(SignedScan(stored.entry, stored.subject.digest, facts[0].signer, piece, is_new))
 
     def _classify(
         self, stored: Stored, evidence: Evidence, envelope: Envelope, results: Mapping[str, VerificationResult]
@@ -190,7 +186,7 @@ class _OneStatementParser:
 
 
 def _scan_type(predicate_type: str) -> str | None:
-    return next((each for each in _READERS if matches_type(predicate_type, each)), None)
+    return next((each for each in READERS if matches_type(predicate_type, each)), None)
 
 
 @fail_closed
@@ -207,7 +203,7 @@ def _reduce(
     if scan_type is None:
         raise Refused(Code.WRONG_PREDICATE_TYPE, "it is not a scan", found=fact.predicate_type)
     try:
-        report = _READERS[scan_type](fact.predicate)
+        report = READERS[scan_type](fact.predicate)
     except NoScanError as error:
         raise Refused(error.reason.code, error.reason.message, found=error.reason.found) from None
     findings = sorted(map(msgspec.msgpack.encode, islice(report.findings, limits.scan_vulnerabilities + 1)))

@@ -65,7 +65,8 @@ def find_trust(clusters: Sequence[ClusterPolicies], reference: Reference, job: J
             if any(map(policy.scope.matches, names)) or repositories.keys() & policy.repositories
         )
     verifiers = {each.verifier.fingerprint: each.verifier for _, policy in policies for each in policy.authorities}
-    if job and not requirements:  # the job's earlier scans of this image may be for a cluster that is not listed
+    # The job's scans of such an image may be for a cluster that is not listed.
+    if job and not any(each.task.policy.is_cluster for each in requirements):
         verifiers |= _cluster_scanners(policy for cluster in clusters for policy in cluster.snapshot.policies)
     # A scan that only a tenant trusts does not meet a cluster policy.
     for_scans = [authority for each in requirements if not each.is_secondary for authority, _ in each.verifiers]

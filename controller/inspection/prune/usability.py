@@ -16,25 +16,26 @@ from controller.base.model.source import Manifest
 from controller.base.model.verified import HasTrustedKeys, Signer, Verified
 from controller.base.structs import replace
 from controller.base.wording import first_few
+from controller.gate.decision.document_checks import registry_name
 from controller.gate.decision.findings import Findings, PlatformFindings, VerificationResult, VerifiedPiece
 from controller.gate.decision.platforms import evaluate_platforms
 from controller.gate.decision.report import Outcome, RequirementResult
+from controller.gate.decision.statement_selection import NO_PROVEN_TIME
 from controller.inspection.prune.requirements import ScanRequirement
 from controller.json_models.prune_models import JobProblem
-from controller.policy.api.field_types import Platforms
+from controller.policy.api.field_types import Platforms, Select
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.predicates.content_check import ContentAuthority
 from controller.policy.predicates.validations import ValidationAuthority
 from controller.verify.authorities.keyless import KeylessAuthority
 
-_WILL_EXPIRE: Final = Reason(
-    Code.TOO_OLD, "an earlier scan of the index refuses the image once it is too old. Remove it, or set `platforms: Each`"
-)
+_WILL_EXPIRE: Final = Reason(Code.TOO_OLD, "it refuses the image once it is too old")
 
 
 class SignedScan(Struct, frozen=True):
     """A scan that some visible authority accepts. `piece` has its results under all requirements."""
 
+    entry: tuple[int, int]
     subject: Digest
     signer: Signer
     piece: VerifiedPiece
@@ -72,7 +73,7 @@ class ScannedImage(Struct, frozen=True):
         manifest: Its manifest or index.
         platforms: The manifests by the names of their platforms. The name is empty for an image that is not an index.
         unexamined: The names of those in which the scanner found no packages.
-        scans: The new scans, and the earlier ones of the index and of the unexamined platforms.
+        scans: The new scans, and the earlier ones that matter.
         refusals: Why other attestations, whose times are unknown, are not accepted as scans.
         now: POSIX seconds.
     """
@@ -96,7 +97,7 @@ class ScannedImage(Struct, frozen=True):
         if not unexamined or unexamined != self.platforms.keys():
             yield from self._untrusted(requirements, trusting)
         for requirement in requirements if unexamined else ():
-            failures = self._failures(requirement, lambda scan: scan.piece)
+            failures = self.failures(requirement, lambda scan: scan.piece)
             if any(each.platform in {"", *unexamined} for each in failures):
                 message = (
                     f"the scanner found no packages in {first_few(sorted(unexamined)) or 'it'}, and no other current scan "
@@ -113,8 +114,10 @@ class ScannedImage(Struct, frozen=True):
         groups: dict[tuple[str, bool], list[ScanRequirement]] = defaultdict(list)
         for requirement in requirements:
             groups[requirement.cluster, requirement.is_secondary].append(requirement)
-        is_wrong_key = all(each.is_secondary for each in trusting)
         signers = sorted({f"a scan by {scan.signer.name}" for scan in self.scans if scan.is_new})
+        # A tenant that tries out its own scanner does not make a key wrong that another policy trusts.
+        has_cluster_policy = any(each.task.policy.is_cluster for each in requirements)
+        is_wrong_key = all(each.is_secondary for each in trusting) if has_cluster_policy else not signers
         for (cluster, is_secondary), group in groups.items():
             enforced = [each for each in group if each.is_enforced]
             deciding = enforced or group
@@ -137,7 +140,7 @@ class ScannedImage(Struct, frozen=True):
     def _why_unusable(self, requirement: ScanRequirement) -> str:
         if not requirement.accepts_attestations:
             return "its `storedAs` does not have `Attestation`"
-        failures = self._failures(requirement, self._later)
+        failures = self.failures(requirement, lambda scan: _later(scan, requirement.rule.select))
         failure = next((each for each in failures if each.platform not in self.unexamined), None)
         if failure is None:
             return ""
@@ -151,24 +154,20 @@ class ScannedImage(Struct, frozen=True):
                 "Add it to `signatureRepositories`" if requirement.task.policy.is_cluster else "A TrustPolicy cannot name it"
             )
             return f"it does not read the repository {min(map(str, unread))}. {fix}"
+        # The fault of a new scan comes first: removing the earlier one would refuse the image at once.
+        only_new = replace(self, scans=[scan for scan in self.scans if scan.is_new])
+        own_failures = only_new.failures(requirement, lambda scan: scan.piece)
+        failure = next((each for each in own_failures if each.platform not in self.unexamined), failure)
         return f"{failure.platform}: {failure.reason}" if failure.platform else str(failure.reason)
 
-    def _later(self, scan: SignedScan) -> VerifiedPiece | None:
-        """Return what remains of a scan after `maxAge`. The job renews those of the platforms, but not of the index."""
-        if scan.is_new:
-            return scan.piece
-        if not self.manifest.is_index or scan.subject != self.manifest.digest:
-            return None
-        return VerifiedPiece(scan.piece.evidence, {name: _expired(each) for name, each in scan.piece.results.items()})
-
-    def _failures(
-        self, requirement: ScanRequirement, piece_of: Callable[[SignedScan], VerifiedPiece | None]
+    def failures(
+        self, requirement: ScanRequirement, piece_of: Callable[[SignedScan], VerifiedPiece]
     ) -> list[RequirementResult]:
         """Evaluate a requirement as an admission does, with the scans in the repositories that it reads."""
         readable = [scan for scan in self.scans if scan.piece.evidence.origin.repository in requirement.repositories]
 
         def findings_of(manifest: Manifest) -> Findings:
-            pieces = tuple(filter(None, (piece_of(scan) for scan in readable if scan.subject == manifest.digest)))
+            pieces = tuple(piece_of(scan) for scan in readable if scan.subject == manifest.digest)
             config = manifest.config.digest if manifest.config else None
             return Findings(manifest.digest, pieces=pieces, reference=requirement.origin, config=config, now=self.now)
 
@@ -183,11 +182,20 @@ class ScannedImage(Struct, frozen=True):
         return [each for each in evaluate_platforms(requirement.task, findings) if each.outcome is not Outcome.PASS]
 
 
-def _expired(result: VerificationResult) -> VerificationResult:
-    """Without `maxAge`, an earlier scan never expires. It is left out, because it must not pass in place of the new one."""
-    facts = result if isinstance(result, tuple) else ()
-    expiring = tuple(replace(fact, problem=fact.problem or _WILL_EXPIRE) for fact in facts if fact.fresh)
-    return expiring or Refused(Code.TOO_OLD, "it is an earlier scan")
+def _later(scan: SignedScan, select: Select) -> VerifiedPiece:
+    """Return what remains of a scan after `maxAge`. An earlier one can then only fail, and not pass for a new one."""
+
+    def failing(result: VerificationResult) -> Iterator[Verified]:
+        for fact in result if isinstance(result, tuple) else ():
+            undated = NO_PROVEN_TIME if select is Select.NEWEST and fact.signed_at is None else None
+            if problem := fact.problem or (_WILL_EXPIRE if fact.fresh else undated):
+                message = f"an earlier scan ({registry_name(fact.origin, fact)}) outweighs it: {problem.message}"
+                yield replace(fact, problem=replace(problem, message=message))
+
+    if scan.is_new:
+        return scan.piece
+    left_out = Refused(Code.TOO_OLD, "it is an earlier scan")
+    return replace(scan.piece, results={name: tuple(failing(each)) or left_out for name, each in scan.piece.results.items()})
 
 
 def _names_signer(authority: CompiledAuthority, result: VerificationResult, signer: Signer) -> bool:

@@ -1,5 +1,6 @@
 """What the nightly job asks `sigward prune`: which images need scans, and whether the new scans are accepted."""
 
+import io
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -75,8 +76,8 @@ def in_own_repository(image: Image) -> Image:
 
 
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach", "Each"])
-@pytest.mark.parametrize("select", ["Any", "Newest"])
-@pytest.mark.parametrize("first_scan", ["none", "of each platform", "of the whole index"])
+@pytest.mark.parametrize("select", ["Any", "Newest", "All"])
+@pytest.mark.parametrize("first_scan", ["repeated", "other", "undated", "of each platform", "of the whole index"])
 async def test_the_job_fails_exactly_if_the_gate_refuses_once_the_earlier_scans_expire(
     scene: Scanned, tmp_path: Path, platforms: str, select: str, first_scan: str
 ) -> None:
@@ -84,15 +85,21 @@ async def test_the_job_fails_exactly_if_the_gate_refuses_once_the_earlier_scans_
     scene.policies = [scan_policy(require=[requirement])]
     for platform in use_index(scene):
         scene.scan(0, on=platform)
-        if first_scan == "of each platform":
-            scene.attest(5, scene.report(5, Metadata={"RepoDigests": [str(platform.pinned)]}))
+        naming = scene.report(5, Metadata={"RepoDigests": [str(platform.pinned)]})
+        if first_scan == "repeated":
+            scene.scan(5, on=platform)
+        elif first_scan == "of each platform":
+            scene.attest(5, naming)
+        elif first_scan in {"other", "undated"}:
+            scene.attest(5 if first_scan == "other" else None, naming, on=platform)
     if first_scan == "of the whole index":
         scene.scan(5)
     found = await check(scene, tmp_path)
     async with RunningGate(local(scene.registry.host), Clock(scene.now + 10 * DAY)) as gate:
         report = await gate.evaluate(scene.image.pinned, snapshot(*scene.policies, trust_root_of(SIGSTORE)))
     assert len(found) == (report.verdict is Verdict.DENY)
-    assert all('requirement "cves" of policy scans cannot use' in line and "`platforms: " in line for line in found)
+    cause = "Set `platforms: IndexOrEach`" if platforms == "Index" else "an earlier scan"
+    assert all('requirement "cves" of policy scans cannot use' in line and cause in line for line in found), found
 
 
 VALIDATED = {"predicateType": "vuln", "maxAge": "14d", "validations": [{"expression": "false", "message": "no"}]}
@@ -111,6 +118,11 @@ POLICIES = {
     ),
     "a tenant cannot use it": ([scan_policy(), scan_policy(**TENANT, **ONLY_INDEX)], "warning|policy bank/scans"),
     "a tenant has another key": ([scan_policy(), scan_policy(**TENANT, **BY_OTHER)], "warning|no new scan is trusted"),
+    "a tenant tries its key": (
+        [scan_policy(**ELSEWHERE), scan_policy(mode="Audit", **TENANT, **BY_OTHER)],
+        "warning|no new",
+    ),
+    "a wrong key for a tenant": ([scan_policy(mode="Audit", **TENANT, **BY_OTHER)], "error|no new scan"),
     "only a tenant trusts": ([scan_policy(mode="Audit", **BY_OTHER), scan_policy(**TENANT)], "error|no new scan"),
     "only a tenant requires it": ([scan_policy(**TENANT, **ONLY_INDEX)], "error|policy bank/scans"),
     "a tenant revokes": ([scan_policy(), policy("r", **TENANT, **REVOKING)], ""),
@@ -217,7 +229,15 @@ async def test_only_an_image_that_nobody_may_need_is_skipped(scene: Scanned, tmp
     scene.registry.inject(faults.status(500), Kind.REFERRERS, path="down")
     deleted = f"{own.repository}:deleted"
     names = (*(each.reference for each in (scene.image, own, extra, scanned, unreadable)), scene.image.pinned, deleted)
-    ran = await plan(scene, tmp_path, "--always", extra.pinned, *without_retries(tmp_path), images=(*names, extra.pinned))
+    ran = await plan(
+        scene,
+        tmp_path,
+        "--tags-beside-images=allow",
+        "--always",
+        extra.pinned,
+        *without_retries(tmp_path),
+        images=(*names, extra.pinned),
+    )
     assert (problems(ran), f"{own.reference}: skipped, because no policy reads its scans" in ran.err) == ([], True)
     assert ran.document["plan"] == {
         "images": [str(extra.pinned), *(f"{each.reference}@{each.digest}" for each in (scene.image, scanned, unreadable))],
@@ -227,6 +247,21 @@ async def test_only_an_image_that_nobody_may_need_is_skipped(scene: Scanned, tmp
     }
     (error,) = problems(await plan(scene, tmp_path, images=(own.reference,)))
     assert "none of the images needs a scan" in error
+
+
+async def test_an_image_that_needs_no_scan_cannot_fail_the_job(
+    scene: Scanned, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scene.policies = [scan_policy(match={"images": ["*/shop/**"]})]
+    host, partial = scene.registry.host, ImageBuilder(scene.registry).index("tools/partial", "1")
+    scene.registry.inject(faults.status(404), Kind.MANIFEST, path=str(partial.platforms[1].digest))
+    scene.registry.inject(faults.status(403), path="secret")
+    names = (scene.image.reference, partial.reference, f"{host}/secret:1", f"{host}/shop/web:$TAG", f"{host}/shop/scans:no")
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO("\n".join(map(str, names)).encode())))
+    flags = ("--plan=tags", "--tags-beside-images=refuse", f"--scans-in={host}/shop/scans")
+    ran = await plan(scene, tmp_path, *flags, images=("-",))
+    assert (ran.code, len(problems(ran)), len(ran.document["plan"]["platforms"])) == (0, 2, 1)
+    assert (await plan(scene, tmp_path, images=(scene.image.reference, f"{host}/shop/secret:1"))).code == 1
 
 
 async def test_scans_for_an_unlisted_cluster_do_not_pile_up(scene: Scanned, tmp_path: Path) -> None:

@@ -117,6 +117,8 @@ def _parse_repository(text: str) -> Repository | None:
 
 
 def _read_job(arguments: argparse.Namespace) -> Job | None:
+    if arguments.plan and arguments.delete:
+        raise Invalid(Code.INVALID_USAGE, "--plan changes nothing", field="--delete", expected="only one of these flags")
     if not arguments.plan and arguments.since is None:
         if arguments.scans_in:
             raise Invalid(Code.INVALID_USAGE, "it is for the nightly job", field="--scans-in", expected="--plan or --since")

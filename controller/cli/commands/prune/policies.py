@@ -17,6 +17,7 @@ from controller.inspection.inputs.trusted_roots import CommandRoots
 from controller.inspection.prune.requirements import ClusterPolicies
 from controller.json_models import output_models
 from controller.json_models.prune_models import JobProblem
+from controller.output.notes import note
 
 
 class Policies(Struct):
@@ -55,6 +56,8 @@ def read_visible_policies(arguments: argparse.Namespace) -> Policies:
         SigwardError: The files or the only cluster cannot be read. `--plan` can do without a cluster.
     """
     if arguments.policy:
+        if arguments.cluster:
+            note("--cluster has no effect, because --policy replaces the policies of all clusters")
         settings = options.settings(arguments)
         snapshot = session.compile_files(arguments.policy, CommandRoots(settings), fetches_feeds=False)
         return Policies([ClusterPolicies("", settings, snapshot)])

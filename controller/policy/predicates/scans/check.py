@@ -38,7 +38,7 @@ _USUAL_DATABASE_AGE: Final = 5 * 86400.0
 """A database of this age (seconds) never gets a warning. It is Grype's own limit (`db.max-allowed-built-age`)."""
 _MAX_REASON_LENGTH: Final = 200
 _FUTURE: Final = "its time is in the future"
-_READERS: Final[Mapping[str, Callable[[Any], Scan]]] = {
+READERS: Final[Mapping[str, Callable[[Any], Scan]]] = {
     predicate_types.VULN: scan_reports.read_cosign,
     predicate_types.CYCLONEDX: scan_reports.read_cyclonedx,
     **dict.fromkeys(predicate_types.IN_TOTO_VULNS, scan_reports.read_in_toto),
@@ -104,7 +104,7 @@ class ScanRule(Fingerprinted, frozen=True):
             Refused: `Malformed`, `Ambiguous`, if the reader refuses the predicate at once.
         """
         try:
-            scan = _READERS[context.predicate_type](predicate)
+            scan = READERS[context.predicate_type](predicate)
         except NoScanError as error:
             return ReadResult(error.reason)
         try:

@@ -77,7 +77,9 @@ for context in ${CONTEXTS:-""}; do
   workload_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot list the workloads of ${context:-the cluster}"
   admitted_images ${context:+"--context=$context"} >> "$work/all" || fail "cannot read the audit log of ${context:-the cluster}"
 done
-jq -rR --arg prefix "$PREFIX" 'select(startswith($prefix))' "$work/all" | sort -u > "$work/images"
+# Tenants write these names, and a control character could hide a second one.
+LC_ALL=C grep -axE '[[:graph:]]{1,600}' "$work/all" | jq -rR --arg prefix "$PREFIX" 'select(startswith($prefix))' |
+  sort -u > "$work/images"
 [ -s "$work/images" ] || { fail "found no image that starts with $PREFIX"; finish; }
 prune "${flags[@]}" < "$work/images"
 skipped=$(count '.plan | .notNeeded[]?, .notFound[]?')
