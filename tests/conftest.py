@@ -23,7 +23,7 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
-# Not in `pytest_configure`: before that, the conftest.py of a named suite may load Helm, which reads the variables once.
+# Not in `pytest_configure`: before that, the conftest.py of a named suite may import modules that read variables.
 environment.isolate()
 pytest.register_assert_rewrite(*(f"tests.{suite}.scenes" for suite in ("support", "conformance", "e2e", "interop")))
 

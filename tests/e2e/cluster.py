@@ -29,7 +29,7 @@ from tests.e2e import markers
 from tests.e2e.processes import LOOPBACK, LOOPBACK_IN_URL, Program, complete_lines, free_port, running, until
 from tests.interop import tools
 
-PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kubectl")
+PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "helm")
 _ADMIN: Final = "e2e-admin-token"
 _RANGES: Final = itertools.count(96)
 """The second byte of the ClusterIPs, for each cluster that this process starts."""

@@ -4,9 +4,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any
-
-from helm_python import Chart
 
 from tests.e2e.objects import SENT
 from tests.e2e.processes import free_port, running
@@ -25,8 +22,8 @@ class Fresh(Installation):
     namespace: str = ""
     crds: bool = False
 
-    def install(self, **options: Any) -> None:
-        """`helm install` with additional options of Helm."""
+    def install(self, *flags: str) -> None:
+        """`helm install` with additional flags."""
         in_namespace = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [self.namespace]}
         self.values = {
             "nameOverride": self.name,
@@ -36,15 +33,13 @@ class Fresh(Installation):
             **(NO_CHECK if (self.chart / "templates" / "check.yaml").exists() else {}),
         }
         self.cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name}})
-        with self._helm() as helm:
-            helm.install(Chart.load(self.chart), self.name, self.values, namespace=self.name, **options)
+        self.helm.install(self.chart, self.values, *flags)
         self.address = self.cluster.get("-n", self.name, "service", self.name)["spec"]["clusterIP"]
         self.kubeconfig = self.cluster.service_account(self.name, self.name)
 
     def upgrade(self) -> None:
         """`helm upgrade` with the current values."""
-        with self._helm() as helm:
-            helm.upgrade(Chart.load(self.chart), self.name, self.values, namespace=self.name, reset_values=True, timeout=300)
+        self.helm.upgrade(self.chart, self.values)
         self.cluster.catch_up()
 
     @contextmanager

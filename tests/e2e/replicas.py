@@ -1,4 +1,4 @@
-"""Sigward in the cluster: Helm's own code installs the chart, and the tests start the processes as their Pods would.
+"""Sigward in the cluster: Helm installs the chart, and the tests start the processes as their Pods would.
 
 No kubelet runs. A replica is a process on this machine, with the arguments and the settings file of the chart's
 Deployment and the token of the chart's ServiceAccount; the chart's webhook configuration reaches it through its Service.
@@ -11,16 +11,15 @@ import sys
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
-
-from helm_python import Config
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from controller.base.net.self_signed import KeyPair, self_signed
 from controller.base.telemetry import _FINGERPRINT_DIGITS
 from tests.e2e.cluster import Cluster
+from tests.e2e.helm import Helm
 from tests.e2e.objects import SENT
 from tests.e2e.processes import complete_lines, free_port, running, until
 from tests.e2e.shop import SCOPE
@@ -107,6 +106,12 @@ class Installation:
     values: dict[str, Any] = field(default_factory=dict)
     chart: Path = CHART
     code: Path = REPOSITORY
+    helm_program: ClassVar[str] = "helm"
+
+    @property
+    def helm(self) -> Helm:
+        """Helm's commands for this release."""
+        return Helm(self.helm_program, self.name, self.cluster.kubeconfig, self.folder)
 
     @property
     def user(self) -> str:
@@ -131,8 +136,7 @@ class Installation:
             **self._certificate_values(),
             **more_values,
         }
-        with self._helm() as helm:
-            helm.install(self.chart, self.name, self.values, namespace=self.name)
+        self.helm.install(self.chart, self.values)
         self.pause()
         self.address = self.cluster.get("-n", self.name, "service", self.name)["spec"]["clusterIP"]
         self.kubeconfig = self.cluster.service_account(self.name, self.name)
@@ -146,14 +150,12 @@ class Installation:
         """`helm upgrade` with webhooks: `workloads` verifies workload kinds besides Pods, `pins` pins the images of Pods."""
         self.values["webhook"]["workloads"], self.values["pinning"]["enabled"] = workloads, pins
         self._renew_values()
-        with self._helm() as helm:
-            helm.upgrade(self.chart, self.name, self.values, namespace=self.name, reset_values=True)
+        self.helm.upgrade(self.chart, self.values)
         self.cluster.catch_up()
 
     def uninstall(self) -> None:
         """`helm uninstall`, and delete the namespace."""
-        with self._helm() as helm:
-            helm.uninstall(self.name)
+        self.helm.uninstall()
         self.cluster.catch_up()
         self.cluster.kubectl("delete", "namespace", self.name, "--wait=false")
 
@@ -190,9 +192,6 @@ class Installation:
         context.check_hostname = False  # the certificate names the Service, as the API server calls it
         url, headers = f"https://{self.address}{path}?timeout=10s", {"Content-Type": "application/json"}
         return fetch(urllib.request.Request(url, raw, headers), 30, context)
-
-    def _helm(self) -> AbstractContextManager[Any]:
-        return Config(kubeconfig_path=self.cluster.kubeconfig, namespace=self.name)
 
     def _environment(self) -> dict[str, str]:
         """The environment of a process that runs `code`, independent of the working directory."""
@@ -234,3 +233,9 @@ class Installation:
 
     def _bundle(self) -> str:
         return (self.folder / "ca.pem").read_text(encoding="utf-8")
+
+
+class Helm3Installation(Installation):
+    """A release that Helm 3 manages."""
+
+    helm_program = "helm3"

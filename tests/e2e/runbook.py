@@ -267,7 +267,7 @@ def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iter
 
     The cluster is new, because the commands of a page expect a single installation, and list the whole cluster.
     """
-    require(*PROGRAMS, "cosign3", "oras", "jq", "helm")
+    require(*PROGRAMS, "cosign3", "oras", "jq")
     steps = steps_of(page)
     assert steps, f"{page} has no numbered steps"
     for name in ("cluster", "home", "work"):

@@ -38,7 +38,7 @@ def shop(cluster: Cluster, registry: FaultyRegistry, namespace: str) -> Shop:
 @pytest.fixture
 def release(shop: Shop, tmp_path: Path) -> Iterator[Fresh]:
     """A release with its certificate. No process runs."""
-    require("helm", "helm3")
+    require("helm3")
     own = settings(shop.registry.host, roots={"refresh": "0s"})
     made = Fresh(shop.cluster, tmp_path, f"changed-{shop.namespace}", own, namespace=shop.namespace)
     made.install()
@@ -51,7 +51,6 @@ def release(shop: Shop, tmp_path: Path) -> Iterator[Fresh]:
 
 def upgrade(release: Fresh, *flags: str, helm: str = "helm") -> "subprocess.CompletedProcess[str]":
     command = [str(tools.find(helm)), "upgrade", release.name, str(CHART), "-n", release.name, "--reuse-values", *flags]
-    command += ["--force-conflicts"] if helm == "helm" else []  # the Python binding has installed it as another manager
     environment = {"KUBECONFIG": str(release.cluster.kubeconfig), "HOME": str(release.folder)}
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     release.cluster.catch_up()

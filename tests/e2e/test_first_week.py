@@ -156,8 +156,7 @@ def test_the_first_week(week: Week) -> None:
         week.billing.registry.inject(faults.status(503))
         with release.replica(name="replaced"):
             outage(week, operator)
-        with release._helm() as helm:
-            helm.uninstall(NAME)
+        release.helm.uninstall()
     week.expect("kubectl get ctp corp --no-headers", "corp Enforce Unknown …")
     assert "failing" not in release.cluster.get("ctp", "corp")["status"]
     assert week.run(f"kubectl get {VALIDATING},{MUTATING} {NAME} --ignore-not-found").stdout == ""

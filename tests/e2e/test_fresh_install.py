@@ -7,11 +7,11 @@ from typing import Any, Final
 
 import pytest
 from cryptography import x509
-from helm_python import HelmError
 
 from tests.e2e.cluster import Cluster, Own
 from tests.e2e.conftest import settings
 from tests.e2e.fresh import Fresh
+from tests.e2e.helm import HelmError
 from tests.e2e.processes import until
 from tests.e2e.replicas import VALIDATING
 from tests.e2e.shop import Shop
@@ -88,8 +88,8 @@ def test_a_timed_out_install_is_rolled_back_and_blocks_no_pods(
 ) -> None:
     shop = Shop(cluster, registry, namespace)
     made = Fresh(cluster, tmp_path, f"{NAME}-never", settings(registry.host), namespace=namespace)
-    with pytest.raises(HelmError):
-        made.install(wait="watcher", timeout=10, rollback_on_failure=True)
+    with pytest.raises(HelmError, match="has been uninstalled"):
+        made.install("--wait", "--timeout=10s", "--rollback-on-failure")
     assert cluster.kubectl("get", VALIDATING, made.name, check=False).returncode != 0
     shop.settles(shop.unsigned(), admitted=True)
     cluster.kubectl("delete", "namespace", made.name, "--wait=false")

@@ -92,8 +92,8 @@ class Company:
             "40        0           60       40": "2 0 3 2",
             "40 workloads": "2 workloads",
             "of 64": "of 7",
-            # Helm's library has installed the release, as another field manager and under another name.
-            "upgrade sigward charts/sigward": f"upgrade {INSTALLATION} {CHART} --force-conflicts",
+            # The release of the test has another name.
+            "upgrade sigward charts/sigward": f"upgrade {INSTALLATION} {CHART}",
         }
 
     def upgrade(self, step: int) -> str:

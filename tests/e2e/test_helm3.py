@@ -12,9 +12,8 @@ import pytest
 from tests.e2e.background import Loop
 from tests.e2e.cluster import Cluster, Own
 from tests.e2e.conftest import require, settings
-from tests.e2e.replicas import VALIDATING, Installation
+from tests.e2e.replicas import VALIDATING, Helm3Installation, Installation
 from tests.e2e.scenes.helm import uninstall_under_load
-from tests.e2e.scenes.helm3 import Helm3Installation
 from tests.e2e.shop import Shop, namespace_shop
 from tests.support.servers.registry import FaultyRegistry
 
@@ -46,8 +45,7 @@ def test_signed_images_are_admitted_while_helm_3_uninstalls(
 
 
 def test_a_release_can_be_installed_again_after_an_uninstall(cluster: Cluster, release: Installation) -> None:
-    with release._helm() as helm:
-        helm.uninstall(NAME)
+    release.helm.uninstall()
     assert cluster.kubectl("-n", NAME, "get", "service", NAME).returncode == 0
     release.install()
     release.uninstall()

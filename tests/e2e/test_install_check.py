@@ -9,16 +9,15 @@ from typing import Any
 
 import pytest
 import yaml
-from helm_python import HelmError
 
 from controller.base.net.self_signed import self_signed
 from tests.e2e.cluster import Cluster, Own
 from tests.e2e.conftest import require, settings
 from tests.e2e.fresh import Fresh
+from tests.e2e.helm import HelmError
 from tests.e2e.kubelet import running_checks
 from tests.e2e.processes import until
-from tests.e2e.replicas import CHART, VALIDATING, Installation, Replica
-from tests.e2e.scenes.helm3 import Helm3, Helm3Installation
+from tests.e2e.replicas import CHART, VALIDATING, Helm3Installation, Installation, Replica
 from tests.e2e.shop import Shop
 from tests.interop import tools
 from tests.support.drivers import argo_cd, chart
@@ -33,7 +32,6 @@ HELMS = pytest.mark.parametrize(
     [pytest.param(Helm3Installation, id="helm3", marks=pytest.mark.release), pytest.param(Installation, id="helm4")],
     indirect=True,
 )
-FAILED = (HelmError, AssertionError)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -72,8 +70,7 @@ def release(request: pytest.FixtureRequest, cluster: Cluster, shop: Shop, tmp_pa
 
 def install(release: Installation) -> None:
     try:
-        with release._helm() as helm:
-            helm.install(CHART, release.name, release.values, namespace=release.name, timeout=120)
+        release.helm.install(CHART, release.values)
     finally:
         locate(release)
 
@@ -84,16 +81,11 @@ def locate(release: Installation) -> None:
 
 
 def upgrade(release: Installation, **values: Any) -> None:
-    with release._helm() as helm:
-        helm.upgrade(CHART, release.name, release.values | values, namespace=release.name, reset_values=True, timeout=120)
+    release.helm.upgrade(CHART, release.values | values)
 
 
 def roll_back_to_the_installation(release: Installation) -> None:
-    with release._helm() as helm:
-        if isinstance(helm, Helm3):
-            helm._run("rollback", release.name, "1")
-        else:
-            helm.rollback(release.name, version=1)
+    release.helm.rollback(1)
     assert "installation-is-checked" in str(release.cluster.get(VALIDATING, release.name)["webhooks"])
 
 
@@ -144,10 +136,9 @@ def test_helm_starts_open_and_never_opens_again(release: Installation, shop: Sho
     release.values |= release._certificate_values()
     with running_checks(release) as log:
         for change in (install, upgrade):
-            with pytest.raises(FAILED) as failure:
+            with pytest.raises(HelmError) as failure:
                 change(release)
-            # The Python binding of Helm 4 does not print the logs of hooks.
-            printed = str(failure.value) if isinstance(release, Helm3Installation) else log.read_text()
+            printed = str(failure.value)
             assert "No image is checked until it passes" in printed
             assert "Likely cause: no endpoint" in printed
             shop.settles(shop.unsigned(), admitted=True, at_once=True)
@@ -162,10 +153,10 @@ def test_helm_starts_open_and_never_opens_again(release: Installation, shop: Sho
             assert status(release)["letPast"] == []
 
             # No kubelet starts the new Pods, so only the earlier replica responds.
-            with pytest.raises(FAILED):
+            with pytest.raises(HelmError):
                 upgrade(release, podLabels={"version": "2"})
             assert "replicas of the earlier version still respond" in log.read_text()
-        with pytest.raises(FAILED):
+        with pytest.raises(HelmError):
             upgrade(release)
         assert "Enforcement stays as it is" in log.read_text()
     assert_closed(shop)
@@ -176,7 +167,7 @@ def test_helm_starts_open_and_never_opens_again(release: Installation, shop: Sho
 @HELMS
 def test_enforcement_without_a_check_survives_a_rollback_and_a_second_install(release: Installation, shop: Shop) -> None:
     with running_checks(release):
-        with pytest.raises(FAILED):
+        with pytest.raises(HelmError):
             install(release)
         upgrade(release, installCheck={"enabled": False})
         shop.cluster.catch_up()
@@ -184,7 +175,7 @@ def test_enforcement_without_a_check_survives_a_rollback_and_a_second_install(re
         roll_back_to_the_installation(release)
         assert_closed(shop)
         shop.cluster.kubectl("-n", release.name, "delete", "secrets", "-l", "owner=helm")
-        with pytest.raises(FAILED):
+        with pytest.raises(HelmError):
             install(release)
     assert_closed(shop)
 

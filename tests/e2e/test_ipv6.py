@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.release]
 
 
 def test_a_subchart_with_an_alias_works_without_any_ipv4_address(tmp_path: Path) -> None:
-    require(*PROGRAMS, "helm", "unshare", "ip")
+    require(*PROGRAMS, "unshare", "ip")
     prepare = 'ip link set lo up && ip address del 127.0.0.1/8 dev lo && exec "$@"'
     command = [
         "unshare",

@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from tests.e2e.cluster import Cluster
+from tests.e2e.helm import HelmError
 from tests.e2e.processes import until
-from tests.e2e.replicas import CHART, NO_CHECK, VALIDATING, Installation
-from tests.e2e.scenes.helm3 import Helm3, Helm3Installation
+from tests.e2e.replicas import CHART, NO_CHECK, VALIDATING, Helm3Installation, Installation
 from tests.e2e.scenes.release_changes import empty as empty  # noqa: PLC0414 - a fixture
 from tests.support.tables.lint import corp
 
@@ -36,8 +36,7 @@ def create_namespace(release: Installation) -> None:
 
 def install(release: Installation, **values: Any) -> None:
     create_namespace(release)
-    with release._helm() as helm:
-        helm.install(CHART, release.name, values | NO_CHECK, namespace=release.name)
+    release.helm.install(CHART, values | NO_CHECK)
     release.cluster.wait_for_definitions()
 
 
@@ -46,10 +45,8 @@ def install_and_wait(release: Installation, **values: Any) -> None:
     cluster, place = release.cluster, ("-n", release.name)
     values |= {"replicaCount": 1, "priorityQuota": False}  # no controller maintains quotas here
     ready = '{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}'
-    with release._helm() as helm, ThreadPoolExecutor(1) as thread:
-        installing = thread.submit(
-            helm.install, CHART, release.name, values | NO_CHECK, namespace=release.name, wait="watcher", timeout=120
-        )
+    with ThreadPoolExecutor(1) as thread:
+        installing = thread.submit(release.helm.install, CHART, values | NO_CHECK, "--wait", "--timeout=120s")
         until(lambda: cluster.kubectl("get", "ctp,tp,tr,tx", check=False).returncode == 0, "the kinds")
         until(lambda: bool(cluster.get(*place, "pods")["items"]), "a Pod")
         (pod,) = cluster.get(*place, "pods")["items"]
@@ -59,8 +56,7 @@ def install_and_wait(release: Installation, **values: Any) -> None:
 
 
 def upgrade(release: Installation, **values: Any) -> None:
-    with release._helm() as helm:
-        helm.upgrade(CHART, release.name, values | NO_CHECK, namespace=release.name, reset_values=True)
+    release.helm.upgrade(CHART, values | NO_CHECK)
     release.cluster.catch_up()
 
 
@@ -86,7 +82,7 @@ def test_another_namespace_uses_the_retained_definitions(empty: Cluster, release
     # A definition of another version is never left as it is: the release must adopt it, by the documented command.
     definitions = ("annotate", "crd", "-l", "app.kubernetes.io/part-of=sigward", "--overwrite")
     empty.kubectl(*definitions, "checksum/definition-")
-    with pytest.raises(Exception, match="invalid ownership metadata"):
+    with pytest.raises(HelmError, match="invalid ownership metadata"):
         upgrade(release)
     empty.kubectl(
         *definitions, f"meta.helm.sh/release-name={release.name}", f"meta.helm.sh/release-namespace={release.name}"
@@ -111,11 +107,11 @@ def test_policies_in_extra_objects_exist_from_the_first_install_on(empty: Cluste
     release.address = empty.get("-n", release.name, "service", release.name)["spec"]["clusterIP"]
     with release.replica(kubeconfig=empty.service_account(release.name, release.name)):
         if isinstance(release, Helm3Installation):
-            with pytest.raises(AssertionError, match="Helm would ignore the change of ClusterTrustPolicy corp"):
+            with pytest.raises(HelmError, match="Helm would ignore the change of ClusterTrustPolicy corp"):
                 upgrade(release, extraObjects=[corp(mode="Warn"), text], **values)
             upgrade(release, extraObjects=[corp(), text], **values)
         upgrade(release, extraObjects=[corp(mode="Warn"), text], **values)
         assert empty.get("ctp", "corp")["spec"]["mode"] == "Warn"
         assert "matchConditions" not in empty.get(VALIDATING, release.name)["webhooks"][1]
-        Helm3(release)._run("rollback", release.name, "1")
+        release.helm.rollback(1)
     assert uids() == installed

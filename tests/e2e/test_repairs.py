@@ -9,10 +9,10 @@ from typing import Any, Final
 
 import pytest
 import yaml
-from helm_python import HelmError
 
 from tests.e2e.cluster import Cluster
 from tests.e2e.conftest import settings
+from tests.e2e.helm import HelmError
 from tests.e2e.replicas import MUTATING, VALIDATING, Installation
 from tests.interop import tools
 from tests.support.drivers.commandline import run

@@ -303,9 +303,6 @@ def test_break_glass(tmp_path: Path, loop: Loop) -> None:
         # The release of the test has another name.
         day.values |= {f"{verb} sigward ": f"{verb} {INSTALLATION} " for verb in ("values", "upgrade")}
         day.values |= {"configuration sigward": f"configuration {INSTALLATION}", "charts/sigward": str(CHART)}
-        day.values["--no-hooks"] = (
-            "--no-hooks --force-conflicts"  # Helm's library has installed it, as another field manager
-        )
         day.change_scope(section_of(BREAK_GLASS, "Exclude a namespace"))
         day.expect(starting=[other])
         assert excluded_namespaces(day) == {INSTALLATION, *EXCLUDED, "shop"}

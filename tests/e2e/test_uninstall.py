@@ -149,10 +149,10 @@ def test_an_uninstall_withdraws_status_and_reports_and_a_restart_does_not(
         watches = [each for each in own.requests(release.operator_user)[earlier:] if each["stage"] == "ResponseStarted"]
         return {each["objectRef"]["resource"] for each in watches if "name" in each["objectRef"]}
 
-    with release.operator("second") as operator, release._helm() as helm:
+    with release.operator("second") as operator:
         until(operator.leads, "a leader", operator.log)
         until(lambda: {"deployments", "namespaces"} <= watched_by_name(), "it has seen its installation", operator.log)
-        helm.uninstall(release.name)
+        release.helm.uninstall()
     assert reasons(shop) == {"Uninstalled"}, operator.log.read_text(encoding="utf-8")
     assert [list(each) for each in statuses(shop)] == [["conditions"]] * 2
     assert reported() == {"scanner"}

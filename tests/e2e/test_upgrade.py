@@ -280,8 +280,7 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
             else:
                 renew_the_ca(release, processes.operator)
             before = specs(cluster)
-            with release._helm() as helm:
-                helm.rollback(NAME, version=1)
+            release.helm.rollback(1)
             traffic.check()
             release.code = earlier
             processes.replace_replica()

@@ -78,7 +78,7 @@ class Terminal:
 
 
 def test_no_printed_command_loses_a_value(tmp_path: Path) -> None:
-    require(*PROGRAMS, "helm")
+    require(*PROGRAMS)
     for name in ("cluster", "work"):
         (tmp_path / name).mkdir()
     with running_cluster(tmp_path / "cluster") as cluster:

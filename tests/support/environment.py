@@ -5,19 +5,15 @@ ways. It keeps a list of variables instead of removing one, so that it also cove
 """
 
 import atexit
-import ctypes
 import os
 import re
 import shutil
-import sys
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
 _OF_THE_USER: Final = dict(os.environ)
-_INITIAL_VARIABLES: Final[list["ctypes.Array[ctypes.c_char]"]] = []
-"""Keeps the strings alive to which `_replace_initial_variables` points."""
 _MARK: Final = "SIGWARD_TEST_ISOLATED"
 _KEPT: Final = re.compile(
     r"""
@@ -48,27 +44,6 @@ def isolate() -> None:
     os.environ.update(WITHOUT_DEFAULTS, LANG="C.UTF-8", HOME=home, XDG_CACHE_HOME=str(Path(home, ".cache")))
     # Commands would fetch trusted roots. A test that wants a fetch sets the variable itself.
     os.environ.update({"SIGWARD_OFFLINE": "1", _MARK: "1"})
-    if sys.platform == "linux":
-        _replace_initial_variables()
-
-
-def _replace_initial_variables() -> None:
-    """Helm's library is written in Go, which ignores `setenv`, and reads the variables with which the process has started.
-
-    The stack begins with the number of arguments. Then come the pointers to the arguments and to the variables, each ended
-    by a null pointer (System V ABI, "Initial Process Stack"). Its address is field 28 of /proc/self/stat.
-    """
-    fields_from_third = Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()
-    if not (address := int(fields_from_third[28 - 3])):  # a sandbox may hide it
-        return
-    stack = ctypes.cast(address, ctypes.POINTER(ctypes.c_size_t))
-    names = sorted(os.environ, key=lambda name: name != "HOME")  # there may be too few pointers for all
-    variables = (os.fsencode(f"{name}={os.environ[name]}") for name in names)
-    position = stack[0] + 2
-    while stack[position]:
-        _INITIAL_VARIABLES.append(ctypes.create_string_buffer(next(variables, b"=")))
-        stack[position] = ctypes.addressof(_INITIAL_VARIABLES[-1])
-        position += 1
 
 
 def isolate_once() -> None:
