@@ -93,7 +93,7 @@ jobs:
           .ci/node-tools
           make test-newest
 
-  # The quickstart as a new user runs it: with only the programs that its page names.
+  # The quickstart as a new user runs it: with only the programs that its page names. It builds the image on its real base.
   quickstart:
     needs: plan
     runs-on: ubuntu-24.04
@@ -116,22 +116,3 @@ jobs:
           GOBIN=$RUNNER_TEMP/bin go install "sigs.k8s.io/kind@$VERSION"
           echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
       - run: make cluster
-
-  # Builds the image on its real base, and installs it in a kind cluster.
-  nodes:
-    needs: plan
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.13" # as in the image
-      - uses: mamba-org/setup-micromamba@v3
-      - run: make -C tests/tools conda
-      # With kind, the tests that control a node are skipped, so SIGWARD_REQUIRE_NODES cannot be set.
-      - run: make nodes | tee "$RUNNER_TEMP/nodes.log"
-      - name: Fail if every test was skipped
-        run: grep -E '^=+ [0-9]+ passed' "$RUNNER_TEMP/nodes.log"

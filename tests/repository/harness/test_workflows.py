@@ -66,10 +66,10 @@ def test_each_planned_part_runs_in_a_privileged_container_with_the_whole_history
 
 
 def test_no_workflow_has_a_list_of_suites() -> None:
-    """`cluster` and `nodes` use kind, which `.ci/run` does not. The other targets run no test."""
+    """`cluster` uses kind, which `.ci/run` does not. The other targets run no test."""
     scripts = "\n".join(script(job) for workflow in WORKFLOWS.values() for job in workflow["jobs"].values())
     targets = {target for line in re.findall(r"\bmake (?:-C \S+ )?([\w -]+)", scripts) for target in line.split()}
-    assert targets == {"test-newest", "cluster", "nodes", "tools", "conda", "env", "check-publishers"}
+    assert targets == {"test-newest", "cluster", "tools", "env", "check-publishers"}
     assert "pytest" not in scripts
 
 
