@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import sys
 import time
 import zipfile
 from collections.abc import Mapping
@@ -170,7 +171,8 @@ async def test_odd_files_in_a_folder_do_not_stop_the_command() -> None:
     os.mkfifo(folder / "pipe.json")
     (folder / "dangling.json").symlink_to("missing")
     (folder / "cycle").symlink_to(".")
-    file("own/\x1b[2J\udcff.txt", b"")
+    not_utf8 = "\udcff" if sys.platform == "linux" else ""  # APFS refuses such a name
+    file(f"own/\x1b[2J{not_utf8}.txt", b"")
     assert "own/dangling.json: not a regular file" in await error("--osv", folder)
     ran = await build("--osv", folder, "--skip-damaged")
     assert "left out 2 records: damaged\n  left out 2 files" in ran.out

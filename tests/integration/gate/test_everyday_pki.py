@@ -51,7 +51,7 @@ def evaluate(registry: EmbeddedRegistry, image: Image) -> Evaluate:
 def old(request: pytest.FixtureRequest, tmp_path: Path) -> MakeOld:
     """Issue a certificate again with openssl, because `cryptography` refuses to write such certificates."""
     if OPENSSL is None:
-        pytest.skip("openssl is not installed")
+        pytest.skip("openssl is not installed, or is not OpenSSL")
 
     def issue(certificate: Issued) -> Issued:
         issuer = certificate.issuer or certificate

@@ -1,6 +1,7 @@
 """`.ci/run --release` runs every test once, and a test is in the first tier unless it has the marker `release`."""
 
 import re
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -70,7 +71,11 @@ def test_the_guide_names_every_part() -> None:
     assert [name for name, tier, *_ in parts() if f"| `{name}` | {tier} |" not in guide] == []
 
 
-def test_an_unknown_part_is_named_before_anything_runs() -> None:
+def test_an_unknown_part_is_named_before_anything_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    paste = tmp_path / "paste"  # Apple's version needs a file after its options
+    paste.write_text(f'#!/bin/sh\n[ $# -gt 1 ] && exec {shlex.quote(str(shutil.which("paste")))} "$@"\n')
+    paste.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     done = subprocess.run([ROOT / ".ci/run", "--release", "nodes", "node"], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (2, "")
     assert 'there is no part "node". The parts are: local programs' in done.stderr

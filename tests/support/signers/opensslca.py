@@ -13,8 +13,18 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from tests.support.signers.pki import Issued
 
-OPENSSL: Final = shutil.which("openssl")
-needs_openssl: Final = pytest.mark.skipif(OPENSSL is None, reason="openssl is not installed")
+
+def find_openssl() -> str | None:
+    """Return `openssl` if it is OpenSSL. On macOS it is LibreSSL, which does not have all options that the tests use."""
+    path = shutil.which("openssl")
+    if path is None:
+        return None
+    version = subprocess.run([path, "version"], capture_output=True, check=False).stdout
+    return path if version.startswith(b"OpenSSL ") else None
+
+
+OPENSSL: Final = find_openssl()
+needs_openssl: Final = pytest.mark.skipif(OPENSSL is None, reason="openssl is not installed, or is not OpenSSL")
 RESPONDER: Final = ("keyUsage = critical, digitalSignature", "extendedKeyUsage = OCSPSigning")
 """Extensions of a certificate that signs OCSP responses for its issuer."""
 SIGNER: Final = ("keyUsage = critical, digitalSignature", "extendedKeyUsage = codeSigning")
