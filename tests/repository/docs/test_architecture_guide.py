@@ -47,6 +47,11 @@ def test_the_decisions_name_existing_files() -> None:
     assert not {path.name: wrong for path in DECISIONS if (wrong := missing(path.read_text(encoding="utf-8")))}
 
 
+def test_the_decisions_name_modules_by_their_whole_path() -> None:
+    named = {name for path in DECISIONS for name in re.findall(r"`(\w+/[\w/]+\.py)`", path.read_text(encoding="utf-8"))}
+    assert [name for name in named if not (ROOT / name).exists()] == []
+
+
 def test_each_decision_is_listed() -> None:
     listed = re.findall(
         r"^\| \[\d+\]\((.+?)\) \|", (ROOT / "docs" / "adr" / "README.md").read_text(encoding="utf-8"), re.MULTILINE

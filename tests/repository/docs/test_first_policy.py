@@ -72,6 +72,7 @@ def test_enforcement(evidence: list[Any], expected: tuple[Verdict, set[str]]) ->
 )
 def test_runtime_warning(evidence: list[Any], expected: tuple[Verdict, set[str]]) -> None:
     assert outcome(verdict(documents(1), *evidence)) == expected
+    assert [code for code in expected[1] if code not in DRAWINGS[1]] == []
 
 
 def test_the_diagrams_are_valid() -> None:
